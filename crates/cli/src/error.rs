@@ -90,8 +90,10 @@ pub(crate) fn with_hint(error: anyhow::Error, hint: String) -> anyhow::Error {
 
 /// Adds advice to a denial that has none yet. The cluster uses AWS's message, which never names the failed condition.
 pub(crate) fn with_denial_hint(error: anyhow::Error) -> anyhow::Error {
-    let is_denial =
-        error.downcast_ref::<client::Error>().and_then(client::Error::code) == Some(ErrorCode::AccessDenied);
+    let is_general = |error: &client::Error| {
+        error.code() == Some(ErrorCode::AccessDenied) && error.reason() != Some(Reason::MfaRequired)
+    };
+    let is_denial = error.downcast_ref::<client::Error>().is_some_and(is_general);
     if is_denial && !error.is::<Hint>() { with_hint(error, DENIAL_HINT.to_owned()) } else { error }
 }
 
@@ -128,6 +130,9 @@ fn hint(reason: Reason, credential: &Credential) -> Option<String> {
         Reason::Sealed => "`conclave operator seal-status` shows why, and `conclave operator unseal` unseals all nodes",
         Reason::NoQuorum => {
             "run `conclave cluster status` to find unreachable or sealed nodes, then start or unseal them"
+        }
+        Reason::MfaRequired => {
+            "log in with a new MFA code: `conclave login --mfa-serial ARN`, or `conclave login --user NAME`"
         }
         Reason::UnknownQuota => "`conclave cluster quotas` lists the quota names and descriptions",
         Reason::SignatureMismatch => {
@@ -370,6 +375,8 @@ mod tests {
         let hint = |error| ErrorReport::of(&with_denial_hint(error)).hint;
         assert!(hint(refused(ErrorCode::AccessDenied)).unwrap().contains("--mfa-serial"));
         assert_eq!(hint(with_hint(refused(ErrorCode::AccessDenied), "better".to_owned())).unwrap(), "better");
+        let without_mfa = not_found(ErrorCode::AccessDenied, "No (MFA is required)".to_owned());
+        assert!(hint(without_mfa.into()).unwrap().starts_with("log in with a new MFA code"));
         assert_eq!(hint(refused(ErrorCode::Validation)), None);
     }
 }

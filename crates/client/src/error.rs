@@ -7,6 +7,9 @@ use proto::WireError;
 use tonic::Status;
 use types::{ErrorCode, Reason};
 
+/// Ends the message for [`Reason::MfaRequired`]. AWS's message omits it, and [`Refusal`] cannot gain a field.
+pub(crate) const MFA_REQUIRED: &str = " (MFA is required)";
+
 /// The error returned by a failed call.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -45,6 +48,11 @@ impl Error {
     /// Returns why the cluster failed the request, for the failures that [`code`](Self::code) does not tell apart.
     pub fn reason(&self) -> Option<Reason> {
         match self {
+            Self::Refused(Refusal { code: Some(ErrorCode::AccessDenied), message, .. })
+                if message.ends_with(MFA_REQUIRED) =>
+            {
+                Some(Reason::MfaRequired)
+            }
             Self::Refused(refusal)
             | Self::Unavailable(AttemptError { why: Why::Answer(refusal), .. })
             | Self::DeadlineExceeded(AttemptError { why: Why::Answer(refusal), .. }) => {

@@ -2,12 +2,12 @@
 
 use std::error::Error as _;
 
-use proto::from_wire_error;
+use proto::{from_wire_error, status_reason};
 use tonic::{Code, ConnectError, Status};
-use types::ErrorCode;
+use types::{ErrorCode, Reason};
 
 use crate::connect::DialError;
-use crate::error::{AttemptError, Error, Refusal, Why};
+use crate::error::{AttemptError, Error, MFA_REQUIRED, Refusal, Why};
 
 /// Whether a call may be retried when its outcome is unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -114,7 +114,10 @@ impl Why {
 
     /// Extracts the cause from the status of a failed attempt.
     pub(crate) fn from_status(status: &Status) -> Self {
-        if let Some(error) = from_wire_error(status) {
+        if let Some(mut error) = from_wire_error(status) {
+            if status_reason(status) == Some(Reason::MfaRequired) {
+                error.message.push_str(MFA_REQUIRED);
+            }
             return Self::Answer(Refusal::from_wire(error));
         }
         let certificate = sources(status).find_map(|error| match error.downcast_ref() {
@@ -200,5 +203,12 @@ mod tests {
         ] {
             assert_eq!(AttemptOutcome::from_status(&status), expected_outcome, "{status:?}");
         }
+    }
+
+    #[test]
+    fn refusal_keeps_the_need_for_mfa() {
+        let denial = ApiError::new(ErrorCode::AccessDenied, "No").with_reason(Reason::MfaRequired);
+        let Why::Answer(refusal) = Why::from_status(&to_wire_error(&denial, "r-1")) else { panic!("no response") };
+        assert_eq!(Error::Refused(refusal).reason(), Some(Reason::MfaRequired));
     }
 }

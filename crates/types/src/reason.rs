@@ -78,6 +78,8 @@ reasons! {
     AuditCopyPending,
     /// A policy explicitly denies listing secrets, which also rules out a search for the accessible ones.
     ListingDenied,
+    /// The policies would allow the request if the caller had just presented an MFA code.
+    MfaRequired,
 }
 
 /// The start of the message for [`Reason::AuditCopyPending`].

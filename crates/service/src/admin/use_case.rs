@@ -10,7 +10,7 @@ use types::{ApiError, ErrorCode, NodeId, Principal};
 
 use super::cluster::ClusterWide;
 use crate::pipeline::audit::{OpenRecord, RecordableInput, administration_by};
-use crate::pipeline::authorize::{Action, Authorized, authorize, authorize_any};
+use crate::pipeline::authorize::{Action, Authorized, authorize_any, authorize_operation};
 use crate::pipeline::caller::{Caller, ServiceResponse};
 use crate::pipeline::throttle::InFlightGuard;
 use crate::pipeline::{RequestContext, UseCase, deadline};
@@ -96,7 +96,7 @@ impl Service {
         if let Some(action) = U::ALSO_REQUIRES {
             authorize_any(&ctx, action, &ClusterWide, &mut record.decision)?;
         }
-        let authorized = authorize(&ctx, U::ACTION, &request, &mut record.decision)?;
+        let authorized = authorize_operation(&ctx, U::ACTION, &request, &mut record.decision)?;
         if U::REQUIRES_AUDIT {
             record.check_recordable()?;
         }

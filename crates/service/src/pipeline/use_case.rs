@@ -9,7 +9,7 @@ use types::{ApiError, ErrorCode, Namespace};
 
 use super::RequestContext;
 use super::audit::{OpenRecord, RecordableInput};
-use super::authorize::{Action, Authorized, Decision, Target, authorize};
+use super::authorize::{Action, Authorized, Decision, Target, authorize_operation};
 use super::caller::ServiceResponse;
 use super::encryption::encryption_refused;
 use super::precondition::Precondition;
@@ -208,7 +208,7 @@ impl<U: Read> DynRead for Call<U> {
     ) -> BoxFuture<'a, Result<(), ApiError>> {
         Box::pin(async move {
             let request = self.request.take().ok_or(ErrorCode::InternalService)?;
-            let authorized = authorize(ctx, U::ACTION, &request, trace)?;
+            let authorized = authorize_operation(ctx, U::ACTION, &request, trace)?;
             self.output = Some(U::act(authorized, ctx).await?);
             Ok(())
         })
@@ -235,7 +235,7 @@ pub(crate) trait DynWrite: DynUseCase {
 
 impl<U: Write> DynWrite for Call<U> {
     fn plan(&mut self, ctx: &RequestContext<'_>, trace: &mut Option<Decision>) -> Result<Plan<()>, ApiError> {
-        let authorized = authorize(ctx, U::ACTION, self.request()?, trace)?;
+        let authorized = authorize_operation(ctx, U::ACTION, self.request()?, trace)?;
         Ok(match U::plan(&authorized, ctx)? {
             Plan::Respond(output) => {
                 self.output = Some(output);

@@ -160,6 +160,19 @@ pub(crate) fn authorize<'r, T: Target>(
     authorize_any(ctx, action, request, trace).map(|()| Authorized(request))
 }
 
+/// Like [`authorize`], for an operation's own action. A denial says whether MFA would lift it.
+///
+/// # Errors
+/// AccessDenied, with AWS's message.
+pub(crate) fn authorize_operation<'r, T: Target>(
+    ctx: &RequestContext<'_>,
+    action: Action,
+    request: &'r T,
+    trace: &mut Option<Decision>,
+) -> Result<Authorized<'r, T>, ApiError> {
+    authorize(ctx, action, request, trace).map_err(|error| second_factor::note_missing_mfa(error, ctx, action, request))
+}
+
 /// Like [`authorize`], for a type-erased request. It returns no [`Authorized`].
 ///
 /// # Errors

@@ -1,7 +1,7 @@
 //! Tests that a user's first factor cannot change their MFA devices.
 
 use totp_rs::{Algorithm, Secret, TOTP};
-use types::{ApiError, IdentityKind};
+use types::{ApiError, IdentityKind, Reason};
 
 use crate::iam::messages::{
     CreateVirtualMFADeviceInput, DeactivateMFADeviceInput, EnableMFADeviceInput, ResyncMFADeviceInput,
@@ -68,4 +68,22 @@ async fn node_that_missed_the_first_device_does_not_add_a_second() {
     people.world.lag();
     people.world.write::<EnableMFADevice>(first).await.unwrap();
     assert_needs_mfa(people.write::<EnableMFADevice>(second).await);
+}
+
+#[tokio::test]
+async fn denial_says_whether_mfa_would_lift_it() {
+    let statement = |effect: &str, condition: &str| {
+        format!(r#"{{"Effect":"{effect}","Action":"*","Resource":"*","Condition":{{{condition}}}}}"#)
+    };
+    let allow = statement("Allow", r#""NumericLessThan":{"aws:MultiFactorAuthAge":"60"}"#);
+    let deny = statement("Deny", r#""BoolIfExists":{"aws:MultiFactorAuthPresent":"false"}"#);
+    for (statements, reason) in
+        [(format!("{allow},{deny}"), Some(Reason::MfaRequired)), (allow, Some(Reason::MfaRequired)), (deny, None)]
+    {
+        let people = People::new();
+        people.allow_all(&statements);
+        let input = CreateVirtualMFADeviceInput { virtual_mfa_device_name: text("phone"), ..Default::default() };
+        let error = people.write::<CreateVirtualMFADevice>(input).await.map(drop).unwrap_err();
+        assert_eq!(error.reason(), reason, "{statements}");
+    }
 }
