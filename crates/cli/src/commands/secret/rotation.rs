@@ -11,6 +11,7 @@ use types::format::counted;
 use types::shell::quoted;
 
 use self::wait::{Job, WaitArgs};
+use crate::commands::install::report_progress;
 use crate::error::with_hint;
 use crate::output::Output;
 use crate::output::format::date;
@@ -102,7 +103,8 @@ pub(crate) async fn rotate(
     // After a corrected value was stored, the failed rotation has to be rolled back first.
     let is_rejected = started.as_ref().is_err_and(|error| error.code() == Some(ErrorCode::InvalidRequest));
     if args.wait.wait && is_rejected && is_rolling_back(client, &secret_id).await {
-        let (_, rolled_back) = wait::follow(client, &secret_id, None, args.wait.timeout()).await?;
+        report_progress(output, "waiting for the rollback of the previous rotation");
+        let (_, rolled_back) = wait::follow(client, &secret_id, None, args.wait.timeout(), output).await?;
         rolled_back?;
         started = client.rotate_secret(request).await;
     }
@@ -170,7 +172,7 @@ async fn print_outcome(
     args: &WaitArgs,
     output: Output,
 ) -> anyhow::Result<()> {
-    let (report, result) = wait::follow(client, secret_id, job, args.timeout()).await?;
+    let (report, result) = wait::follow(client, secret_id, job, args.timeout(), output).await?;
     output.print(&report_json(&report), |out| result.iter().try_for_each(|sentence| writeln!(out, "{sentence}")))?;
     result.map(drop)
 }

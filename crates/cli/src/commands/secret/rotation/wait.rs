@@ -5,12 +5,16 @@ use std::time::Duration;
 use anyhow::anyhow;
 use clap::Args;
 use client::{Client, RotationProgress, RotationReport};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use types::shell::quoted;
 
+use crate::commands::install::report_progress;
 use crate::error::with_hint;
+use crate::output::Output;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// How long a status must last before it is printed.
+const QUIET_PERIOD: Duration = Duration::from_secs(2);
 
 /// Options for waiting.
 #[derive(Debug, Args)]
@@ -50,11 +54,13 @@ pub(super) async fn follow(
     secret_id: &str,
     mut job: Option<Job>,
     limit: Duration,
+    output: Output,
 ) -> anyhow::Result<Outcome> {
     let mut status = "the cluster has not responded".to_owned();
     let polling = async {
+        let mut report_at = None;
         loop {
-            match client.describe_rotation(secret_id).await {
+            let latest = match client.describe_rotation(secret_id).await {
                 Ok(report) => {
                     let Some(progress) = &report.progress else {
                         return Err(anyhow!("{secret_id} has no rotation or connection test to wait for"));
@@ -63,14 +69,20 @@ pub(super) async fn follow(
                         version_id: progress.version_id.clone(),
                         task: progress.task.clone(),
                     });
-                    status = format!("{} is still in progress", progress.step);
                     if let Some(result) = result(&report, progress, job) {
                         return Ok((report, result));
                     }
+                    describe_step(&progress.step)
                 }
                 Err(error @ client::Error::Refused(_)) => return Err(error.into()),
                 // The next leader resumes the job.
-                Err(error) => status = error.to_string(),
+                Err(error) => error.to_string(),
+            };
+            if latest != status {
+                status = latest;
+                report_at = Some(Instant::now() + QUIET_PERIOD);
+            } else if report_at.take_if(|due| *due <= Instant::now()).is_some() {
+                report_progress(output, &format!("waiting: {status}"));
             }
             sleep(POLL_INTERVAL).await;
         }
@@ -81,6 +93,17 @@ pub(super) async fn follow(
         let hint = format!("nothing was canceled; `conclave secret rotation {} --wait` waits again", quoted(secret_id));
         Err(with_hint(error, hint))
     })
+}
+
+fn describe_step(step: &str) -> String {
+    let reason = match step {
+        "setSecret" => {
+            ". After a leader change or an unfinished rotation, it first waits up to 10 seconds, so that a late \
+             statement cannot overwrite the password"
+        }
+        _ => "",
+    };
+    format!("{step} is still in progress{reason}")
 }
 
 /// Returns the result of `job`, or `None` while it is running.
@@ -118,5 +141,16 @@ fn result(report: &RotationReport, progress: &RotationProgress, job: &Job) -> Op
             failed(format!("{what} failed at {}: {reason}", progress.step), hint)
         }
         (Some(other), _) => failed(format!("{what} was {other}"), format!("`{command}` shows the current status")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_delayed_step_explains_the_delay() {
+        assert!(describe_step("setSecret").contains("late statement"));
+        assert_eq!(describe_step("testSecret"), "testSecret is still in progress");
     }
 }
