@@ -152,6 +152,10 @@ fn as_variables(args: &ExportArgs, secrets: &[Secret], format: Format) -> anyhow
              or rename all variables with --env-prefix"
         );
     }
+    write_variables(&variables, format)
+}
+
+fn write_variables(variables: &[Variable], format: Format) -> anyhow::Result<Zeroizing<String>> {
     let hint = match format {
         Format::Dotenv => {
             "`--reader compose`, `node` or `python` can represent more values, and `--format json` any text"
@@ -159,5 +163,22 @@ fn as_variables(args: &ExportArgs, secrets: &[Secret], format: Format) -> anyhow
         _ => "`--format json` can represent any text value",
     };
     let text = format.write(variables.iter().map(|variable| (variable.name.as_str(), variable.value.as_str())));
-    text.map_err(|error| with_hint(error.into(), hint.to_owned()))
+    text.map_err(|error| {
+        let variable = variables.iter().find(|variable| variable.name == error.name);
+        let origin = variable.map_or("a secret", |variable| &variable.origin);
+        with_hint(anyhow::Error::from(error).context(format!("cannot export {origin}")), hint.to_owned())
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unwritable_value_names_its_secret() {
+        let value = client::SecretValue::string(r#"{"user":"a","key":"hunter2\n"}"#);
+        let variables = Naming::default().of_path("app/", [("app/db", &value)]).unwrap();
+        let error = format!("{:#}", write_variables(&variables, Format::Docker).unwrap_err());
+        assert!(error.contains("cannot export app/db#key") && !error.contains("hunter2"), "{error}");
+    }
 }
