@@ -18,7 +18,7 @@ pub(crate) fn run(config: &Path, output: Output) -> anyhow::Result<()> {
     output.print(&json!({ "node": id.0, "changed": fenced_by.is_some() }), |out| match fenced_by {
         Some(epoch) => writeln!(
             out,
-            "node {id} can start again. First stop the cluster that fenced it ({epoch}), or the two will conflict"
+            "node {id} can start again. First stop the cluster that replaced it on {epoch}, or the two will conflict"
         ),
         None => writeln!(out, "node {id} is not fenced, so nothing was changed"),
     })

@@ -200,7 +200,7 @@ fn old_nodes_are_fenced(cluster: &Cluster, node: &Restored<'_>) {
             let ended = until("the old node to exit", WAIT_TIMEOUT, || Ok(old.exit_status())).unwrap();
             let log = old.log();
             assert!(
-                !ended.success() && log.contains("the cluster was restored or recovered without this node (epoch 2"),
+                !ended.success() && log.contains("the cluster was restored or recovered without this node on 2"),
                 "{log}"
             );
         }

@@ -75,7 +75,7 @@ pub(crate) async fn run(args: RecoverArgs, output: Output) -> anyhow::Result<()>
         return plan.obstacle().map_or(Ok(()), |obstacle| Err(obstacle.into()));
     };
     ensure_unchanged(&plan, code, options)?;
-    progress.phase("writing the new epoch");
+    progress.phase("writing the recovered state");
     let note = Note { code, revoked_credentials: revoked.as_ref().map(Revoked::count), layout: Layout::of(&stored)? };
     // The keyring file must be able to open the checkpoint. The node installs a newer keyring from it at startup.
     let barrier = Arc::new(keys.barrier.up_to(keys.keyring.newest_term())?);

@@ -44,11 +44,11 @@ pub(super) fn print_plan(
         "code": code,
     });
     output.print(&json, |out| {
-        let (node, epoch, secrets) =
-            (stored.node, stored.state.epoch(), counted(stored.state.secret_count(), "secret"));
+        let node = stored.node;
+        let secrets = counted(stored.state.secret_count(), "secret");
         writeln!(
             out,
-            "{:<13} this node: log term {}, index {}; epoch {epoch}, {secrets}",
+            "{:<13} this node: log term {}, index {}; {secrets}",
             format!("node {node}"),
             last.term,
             last.index
@@ -67,11 +67,7 @@ pub(super) fn print_plan(
             "survivor      no member that responds has a newer log. Start any other survivors to compare them"
         )?;
         write_losses(stored, plan, revoked, out)?;
-        writeln!(
-            out,
-            "afterwards    node {node} is the only member, in epoch {}; other machines must join it",
-            epoch + 1
-        )?;
+        writeln!(out, "afterwards    node {node} is the only member; other machines must join it")?;
         writeln!(out, "              all sessions are revoked, and rotations and scheduled deletions are paused")?;
         write_fencing_limit(&stored.state, out)?;
         writeln!(out, "to recover, run the same command with --apply {code}")
@@ -133,7 +129,7 @@ fn write_fencing_limit(state: &State, out: &mut dyn Write) -> io::Result<()> {
 fn describe(member: &SurveyedMember) -> String {
     match &member.finding {
         Finding::Unreachable(reason) => format!("not responding ({reason})"),
-        Finding::LaterEpoch { epoch, .. } => format!("belongs to a later epoch ({epoch})"),
+        Finding::LaterEpoch { epoch, .. } => format!("belongs to a cluster that replaced this one on {epoch}"),
         Finding::Sealed => "sealed".to_owned(),
         Finding::NoData => "running without usable data".to_owned(),
         Finding::Unknown(reason) => format!("running, but its log is unknown ({reason})"),
@@ -185,10 +181,7 @@ pub(super) fn print_result(
     });
     output.print(&json, |out| {
         let cluster = BackupName::short(node.cluster());
-        writeln!(
-            out,
-            "node {id} is now the only member of cluster {cluster}, in epoch {epoch}, with its log up to index {index}"
-        )?;
+        writeln!(out, "node {id} is now the only member of cluster {cluster}")?;
         revoked.iter().try_for_each(|revoked| revoked.write(out))?;
         write_fencing_limit(state, out)?;
         next_steps::write(&steps, out)

@@ -272,9 +272,9 @@ async fn newest_descendant(
         match opened.state.descends_from(lineage_of(chosen), chosen.index) {
             Some(true) => return Ok(Some((opened, unsealed))),
             Some(false) => unrelated.push(format!(
-                "{} and the rest of epoch {}: they descend from a restore or recovery of data older than the chosen backup",
+                "{} and the rest of history {}: they descend from a restore or recovery of data older than the chosen backup",
                 found.file.display(),
-                found.cluster_epoch.epoch
+                found.history_id()
             )),
             None => failures.add(&source, &anyhow::Error::msg(UNKNOWN_ANCESTRY)),
         }

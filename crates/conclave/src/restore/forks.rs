@@ -90,8 +90,8 @@ fn ensure_none(newest: &BackupInfo, forks: &[&BackupInfo]) -> anyhow::Result<()>
 fn describe(histories: &[&BackupInfo]) -> String {
     let line = |newest: &&BackupInfo| {
         let origin = match newest.name.epoch {
-            1 => "the original cluster".to_owned(),
-            epoch => format!("restored or recovered, epoch {epoch}"),
+            1 => "the original cluster",
+            _ => "restored or recovered",
         };
         format!(
             "history {} ({origin}, last backup at {})",

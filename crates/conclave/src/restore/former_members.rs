@@ -64,21 +64,18 @@ pub(super) async fn survey(states: &RestoreInputs, remains: &PriorMembership, mu
         let (at, index) = (&member.peer_address, newest.header.index);
         let found = match finding {
             Finding::Survivor(survivor) if !survivor.has_quorum && survivor.last.index > index => {
-                format!(
-                    "node {} at {at} has a newer log than the backup: it ends at index {}",
-                    survivor.node, survivor.last.index
-                )
+                format!("node {} at {at} has a newer log than the backup", survivor.node)
             }
             Finding::LaterEpoch { epoch, is_proven, .. } => {
                 last.0 = if is_proven { last.0.max(epoch.epoch) } else { last.0 };
-                format!("the node at {at} belongs to a later cluster epoch than the backup ({epoch})")
+                format!("the node at {at} was restored or recovered on {epoch}, which the backup does not include")
             }
             Finding::Sealed => format!("the node at {at} is sealed and may have a newer log than the backup"),
             Finding::Unknown(reason) => format!("the node at {at} may have a newer log than the backup ({reason})"),
             Finding::Survivor(_) | Finding::Unreachable(_) | Finding::NoData => continue,
         };
         warn(&format!(
-            "{found}. The backup ends at index {index}, and a restore loses all later changes. To keep them, stop that \
+            "{found}. A restore loses all changes made after the backup. To keep them, stop that \
              node and run `conclave cluster recover` on it instead"
         ));
     }

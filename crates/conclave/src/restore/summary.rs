@@ -121,10 +121,10 @@ impl Summary {
     }
 
     pub(super) fn write(&self, out: &mut dyn Write) -> io::Result<()> {
-        let Self { cluster, epoch, index, secrets, accounts, access_keys, .. } = self;
+        let Self { cluster, secrets, accounts, access_keys, .. } = self;
         writeln!(
             out,
-            "cluster {cluster}, epoch {epoch}, index {index}; decrypted, digest verified; {}, {}, {}",
+            "cluster {cluster}; decrypted, digest verified; {}, {}, {}",
             counted(*secrets, "secret"),
             counted(*accounts, "account"),
             counted(*access_keys, "access key")
@@ -286,7 +286,7 @@ mod tests {
             String::from_utf8(out).unwrap()
         };
         let expected = "\
-cluster 7f0c1c9e, epoch 1, index 48211907; decrypted, digest verified; 1000000 secrets, 3 accounts, 212 access keys
+cluster 7f0c1c9e; decrypted, digest verified; 1000000 secrets, 3 accounts, 212 access keys
 lost          changes made after 02:00:07Z
 revoked since 4 access keys, 1 user, 2 certificate bindings, as of the backup taken at 08:10:02Z; they stay revoked
 not known     credentials revoked after 08:10:02Z will work again. To revoke all: --revoke-credentials

@@ -128,7 +128,7 @@ impl CreatedBackup {
         let Self { name, header, bytes } = self;
         let (secrets, size, took) = (counted(secrets, "secret"), size(*bytes), time(took));
         [
-            format!("{name}: {secrets}, {size}, log index {}, {took}, {end}", header.index),
+            format!("{name}: {secrets}, {size}, {took}, {end}"),
             format!("can be decrypted with: {}", describe_providers(&header.keyring)),
         ]
     }
@@ -212,9 +212,9 @@ async fn check(file: &str, opening: BackupUnsealArgs, store: &StoreArgs, output:
         "opens_with": opens_with,
     });
     output.print(&json, |out| {
-        let (cluster, epoch, index) = (BackupName::short(header.cluster), header.cluster_epoch.epoch, header.index);
+        let cluster = BackupName::short(header.cluster);
         let (size, at) = (size(sum.bytes), format_timestamp(header.at));
-        writeln!(out, "cluster {cluster}, epoch {epoch}, log index {index}, {at}: {size}, intact")?;
+        writeln!(out, "cluster {cluster}, {at}: {size}, intact")?;
         if let Some(full) = &full {
             writeln!(out, "incremental backup based on {full}, which is also intact")?;
         }

@@ -92,7 +92,7 @@ pub enum DataDirError {
     OlderCopy { dir: PathBuf, node: NodeId },
     /// The cluster was restored or recovered without this node.
     #[error(
-        "the cluster was restored or recovered without this node ({next_epoch}). The node's data remains in {}. If that was \
+        "the cluster was restored or recovered without this node on {next_epoch}. The node's data remains in {}. If that was \
          a mistake, stop the new cluster and run `conclave cluster unfence` here. Otherwise, to reuse this machine, \
          create a token with `conclave cluster join-token create` and run `conclave join` here",
         dir.display()
@@ -649,7 +649,8 @@ mod tests {
         start(dir.path()).write_tombstone(Tombstone::Superseded(next_epoch)).unwrap();
         for _ in 0..2 {
             let rejected = text(check_data_dir(dir.path(), CLUSTER, NodeId(3), Levels::SUPPORTED).unwrap_err());
-            let message = "the cluster was restored or recovered without this node (epoch 2, 2026-12-24). The node's data remains in ";
+            let message =
+                "the cluster was restored or recovered without this node on 2026-12-24. The node's data remains in ";
             assert!(rejected.starts_with(message) && rejected.contains("join-token create"), "{rejected}");
         }
     }

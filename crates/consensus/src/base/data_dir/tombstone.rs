@@ -44,11 +44,12 @@ impl NextEpoch {
     }
 }
 
+/// Displays the date of the restore or recovery. Operators do not need the number.
 impl fmt::Display for NextEpoch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let at = i64::try_from(self.at.as_millis()).ok().and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
         let day = at.unwrap_or(jiff::Timestamp::MAX).strftime("%Y-%m-%d");
-        write!(f, "epoch {}, {day}", self.epoch)
+        write!(f, "{day}")
     }
 }
 

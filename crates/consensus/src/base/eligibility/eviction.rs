@@ -46,7 +46,7 @@ impl fmt::Display for EvictionReason {
         match self {
             Self::Superseded(next_epoch) => write!(
                 f,
-                "The cluster was restored or recovered without this node ({next_epoch}), so it cannot serve \
+                "The cluster was restored or recovered without this node on {next_epoch}, so it cannot serve \
                  requests. Use another node."
             ),
             Self::Removed => f.write_str(

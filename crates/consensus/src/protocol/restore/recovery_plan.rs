@@ -33,7 +33,7 @@ pub struct SurveyedMember {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 pub enum Obstacle {
     #[error(
-        "the cluster has already been restored or recovered without this node ({1}), at {0}. Join that cluster instead"
+        "the cluster has already been restored or recovered without this node on {1}, at {0}. Join that cluster instead"
     )]
     LaterEpoch(String, NextEpoch),
     #[error("node {0} has a quorum, so there is nothing to recover. Start this node")]
