@@ -7,7 +7,7 @@ use crate::error::Error;
 use crate::retry::RetryPolicy;
 
 /// The rotations and deletions that are paused until a restored cluster is resumed.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ClusterHold {
     /// True until the cluster is resumed.

@@ -134,8 +134,8 @@ impl Report {
             }
         }
         if *tried > 0 {
-            let accepted = tried.saturating_sub(u64::try_from(rejected.len() + untested.len()).unwrap_or(u64::MAX));
-            writeln!(out, "the databases accepted {accepted} of {}", counted(*tried, "secret"))?;
+            let failing = u64::try_from(unrepaired.len() + untested.len()).unwrap_or(u64::MAX);
+            writeln!(out, "working database passwords: {} of {tried}", tried.saturating_sub(failing))?;
         }
         for secret in skipped {
             writeln!(
@@ -171,5 +171,24 @@ mod tests {
     fn formats_time_to_the_minute() {
         assert_eq!(format_minute(1_798_077_600_000), "2026-12-24T02:00Z");
         assert_eq!(format_minute(u64::MAX), "-");
+    }
+
+    #[test]
+    fn repaired_password_counts_as_working() {
+        let failure = || vec![("db".to_owned(), "rejected".to_owned())];
+        for (unrepaired, count) in [(Vec::new(), "1 of 1"), (failure(), "0 of 1")] {
+            let report = Report {
+                hold: ClusterHold::default(),
+                tried: 1,
+                rejected: failure(),
+                unrepaired,
+                untested: Vec::new(),
+                skipped: Vec::new(),
+                is_drill: false,
+            };
+            let mut out = Vec::new();
+            report.write(&mut out).unwrap();
+            assert!(String::from_utf8(out).unwrap().contains(count));
+        }
     }
 }
