@@ -7,6 +7,7 @@ mod last_accessed;
 pub(crate) mod model;
 mod replica_secrets;
 mod resource_policies;
+mod roles;
 mod sdk_coverage;
 mod secrets;
 mod signing;

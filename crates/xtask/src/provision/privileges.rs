@@ -36,3 +36,11 @@ pub(crate) fn check_can_chroot() -> Result<()> {
     ensure!(unshare.probe().is_some(), "this machine does not allow PID and mount namespaces");
     Ok(())
 }
+
+/// Checks that a process can create a network namespace.
+pub(crate) fn check_can_isolate_network() -> Result<()> {
+    ensure!(geteuid().is_root(), "a network namespace requires root");
+    let unshare = Step::new("namespaces", "unshare").args(["--net", "true"]);
+    ensure!(unshare.probe().is_some(), "this machine does not allow network namespaces");
+    Ok(())
+}

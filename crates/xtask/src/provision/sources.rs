@@ -101,6 +101,7 @@ pub(crate) const CHROMIUM: Source = Debian {
 };
 pub(crate) const FAKETIME: Source =
     Debian { packages: &["libfaketime"], find: || library("faketime/libfaketimeMT.so.1") };
+pub(crate) const IP: Source = Debian { packages: &["iproute2"], find: || on_path("ip") };
 pub(crate) const JQ: Source = Debian { packages: &["jq"], find: || on_path("jq") };
 pub(crate) const MOUNT: Source = Debian { packages: &["mount"], find: || on_path("mount") };
 /// Tools for virtual networks and link delays.

@@ -6,7 +6,10 @@
 use anyhow::Result;
 
 use super::catalog::Test;
-use crate::provision::{Source, check_can_chroot, check_can_mount, check_can_switch_user, check_can_trace, sources};
+use crate::provision::{
+    Source, check_can_chroot, check_can_isolate_network, check_can_mount, check_can_switch_user, check_can_trace,
+    sources,
+};
 
 #[derive(Debug)]
 pub(super) struct Tool {
@@ -35,6 +38,7 @@ pub(super) const TOOLS: &[Tool] = &[
             "aws::cloudwatch::",
             "aws::iam::aws_cli_",
             "aws::model::",
+            "aws::roles::",
             "aws::sdk_coverage::aws_cli_",
             "aws::sdk_coverage::caching_library_",
             "aws::signing::",
@@ -66,6 +70,7 @@ pub(super) const TOOLS: &[Tool] = &[
         &[
             "audit::lookup::unmodified_",
             "aws::cloudwatch::clients_",
+            "aws::roles::",
             "aws::sdk_coverage::javascript_",
             "clients::agent::sdks::sdks_",
             "clients::console::browser_",
@@ -88,7 +93,7 @@ pub(super) const TOOLS: &[Tool] = &[
             "rotation::applications::",
         ],
     ),
-    Tool::new("aws-cli", sources::AWS_CLI, &["audit::lookup::aws_cli_2_", "aws::cloudwatch::clients_"]),
+    Tool::new("aws-cli", sources::AWS_CLI, &["audit::lookup::aws_cli_2_", "aws::cloudwatch::clients_", "aws::roles::"]),
     Tool::new("chromium", sources::CHROMIUM, &["clients::console::browser_", "faults::chaos_check::reports_render_"]),
     Tool::new(
         "postgres",
@@ -130,7 +135,7 @@ pub(super) const TOOLS: &[Tool] = &[
     Tool::new("haproxy", sources::HAPROXY, &["operations::load_balancer::"]),
     Tool::new("nginx", sources::NGINX, &["operations::load_balancer::"]),
     Tool::new("terraform", sources::TERRAFORM, &["clients::terraform::"]),
-    Tool::new("sops", sources::SOPS, &["clients::kms_tools::sops_"]),
+    Tool::new("sops", sources::SOPS, &["aws::roles::", "clients::kms_tools::sops_"]),
     Tool::new("cosign", sources::COSIGN, &["clients::kms_tools::cosign_"]),
     Tool::new("vault", sources::VAULT, &["clients::import::vault::", "docs::migration::"]),
     Tool::new("kubernetes", sources::KUBERNETES, &["clients::kubernetes::", "deploy::chart::"]),
@@ -190,6 +195,7 @@ pub(super) const TOOLS: &[Tool] = &[
         ],
     )
     .requires(check_can_mount),
+    Tool::new("ip", sources::IP, &["aws::roles::"]).requires(check_can_isolate_network),
     Tool::new(
         "setpriv",
         sources::SETPRIV,
