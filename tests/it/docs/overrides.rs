@@ -345,10 +345,9 @@ pub(super) const EXCLUDED: &[(&str, &str)] = &[
     ("deploy/docs/operations/drills.md", "it needs a spare machine; `operations/drill.rs` runs the same commands"),
     ("deploy/docs/operations/operator-directory.md", "it needs systemd; `operations/repairs.rs` runs the procedure"),
     ("deploy/docs/operations/audit.md", "its only command also runs from `guides/secrets.md`"),
-    (
-        "deploy/docs/operations/backup-restore.md",
-        "`operations/backup.rs` and `operations/restore.rs` run its procedures",
-    ),
+    ("deploy/docs/operations/backups.md", "`operations/backup.rs` runs its procedures"),
+    ("deploy/docs/operations/restore.md", "`operations/restore.rs` runs its procedure"),
+    ("deploy/docs/operations/recover-secret.md", "it needs a backup from the date in its example"),
     (
         "deploy/docs/operations/standby-site.md",
         "its commands need two sites; `operations/standby_site.rs` and `operations/takeover.rs` run them",

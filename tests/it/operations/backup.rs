@@ -33,7 +33,7 @@ const LARGE_FOR_PARTS: usize = 350;
 const NAME: &str = "canary-of-all-names";
 const VALUE: &str = "canary-of-all-values";
 /// The manual page whose steps the test runs, and the file name that those steps use.
-const GUIDE: &str = "deploy/docs/operations/backup-restore.md";
+const GUIDE: &str = "deploy/docs/operations/backups.md";
 const EXAMPLE_BACKUP_NAME: &str = "conclave-7f0c1c9e-e1-i48211907.backup";
 const WRITE_TIMEOUT: Duration = Duration::from_secs(15);
 /// The delay after a failed write.
