@@ -134,8 +134,30 @@ pub(super) const README: &[Page] = &[
     },
 ];
 
-/// Pages that run, in this order, against the cluster created by the installation page.
+/// Pages that run, in this order, against the cluster created by the installation page. The offline setup only writes
+/// files, so it comes first.
 pub(super) const GUIDE: &[Page] = &[
+    Page {
+        left: &[
+            Skipped {
+                heading: "Create a cluster offline",
+                why: "they need root and systemd; `operations/package/mod.rs` covers most of them",
+                commands: &[
+                    "cp -rT node1 /etc/conclave && mv /etc/conclave/data /var/lib/conclave/data && rm -r node1",
+                    "chown -R conclave:conclave /etc/conclave /var/lib/conclave",
+                    "systemctl enable --now conclave",
+                ],
+            },
+            Skipped {
+                heading: "Reissue a node's certificates",
+                why: "it needs root",
+                commands: &[
+                    "cp -r renewed2/tls /etc/conclave/ && rm -r renewed2 && chown -R conclave:conclave /etc/conclave/tls",
+                ],
+            },
+        ],
+        ..Page::new("deploy/docs/reference/offline-setup.md")
+    },
     Page {
         left: &[
             Skipped {
@@ -195,15 +217,6 @@ pub(super) const GUIDE: &[Page] = &[
                 ],
             },
             Skipped {
-                heading: "Create a cluster offline",
-                why: "they need root and systemd; `operations/package/mod.rs` covers most of them",
-                commands: &[
-                    "cp -rT node1 /etc/conclave && mv /etc/conclave/data /var/lib/conclave/data && rm -r node1",
-                    "chown -R conclave:conclave /etc/conclave /var/lib/conclave",
-                    "systemctl enable --now conclave",
-                ],
-            },
-            Skipped {
                 heading: "Practice on one machine",
                 why: "the examples below use these nodes, which exit with the shell",
                 commands: &["kill %1 %2 %3"],
@@ -239,23 +252,11 @@ pub(super) const GUIDE: &[Page] = &[
         ..Page::new("deploy/docs/operations/membership.md")
     },
     Page {
-        left: &[
-            Skipped {
-                heading: "Change a node's host names",
-                why: "it needs root",
-                commands: &[
-                    "cp -r renewed2/tls /etc/conclave/ && rm -r renewed2 && chown -R conclave:conclave /etc/conclave/tls",
-                ],
-            },
-            Skipped {
-                heading: "Change the trusted client CAs",
-                why: "the CAs are fictional; the `service` crate's tests cover these commands",
-                commands: &[
-                    "conclave cluster client-ca add next-ca.pem",
-                    "conclave cluster client-ca remove old-ca.pem",
-                ],
-            },
-        ],
+        left: &[Skipped {
+            heading: "Change the trusted client CAs",
+            why: "the CAs are fictional; the `service` crate's tests cover these commands",
+            commands: &["conclave cluster client-ca add next-ca.pem", "conclave cluster client-ca remove old-ca.pem"],
+        }],
         before: &[
             // The nodes report their certificates within seconds.
             (
