@@ -30,6 +30,7 @@ const SHOWN_CHARS: usize = 1_500;
 #[test]
 fn readme_examples_run() {
     let cluster = Cluster::start_with_faults(3).unwrap();
+    follow_operator_login(&cluster);
     let dir = cluster.dir().display();
     // The directories that the README uses for its two clusters.
     let places =
@@ -73,6 +74,20 @@ fn every_page_with_commands_is_run_or_excluded() {
         }
     }
     assert_eq!(found, listed, "list each page that shows commands in overrides.rs");
+}
+
+/// Follows the installation page from root's environment to an operator's login, which has none of root's variables.
+fn follow_operator_login(cluster: &Cluster) {
+    let home = tempfile::tempdir().unwrap();
+    let as_root = format!(". {}/env; echo 'correct horse' |", cluster.dir().display());
+    let as_operator = "cp $CONCLAVE_CA client-ca.pem; nodes=$CONCLAVE_ENDPOINTS; unset ${!CONCLAVE_@} ${!AWS_@}; \
+                       echo 'correct horse' |";
+    follow("deploy/docs/getting-started/install.md", &["5. Create an operator login"], bash(home.path()), |command| {
+        command
+            .replace("conclave iam", &format!("{as_root} conclave iam"))
+            .replace("conclave login", &format!("{as_operator} conclave login"))
+            .replace("node1.example.com:7400,node2.example.com:7400,node3.example.com:7400", "$nodes")
+    });
 }
 
 /// Runs the commands under `headings` in one shell, after rewriting each with `adapt`. All must succeed.

@@ -217,6 +217,18 @@ pub(super) const GUIDE: &[Page] = &[
                 ],
             },
             Skipped {
+                heading: "5. Create an operator login",
+                why: "they need the console; `follow_operator_login` runs them on a development cluster",
+                commands: &[
+                    "conclave iam create-user olga",
+                    "conclave iam attach-user-policy olga ConclaveOperator",
+                    "conclave iam create-login-profile olga",
+                    "conclave login --cluster prod --user olga --ca client-ca.pem \
+                     --endpoints node1.example.com:7400,node2.example.com:7400,node3.example.com:7400",
+                    "conclave cluster status",
+                ],
+            },
+            Skipped {
                 heading: "Practice on one machine",
                 why: "the examples below use these nodes, which exit with the shell",
                 commands: &["kill %1 %2 %3"],
