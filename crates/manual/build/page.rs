@@ -18,7 +18,7 @@ pub(crate) fn render(path: &str, markdown: &str) -> Result<String> {
     let mut body = String::new();
     html::push_html(&mut body, rewritten?.into_iter());
     let outline = format!(r#"</h1><p class="outline">{}</p>"#, page.outline.join(" "));
-    Ok(format!("<article>\n{}</article>\n", body.replacen("</h1>", &outline, 1)))
+    Ok(format!("<article id=\"{}\">\n{}</article>\n", links::anchor(path, ""), body.replacen("</h1>", &outline, 1)))
 }
 
 pub(crate) fn events(markdown: &str) -> Vec<Event<'_>> {
@@ -93,7 +93,11 @@ impl Page<'_> {
     }
 
     fn start_heading(&mut self, level: HeadingLevel, title: &str) -> String {
-        let mut slug = if level == HeadingLevel::H1 { String::new() } else { links::slug(title) };
+        // The title stays in view while the page scrolls, so its anchor is on the article.
+        if level == HeadingLevel::H1 {
+            return format!(r##"<h1><a href="#{}">"##, links::anchor(self.path, ""));
+        }
+        let mut slug = links::slug(title);
         let earlier = self.slugs.entry(slug.clone()).or_default();
         if *earlier > 0 {
             slug = format!("{slug}-{earlier}");
