@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use key_service::Barrier;
-use rustix::fs::{Advice, fadvise};
+use platform::fs::drop_page_cache;
 use storage::backup::{BACKUP_TRAILER_BYTES, BackupChecksum, BackupError, BackupReader, has_backup_trailer};
 use tokio::io::AsyncWriteExt;
 
@@ -202,10 +202,6 @@ pub(crate) async fn open(path: &Path, meter: &Meter) -> Result<Box<dyn Read + Se
         Ok(meter.reader(file, size))
     })
     .await
-}
-
-fn drop_page_cache(file: &File) {
-    let _only_advice = fadvise(file, 0, None, Advice::DontNeed);
 }
 
 pub(crate) async fn list(directory: &Path) -> Result<Listing, DestinationError> {

@@ -90,9 +90,7 @@ pub(crate) fn watch_signals() -> io::Result<()> {
 
 /// Returns whether SIGHUP is ignored. A handler would override that.
 fn is_under_nohup() -> bool {
-    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let ignored = status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
-    ignored.is_some_and(|mask| mask & (1 << (Signal::HUP.as_raw() - 1)) != 0)
+    platform::signals::ignored().contains(&Signal::HUP)
 }
 
 fn clean_up_and_exit(kind: SignalKind) -> ! {

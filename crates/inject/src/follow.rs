@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use client::Client;
 use futures_util::future::join_all;
+use platform::children;
 use rustix::process::WaitOptions;
 use tokio::signal::unix::Signal;
 use tokio::task::JoinSet;
@@ -17,7 +18,7 @@ use tokio::time::{MissedTickBehavior, interval};
 
 use crate::file::Written;
 use crate::group::{FileGroup, Stage, UpdateError};
-use crate::{Changes, Snapshot, Template, children};
+use crate::{Changes, Snapshot, Template};
 
 /// Interval at which failures are retried and deleted files are noticed.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);

@@ -4,7 +4,6 @@
 //! and follows changes to the secrets. It does not print anything, and its errors never quote a value.
 
 mod changes;
-pub mod children;
 pub mod fetch;
 pub mod file;
 pub mod follow;

@@ -12,7 +12,7 @@ use std::fmt;
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use memmap2::{Advice, MmapMut};
+use memmap2::MmapMut;
 use parking_lot::{Mutex, MutexGuard};
 use subtle::ConstantTimeEq;
 use zeroize::Zeroize;
@@ -177,9 +177,7 @@ impl Pool {
     /// If the system is out of memory, like any other allocation.
     fn map_slab(&mut self) -> &'static mut [u8] {
         let slab = MmapMut::map_anon(SLAB_BYTES).expect("failed to map memory for keys");
-        // Ignore errors from kernels that do not support this advice. The process is non-dumpable anyway.
-        let _ = slab.advise(Advice::DontDump);
-        let _ = slab.advise(Advice::DontFork);
+        platform::hardening::conceal(&slab);
         match slab.lock() {
             Ok(()) => LOCKED_BYTES.fetch_add(SLAB_BYTES as u64, Ordering::Relaxed),
             Err(error) => {

@@ -17,7 +17,6 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use rotation::Failure;
 use rustls::pki_types::ServerName;
-use socket2::SockRef;
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UnixListener, UnixStream};
@@ -84,7 +83,7 @@ impl Upstream {
         socket.set_nodelay(true)?;
         // Otherwise the kernel could deliver stale data after a partition heals, long after another node has written a
         // newer value.
-        SockRef::from(&socket).set_tcp_user_timeout(Some(SESSION_IDLE_LIMIT))?;
+        platform::net::limit_retransmission(&socket, SESSION_IDLE_LIMIT)?;
         let bytes = if self.protocol == Protocol::MySql { MYSQL_BYTES } else { MAX_RESPONSE_BYTES };
         let received = ReceivedFlag::default();
         Ok((Box::new(received.track(metered(socket, bytes))), received))

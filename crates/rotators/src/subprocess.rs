@@ -50,7 +50,7 @@ pub struct ChildCommand {
 impl ChildCommand {
     /// Uses the running binary, even if its file has since been replaced.
     pub fn current_exe(argument: &str) -> Self {
-        Self { program: "/proc/self/exe".into(), arguments: vec![argument.into()] }
+        Self { program: platform::process::executable(), arguments: vec![argument.into()] }
     }
 }
 

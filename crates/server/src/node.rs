@@ -112,7 +112,7 @@ enum ExitReason {
 /// keys that libraries have left in it. Returns only on failure.
 fn reexec() -> anyhow::Error {
     let mut arguments = std::env::args_os();
-    let mut command = Command::new("/proc/self/exe");
+    let mut command = Command::new(platform::process::executable());
     if let Some(name) = arguments.next() {
         command.arg0(name);
     }

@@ -5,7 +5,6 @@
 
 use std::ffi::OsStr;
 use std::io;
-use std::os::linux::net::SocketAddrExt;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::time::Duration;
@@ -42,7 +41,7 @@ pub(crate) fn notify(state: ServiceState) {
 
 fn send(socket: &OsStr, state: ServiceState) -> io::Result<()> {
     let address = match socket.as_bytes().strip_prefix(b"@") {
-        Some(name) => SocketAddr::from_abstract_name(name)?,
+        Some(name) => platform::net::abstract_address(name)?,
         None => SocketAddr::from_pathname(socket)?,
     };
     let sender = UnixDatagram::unbound()?;
@@ -73,7 +72,7 @@ mod tests {
     #[test]
     fn abstract_socket_is_supported() {
         let name = format!("conclave-notify-{}", std::process::id());
-        let socket = UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(&name).unwrap()).unwrap();
+        let socket = UnixDatagram::bind_addr(&platform::net::abstract_address(name.as_bytes()).unwrap()).unwrap();
         send(OsStr::new(&format!("@{name}")), ServiceState::Stopping).unwrap();
         assert_eq!(receive(&socket), "STOPPING=1\nSTATUS=Stopping");
     }

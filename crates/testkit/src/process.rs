@@ -11,7 +11,7 @@ use anyhow::{Context, Result, bail};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-pub use chaos::machine::is_stopped;
+pub use platform::process::is_stopped;
 
 /// A `PATH` that contains `sh` on every machine.
 const SEARCH_PATH: &str = "/usr/local/bin:/usr/bin:/bin";

@@ -8,8 +8,8 @@ use cargo_metadata::{DependencyKind, Package};
 
 use crate::step::metadata;
 
-/// The crates that each crate may depend on. Every crate may use `types`, `tasks` and `atomic-file`, and the crates
-/// in [`UNRESTRICTED`] may use anything.
+/// The crates that each crate may depend on. Every crate may use `types`, `tasks`, `atomic-file` and `platform`, and
+/// the crates in [`UNRESTRICTED`] may use anything.
 const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("types", &[]),
     ("api", &[]),
@@ -62,6 +62,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("tasks", &[]),
     ("allocator", &[]),
     ("atomic-file", &[]),
+    ("platform", &[]),
     ("worst-case", &[]),
     ("console", &["api", "service", "net", "diff", "env-file", "expiry"]),
     ("client", &["proto", "dial"]),
@@ -146,7 +147,7 @@ fn crate_dependencies_are_allowed() {
             continue;
         };
         for other in dependency_names(package).filter(|other| ours.contains(other)) {
-            if !["types", "tasks", "atomic-file"].contains(&other) && !may_use.contains(&other) {
+            if !["types", "tasks", "atomic-file", "platform"].contains(&other) && !may_use.contains(&other) {
                 wrong.push(format!("{name} -> {other}"));
             }
         }

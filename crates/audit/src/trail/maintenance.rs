@@ -30,7 +30,7 @@ impl TrailCore {
     /// Runs maintenance passes until the trail is closed.
     pub(super) fn run_maintenance(&self) {
         // Serving requests takes priority over archiving.
-        if let Err(error) = rustix::process::nice(NICE) {
+        if let Err(error) = platform::thread::lower_priority(NICE) {
             tracing::debug!(%error, "cannot lower the priority of the audit maintenance thread");
         }
         let mut scrub = Scrub::new(Instant::now());

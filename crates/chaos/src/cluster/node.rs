@@ -11,12 +11,13 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 use futures_util::future::try_join_all;
 use parking_lot::MutexGuard;
+use platform::process::is_stopped;
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::replace::Replacement;
 use super::wait::Deadline;
 use super::{LocalCluster, Members, Node};
-use crate::machine::{Damage, is_stopped};
+use crate::machine::Damage;
 
 /// How long after the start of a fault a node may exit because of it. Covers the fault and the request drain period.
 const TOLERATED_EXIT_WINDOW: Duration = Duration::from_secs(60);

@@ -93,9 +93,7 @@ fn random_ports() -> impl Iterator<Item = u16> {
 
 /// Returns the larger of the port ranges below and above the ephemeral range.
 pub fn listening_ports() -> Range<u16> {
-    let outgoing = std::fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range").unwrap_or_default();
-    let mut bounds = outgoing.split_whitespace().filter_map(|bound| bound.parse::<u16>().ok());
-    let (first, last) = (bounds.next().unwrap_or(32_768), bounds.next().unwrap_or(60_999));
+    let (first, last) = platform::net::ephemeral_ports().into_inner();
     let (below, above) = (FIRST_PORT..first.max(FIRST_PORT), last.saturating_add(1).max(FIRST_PORT)..u16::MAX);
     match below.len().max(above.len()) {
         // The ephemeral range covers every candidate port.

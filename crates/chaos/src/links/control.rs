@@ -3,10 +3,9 @@
 //! A connection carries one JSON request and one JSON response, each terminated by the end of the stream. The socket
 //! is in a subdirectory that only its owner can enter.
 
-use std::fs::{self, DirBuilder, File};
+use std::fs::{self, DirBuilder};
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::Shutdown;
-use std::os::fd::AsRawFd;
 use std::os::unix::fs::DirBuilderExt;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
@@ -120,11 +119,9 @@ fn remove(dir: &Path) -> io::Result<()> {
     fs::remove_dir(dir).or_else(ignore_missing)
 }
 
-/// Calls `action` with a path to the socket that goes through a file descriptor, since a socket address is limited to
-/// 107 bytes and `dir` may be longer.
+/// Calls `action` with a short path to the socket, since `dir` may be too long for a socket address.
 fn with_socket_path<T>(dir: &Path, action: impl FnOnce(&Path) -> io::Result<T>) -> io::Result<T> {
-    let dir = File::open(dir)?;
-    action(Path::new(&format!("/proc/self/fd/{}/{SOCKET_FILE}", dir.as_raw_fd())))
+    platform::fs::with_short_path(dir, |dir| action(&dir.join(SOCKET_FILE)))
 }
 
 fn serve(listener: &UnixListener, links: &Weak<Links>) {

@@ -100,7 +100,7 @@ impl Machine {
     }
 
     /// Turns a pause into a suspension: the monotonic clock stands still until the process continues, while the wall
-    /// clock keeps running. The process must already [have stopped](super::is_stopped).
+    /// clock keeps running. The process must already [have stopped](platform::process::is_stopped).
     pub fn stop_monotonic_clock(&self) -> Result<()> {
         self.ensure_loaded()?;
         match self.field(MONOTONIC_LAG_NS)? {

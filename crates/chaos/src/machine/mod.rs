@@ -19,12 +19,10 @@ mod tests;
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::Write;
-use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 use anyhow::{Context, Result, ensure};
-use rustix::fs::{MemfdFlags, memfd_create};
 
 pub use self::control::{DiskCalls, DiskFault};
 pub use self::damage::Damage;
@@ -60,7 +58,7 @@ impl Machine {
         files::private_dir(&self.data_dir)?;
         self.prepare_control()?;
         let mut variables: Vec<(&'static str, OsString)> = vec![
-            ("LD_PRELOAD", format!("/proc/self/fd/{}", library()?.as_raw_fd()).into()),
+            ("LD_PRELOAD", platform::fs::descriptor_path(library()?).into()),
             ("CHAOS_ROOT", fs::canonicalize(&self.data_dir)?.into()),
             ("CHAOS_CONTROL", self.control_file().into()),
         ];
@@ -134,15 +132,6 @@ pub fn ensure_supported() -> Result<()> {
     library().map(drop)
 }
 
-/// Returns whether every thread of a process has stopped after SIGSTOP.
-pub fn is_stopped(pid: u32) -> bool {
-    let Ok(threads) = fs::read_dir(format!("/proc/{pid}/task")) else { return false };
-    threads.flatten().all(|thread| {
-        let stat = fs::read_to_string(thread.path().join("stat")).unwrap_or_default();
-        stat.rsplit_once(") ").is_some_and(|(_, rest)| rest.starts_with(['T', 't']))
-    })
-}
-
 /// Returns the library as a file in memory, which works even if `/tmp` is mounted `noexec`. Child processes inherit the
 /// descriptor, and a server still has it after it re-executes itself.
 fn library() -> Result<&'static File> {
@@ -154,8 +143,8 @@ fn library() -> Result<&'static File> {
         LIBRARY.starts_with(b"\x7fELF"),
         "this build cannot inject power, disk or clock faults; use one for 64-bit Linux with a dynamically linked glibc"
     );
-    let descriptor = memfd_create("conclave-faults", MemfdFlags::empty());
-    let mut file = File::from(descriptor.context("cannot create the library for power, disk and clock faults")?);
+    let mut file = platform::fs::memory_file("conclave-faults")
+        .context("cannot create the library for power, disk and clock faults")?;
     file.write_all(LIBRARY)?;
     Ok(FILE.get_or_init(|| file))
 }

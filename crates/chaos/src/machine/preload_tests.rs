@@ -5,6 +5,7 @@ use std::sync::{Condvar, Mutex};
 use std::time::{Duration, Instant};
 use std::{env, thread};
 
+use platform::process::is_stopped;
 use rustix::process::{Pid, Signal, getpid, kill_process};
 
 use super::*;

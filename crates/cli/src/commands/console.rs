@@ -45,8 +45,9 @@ pub(crate) fn run(
 
 /// Opens `link` with `BROWSER` or the desktop's default browser. Returns whether the browser started.
 fn open_browser(link: &str) -> bool {
-    let program =
-        std::env::var_os("BROWSER").filter(|program| !program.is_empty()).unwrap_or_else(|| "xdg-open".into());
+    let program = std::env::var_os("BROWSER")
+        .filter(|program| !program.is_empty())
+        .unwrap_or_else(|| platform::URL_OPENER.into());
     let is_web = link.starts_with("https://") || link.starts_with("http://");
     is_web
         && Command::new(program)

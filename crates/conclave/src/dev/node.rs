@@ -1,8 +1,6 @@
 //! Starts, probes and stops the process of a dev cluster node.
 
-use std::fs;
 use std::os::unix::process::CommandExt;
-use std::path::Path;
 use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 
@@ -48,14 +46,12 @@ pub(crate) fn spawn(layout: &Layout, entry: &mut NodeEntry, links: Option<&[Link
 /// Returns whether the PID in `nodes.json` is this node's running server. Checking the command line rules out reused
 /// PIDs as well as zombies, whose command line is empty.
 pub(crate) fn is_alive(layout: &Layout, entry: &NodeEntry) -> bool {
-    let Ok(command_line) = fs::read(format!("/proc/{}/cmdline", entry.pid)) else { return false };
-    let config = layout.node_config(NodeId(entry.id));
-    command_line.split(|b| *b == 0).any(|argument| argument == config.as_os_str().as_encoded_bytes())
+    platform::process::has_argument(entry.pid, layout.node_config(NodeId(entry.id)).as_os_str())
 }
 
 /// Returns whether the node is running but stopped by a signal.
 pub(crate) fn is_paused(layout: &Layout, entry: &NodeEntry) -> bool {
-    is_alive(layout, entry) && chaos::machine::is_stopped(entry.pid)
+    is_alive(layout, entry) && platform::process::is_stopped(entry.pid)
 }
 
 /// Kills a node if it is running, and waits until it has released its ports and locks.
@@ -119,7 +115,7 @@ pub(crate) async fn start_if_dead(
 /// has become a zombie.
 pub(crate) async fn wait_for_thread_exit(pid: u32) -> anyhow::Result<()> {
     let deadline = Instant::now() + EXIT_TIMEOUT;
-    while is_zombie(format!("/proc/{pid}/stat")) && has_live_threads(pid) {
+    while platform::process::is_exiting(pid) {
         anyhow::ensure!(
             Instant::now() < deadline,
             "process {pid} is still running after SIGKILL, and may be blocked on its disk: check the disk, then retry"
@@ -127,21 +123,6 @@ pub(crate) async fn wait_for_thread_exit(pid: u32) -> anyhow::Result<()> {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     Ok(())
-}
-
-fn has_live_threads(pid: u32) -> bool {
-    let threads = fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
-    threads.map(|thread| thread.path().join("stat")).any(|stat| stat.exists() && !is_zombie(stat))
-}
-
-fn is_zombie(stat: impl AsRef<Path>) -> bool {
-    has_state(stat, &['Z', 'X'])
-}
-
-/// Parses proc_pid_stat(5). The state follows the name, which is in parentheses and may contain any character.
-fn has_state(stat: impl AsRef<Path>, states: &[char]) -> bool {
-    let text = fs::read_to_string(stat).unwrap_or_default();
-    text.rsplit_once(')').is_some_and(|(_, rest)| rest.trim_start().starts_with(states))
 }
 
 /// Waits until the node accepts connections on both ports.

@@ -91,8 +91,7 @@ impl Owner {
     /// Runs this process's command line again as the owner, in place of this process. Returns only on failure.
     pub(crate) fn rerun_command(self) -> anyhow::Error {
         let mut arguments = env::args_os();
-        // Unlike the binary's path, this link does not depend on the owner's access to its directory.
-        let mut command = Command::new("/proc/self/exe");
+        let mut command = Command::new(platform::process::executable());
         let error =
             command.arg0(arguments.next().unwrap_or_default()).args(arguments).uid(self.user).gid(self.group).exec();
         anyhow::Error::new(error).context(format!("cannot run the command as user {}", user(self.user)))

@@ -81,7 +81,7 @@ async fn until_signal<T>(work: impl Future<Output = anyhow::Result<T>>) -> anyho
 }
 
 fn server_command(args: &ProvisionArgs, volume: &Volume) -> Command {
-    let mut command = Command::new("/proc/self/exe");
+    let mut command = Command::new(platform::process::executable());
     command.arg0("conclave").args(["server", "--config"]).arg(volume.node.config());
     command.env(KEYFILE_VARIABLE, &args.private_keyfile);
     command

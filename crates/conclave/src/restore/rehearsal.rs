@@ -25,8 +25,6 @@ use super::decrypt::RestoreInputs;
 use super::first_node::{RestoredCluster, RestoredNode};
 use super::former_members::probe_readiness;
 
-/// The running executable. This path remains valid after an upgrade replaces the file.
-const CURRENT_EXE: &str = "/proc/self/exe";
 /// How long the node may take to become ready. It must first load the whole state.
 const START_TIMEOUT: Duration = Duration::from_mins(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -91,7 +89,7 @@ fn loopback_args(args: &RestoreArgs, directory: &Path) -> anyhow::Result<Restore
 
 fn start(created: &RestoredNode, directory: &ScratchDir, log: &Path) -> anyhow::Result<Child> {
     let log = std::fs::File::create(log)?;
-    let mut server = Command::new(CURRENT_EXE);
+    let mut server = Command::new(platform::process::executable());
     // Clear the environment, which could override the configuration.
     server.args(["server", "--config"]).arg(&created.config).env_clear().kill_on_drop(true);
     server.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);

@@ -47,7 +47,7 @@ pub fn main() -> ExitCode {
 }
 
 fn serve() -> io::Result<()> {
-    harden()?;
+    platform::hardening::protect_memory()?;
     let mut responses = File::from(rustix::io::fcntl_dupfd_cloexec(rustix::stdio::stdout(), 3)?);
     rustix::stdio::dup2_stdout(rustix::stdio::stderr())?;
     let mut requests = io::stdin().lock();
@@ -62,13 +62,6 @@ fn serve() -> io::Result<()> {
         let response = handle_request(&mut token, &request).unwrap_or_else(|failure| failure.into_response());
         protocol::write_frame(&mut responses, &response.encode())?;
     }
-}
-
-fn harden() -> io::Result<()> {
-    use rustix::process::{DumpableBehavior, Resource, Rlimit, set_dumpable_behavior, setrlimit};
-    set_dumpable_behavior(DumpableBehavior::NotDumpable)?;
-    setrlimit(Resource::Core, Rlimit { current: Some(0), maximum: Some(0) })?;
-    Ok(())
 }
 
 fn handle_request(token: &mut Option<Token>, request: &Request<'_>) -> Result<HelperResponse, Failure> {

@@ -13,8 +13,6 @@ use crate::{Pkcs11, Pkcs11Config, ProviderError};
 const TOKEN_TIMEOUT_S: RangeInclusive<u64> = 1..=600;
 /// The maximum number of environment variables passed to the PKCS#11 library.
 const MAX_TOKEN_VARIABLES: usize = 64;
-/// The running executable. This path remains valid after an upgrade replaces the file.
-const CURRENT_EXE: &str = "/proc/self/exe";
 
 /// Hidden subcommand that loads a PKCS#11 library in a child process.
 pub const PKCS11_HELPER: &str = "pkcs11-helper";
@@ -78,7 +76,7 @@ impl Token {
     /// Returns [`ProviderError::Label`] if a label is invalid.
     pub fn provider(&self) -> Result<Pkcs11, ProviderError> {
         Pkcs11::new(Pkcs11Config {
-            helper: CURRENT_EXE.into(),
+            helper: platform::process::executable(),
             helper_arguments: vec![PKCS11_HELPER.into()],
             module: self.module.clone(),
             token: self.token.clone(),

@@ -31,12 +31,10 @@ pub fn main() -> ExitCode {
 }
 
 fn harden() -> io::Result<()> {
-    use rustix::process::{DumpableBehavior, Signal, set_dumpable_behavior, set_parent_process_death_signal};
     // A busy driver would not notice that its input has closed. If the parent died before this call, the input is
     // already closed.
-    set_parent_process_death_signal(Some(Signal::KILL))?;
-    // This also disables core dumps.
-    set_dumpable_behavior(DumpableBehavior::NotDumpable)?;
+    platform::children::die_with_parent()?;
+    platform::hardening::protect_memory()?;
     // A driver's panic message may quote the server or contain a password.
     std::panic::set_hook(Box::new(|panic| {
         let location = panic.location().map(ToString::to_string).unwrap_or_default();

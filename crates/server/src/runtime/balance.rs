@@ -86,7 +86,7 @@ impl Clocks {
         Self {
             at: Instant::now(),
             main_running: cpu_time(ClockId::ThreadCPUTime),
-            main_waiting: run_queue_time().unwrap_or_default(),
+            main_waiting: platform::thread::run_queue_time().unwrap_or_default(),
             process_running: cpu_time(ClockId::ProcessCPUTime),
         }
     }
@@ -99,12 +99,6 @@ impl Clocks {
             process_running: share(self.process_running, earlier.process_running),
         }
     }
-}
-
-/// Returns how long the calling thread has waited for a core, or `None` if the kernel does not report it.
-fn run_queue_time() -> Option<Duration> {
-    let statistics = std::fs::read_to_string("/proc/thread-self/schedstat").ok()?;
-    statistics.split_whitespace().nth(1)?.parse().ok().map(Duration::from_nanos)
 }
 
 #[cfg(test)]

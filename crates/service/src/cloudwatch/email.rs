@@ -75,7 +75,7 @@ impl Mailer {
         let from: Address = from.parse().map_err(|_| "from: expected an email address such as conclave@example.com")?;
         let ehlo_name = match ehlo_name {
             Some(name) => client_id(&name).ok_or("ehlo_name: expected a host name or an IP address")?,
-            None => default_client_id(std::fs::read_to_string("/proc/sys/kernel/hostname").ok().as_deref(), &from),
+            None => default_client_id(platform::net::host_name().as_deref(), &from),
         };
         Ok(Self { relay: Relay { host, port, tls, authorities, ehlo_name }, credentials, from, domains })
     }

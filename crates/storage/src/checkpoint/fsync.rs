@@ -152,15 +152,11 @@ pub(super) fn summarize_tree(directory: &Path, before_read: fn(&Path)) -> io::Re
 }
 
 /// Asks the kernel to read the file from the disk next time, because the page cache would hide damage.
-#[cfg(target_os = "linux")]
 pub(crate) fn evict_from_cache(path: &Path) {
     if let Ok(file) = File::open(path) {
-        let _advisory = rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed);
+        platform::fs::drop_page_cache(&file);
     }
 }
-
-#[cfg(not(target_os = "linux"))]
-pub(crate) fn evict_from_cache(_path: &Path) {}
 
 fn create_file(path: &Path) -> io::Result<File> {
     OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(path)

@@ -36,11 +36,11 @@ struct Program {
 
 impl Children {
     pub(super) fn new() -> anyhow::Result<Self> {
-        process::set_child_subreaper(Some(process::getpid())).context(
+        platform::children::adopt_orphans().context(
             "cannot supervise the program's child processes: \
             prctl(PR_SET_CHILD_SUBREAPER) failed",
         )?;
-        Ok(Self { program: None, previous: None, was_interrupted: false, inherited: own_children() })
+        Ok(Self { program: None, previous: None, was_interrupted: false, inherited: platform::children::list() })
     }
 
     /// Starts the program. Call this on the main thread: the program is killed when the calling thread exits.
@@ -88,7 +88,8 @@ impl Children {
     /// the shell waits for.
     pub(super) fn reap(&mut self) -> Option<u8> {
         let mut code = None;
-        while let Some((pid, status)) = inject::children::next_status(WaitOptions::UNTRACED | WaitOptions::CONTINUED) {
+        while let Some((pid, status)) = platform::children::next_status(WaitOptions::UNTRACED | WaitOptions::CONTINUED)
+        {
             let program = self.program.as_mut().filter(|program| program.pid == pid);
             if status.stopped() || status.continued() {
                 if let Some(program) = program {
@@ -121,9 +122,9 @@ impl Children {
 
     /// Returns the children that came from the program. Their IDs cannot be reused until they are reaped.
     pub(super) fn remaining(&self) -> Vec<Pid> {
-        own_children()
+        platform::children::list()
             .into_iter()
-            .filter(|pid| !self.inherited.contains(pid) && inject::children::is_own(*pid))
+            .filter(|pid| !self.inherited.contains(pid) && platform::children::is_own(*pid))
             .collect()
     }
 }
@@ -141,19 +142,4 @@ impl Program {
 /// Sends a signal. Returns false if that is not permitted, as for a process that has changed its user.
 pub(super) fn send(pid: Pid, signal: Signal) -> bool {
     process::kill_process(pid, signal).is_ok()
-}
-
-fn own_children() -> Vec<Pid> {
-    let own = std::process::id().to_string();
-    // The IDs are meaningless if `/proc` belongs to another PID namespace.
-    if !fs::read_link("/proc/self").is_ok_and(|link| link.as_os_str() == own.as_str()) {
-        return Vec::new();
-    }
-    let child = |entry: fs::DirEntry| {
-        let pid = Pid::from_raw(entry.file_name().to_str()?.parse().ok()?)?;
-        let stat = fs::read(entry.path().join("stat")).ok()?;
-        // The state and the parent follow the command name, which ends at the last parenthesis.
-        (String::from_utf8_lossy(&stat).rsplit_once(") ")?.1.split(' ').nth(1)? == own).then_some(pid)
-    };
-    fs::read_dir("/proc").into_iter().flatten().flatten().filter_map(child).collect()
 }

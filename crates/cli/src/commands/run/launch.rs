@@ -11,7 +11,7 @@ use std::process::{Command, ExitCode};
 use std::{env, io};
 
 use rustix::fs::{Access, access};
-use rustix::process::{self, Pid, Signal};
+use rustix::process::{self, Pid};
 
 use super::environment::Environment;
 use super::{NOT_EXECUTABLE, NOT_FOUND, NOT_STARTED, RunArgs, fail};
@@ -32,7 +32,7 @@ pub(super) fn exec(args: &RunArgs, environment: &Environment, output: Output) ->
 
 /// Returns the command that starts the program as a child that dies with the calling thread.
 pub(super) fn supervised(args: &RunArgs, environment: &Environment) -> Command {
-    let mut command = Command::new("/proc/self/exe");
+    let mut command = Command::new(platform::process::executable());
     let mode = if args.only { ONLY } else { INHERIT };
     command.args(["run", SUPERVISED_BY, &std::process::id().to_string(), mode]).args(&args.command);
     command
@@ -47,8 +47,8 @@ pub(crate) fn exec_if_supervised() -> Option<ExitCode> {
     if run != "run" || option != SUPERVISED_BY {
         return None;
     }
-    let is_tied = process::set_parent_process_death_signal(Some(Signal::KILL)).is_ok()
-        && *supervisor == *Pid::as_raw(process::getppid()).to_string();
+    let is_tied =
+        platform::children::die_with_parent().is_ok() && *supervisor == *Pid::as_raw(process::getppid()).to_string();
     if !is_tied {
         return Some(ExitCode::from(NOT_STARTED));
     }

@@ -15,7 +15,6 @@ use anyhow::Context;
 use clap::{ArgGroup, Args, ValueEnum};
 use inject::Reference;
 use inject::variables::Naming;
-use rustix::process::{DumpableBehavior, set_dumpable_behavior};
 
 use self::environment::Plan;
 pub(crate) use self::launch::exec_if_supervised;
@@ -110,8 +109,7 @@ pub(crate) fn run(args: &RunArgs, output: Output) -> ExitCode {
 }
 
 fn start(args: &RunArgs, output: Output) -> anyhow::Result<ExitCode> {
-    // Unlike a resource limit, this does not carry over to the program.
-    set_dumpable_behavior(DumpableBehavior::NotDumpable).context("cannot disable core dumps")?;
+    platform::hardening::protect_memory_until_exec().context("cannot disable core dumps")?;
     let plan = Plan::new(args)?;
     block_on(async {
         let client = connect(&args.connection)?;

@@ -3,7 +3,6 @@
 use std::io;
 
 use rustix::process::{Pid, Signal};
-use rustix_libc_wrappers::process::SignalExt;
 use signal_hook::iterator::SignalsInfo;
 use signal_hook::iterator::exfiltrator::WithOrigin;
 use signal_hook::low_level::siginfo::{Cause, Origin};
@@ -42,21 +41,21 @@ pub(super) struct Received {
 
 impl Received {
     fn new(origin: &Origin) -> Option<Self> {
-        let signal = Signal::from_raw(origin.signal)?;
+        let signal = platform::signals::from_number(origin.signal)?;
         let is_for_group = match signal {
             Signal::INT | Signal::QUIT | Signal::WINCH => true,
             // A hangup goes to the session leader alone, and to the foreground group when the leader exits.
-            Signal::HUP => !is_session_leader(),
+            Signal::HUP => !platform::process::is_session_leader(),
             _ => JOB_CONTROL.contains(&signal),
         };
         let sender = origin.process.and_then(|process| Pid::from_raw(process.pid));
         Some(Self { signal, sender, is_from_terminal: is_for_group && origin.cause == Cause::Kernel })
     }
 
-    /// Returns whether the signal usually asks a program to exit. systemd's containers stop with `SIGRTMIN+3`.
+    /// Returns whether the signal usually asks a program to exit.
     pub(super) fn requests_exit(self) -> bool {
-        [Signal::TERM, Signal::INT, Signal::QUIT, Signal::POWER].contains(&self.signal)
-            || Some(self.signal) == Signal::rt(3)
+        [Signal::TERM, Signal::INT, Signal::QUIT].contains(&self.signal)
+            || platform::signals::stops_container(self.signal)
     }
 }
 
@@ -64,10 +63,9 @@ pub(super) struct Signals(mpsc::Receiver<Received>);
 
 impl Signals {
     pub(super) fn new() -> io::Result<Self> {
-        let ignored = ignored_mask();
-        let is_ignored = |signal: &Signal| ignored >> (signal.as_raw() - 1) & 1 == 1;
-        let handled = (1..=Signal::rt_max().as_raw()).filter_map(Signal::from_raw).filter(|signal| {
-            ALWAYS_HANDLED.contains(signal) || !(NEVER_HANDLED.contains(signal) || is_ignored(signal))
+        let ignored = platform::signals::ignored();
+        let handled = platform::signals::all().filter(|signal| {
+            ALWAYS_HANDLED.contains(signal) || !(NEVER_HANDLED.contains(signal) || ignored.contains(signal))
         });
         let mut signals = SignalsInfo::<WithOrigin>::new(handled.map(Signal::as_raw))?;
         let (sender, receiver) = mpsc::channel(QUEUE_LENGTH);
@@ -85,17 +83,4 @@ impl Signals {
             None => std::future::pending().await,
         }
     }
-}
-
-/// rustix's `getsid` cannot represent a session that is outside this PID namespace.
-fn is_session_leader() -> bool {
-    let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
-    // The session is the fourth field after the command name, which ends at the last parenthesis.
-    stat.rsplit_once(") ").is_some_and(|(start, rest)| start.split(' ').next() == rest.split(' ').nth(3))
-}
-
-/// Returns a mask with one bit for each signal that this process ignores, starting at signal 1.
-fn ignored_mask() -> u128 {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    status.lines().find_map(|line| u128::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok()).unwrap_or(0)
 }

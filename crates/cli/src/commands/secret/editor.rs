@@ -13,9 +13,6 @@ use zeroize::Zeroizing;
 
 use crate::connection::Environment;
 
-/// The `statfs` type of tmpfs.
-const TMPFS_MAGIC: rustix::fs::FsWord = 0x0102_1994;
-
 /// Keeps Vim and Neovim from writing swap, backup and undo files, and registers to the history file. `-c` runs after
 /// the user's configuration.
 const VIM_OPTIONS: &[&str] = &["-n", "-i", "NONE", "-c", "set nobackup nowritebackup noundofile noswapfile nomodeline"];
@@ -37,7 +34,7 @@ pub(super) struct Draft {
 impl Draft {
     pub(super) fn create(text: &str, is_json: bool, on_disk: bool) -> anyhow::Result<Self> {
         let candidates = Environment::from_process().path("XDG_RUNTIME_DIR").into_iter().chain(["/dev/shm".into()]);
-        let in_memory = candidates.filter(|path| rustix::fs::statfs(path).is_ok_and(|it| it.f_type == TMPFS_MAGIC));
+        let in_memory = candidates.filter(|path| platform::fs::is_in_memory(path));
         let mut builder = tempfile::Builder::new();
         builder.prefix("conclave-edit-").permissions(Permissions::from_mode(0o700));
         let mut parents = in_memory.chain(on_disk.then(std::env::temp_dir));

@@ -8,7 +8,7 @@ use net::{FetchRequest, Trust};
 use serde_json::Value;
 use tokio::process::Command;
 
-use super::part::{CURRENT_EXE, MAX_PART_BYTES, Part};
+use super::part::{MAX_PART_BYTES, Part};
 use crate::connection::{Connection, ConnectionOptions};
 use crate::input::read_certificates;
 
@@ -46,7 +46,7 @@ async fn run(name: &str, words: &str, options: &ConnectionOptions) -> Part {
     let paths =
         [("--ca", ca), ("--cert", cert), ("--key", key)].map(|(flag, path)| (flag, path.as_ref().map(OsStr::new)));
     let given = texts.into_iter().chain(paths).filter_map(|(flag, value)| Some([OsStr::new(flag), value?]));
-    let mut command = Command::new(CURRENT_EXE);
+    let mut command = Command::new(platform::process::executable());
     command.args(words.split(' ')).args(["--output", "json"]).args(given.flatten());
     Part::from_command(&format!("cluster/{name}.json"), &format!("conclave {words}"), &mut command).await
 }

@@ -14,7 +14,7 @@ use files::validity::date;
 use tokio::process::Command;
 use toml::Table;
 
-use super::part::{CURRENT_EXE, MAX_PART_BYTES, Part, tail};
+use super::part::{MAX_PART_BYTES, Part, tail};
 use super::redact::Redactor;
 
 const MAX_LISTED_FILES: usize = 5_000;
@@ -93,7 +93,7 @@ async fn check(config: &Path, data_dir: Option<&Path>, uses_token: bool) -> Part
     if uses_token {
         return Part::new(name, source, Err(anyhow!("skipped, because it would use one of the token's PIN attempts")));
     }
-    let mut command = Command::new(CURRENT_EXE);
+    let mut command = Command::new(platform::process::executable());
     command.args(["server", "--check", "--output", "text", "--config"]).arg(config);
     if let Some(owner) = data_dir.and_then(|dir| dir.metadata().ok()).filter(|it| effective_uid() == 0 && it.uid() != 0)
     {

@@ -6,8 +6,6 @@ use std::time::Duration;
 use anyhow::Context;
 use tokio::process::Command;
 
-/// The running executable. This path remains valid after an upgrade replaces the file.
-pub(super) const CURRENT_EXE: &str = "/proc/self/exe";
 /// Only the end of a longer log or output is included.
 pub(super) const MAX_PART_BYTES: usize = 8 << 20;
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(45);

@@ -1,0 +1,37 @@
+//! Files in memory, the page cache, and paths through descriptors.
+
+use std::fs::File;
+use std::io;
+use std::os::fd::AsRawFd;
+use std::path::{Path, PathBuf};
+
+use rustix::fs::{Advice, FsWord, MemfdFlags, fadvise, memfd_create, statfs};
+
+/// The `statfs` type of tmpfs.
+const TMPFS_MAGIC: FsWord = 0x0102_1994;
+
+/// Asks the kernel to read the file from the disk next time.
+pub fn drop_page_cache(file: &File) {
+    let _only_advice = fadvise(file, 0, None, Advice::DontNeed);
+}
+
+/// Returns whether `path` is known to be on a tmpfs.
+pub fn is_in_memory(path: &Path) -> bool {
+    statfs(path).is_ok_and(|status| status.f_type == TMPFS_MAGIC)
+}
+
+/// Creates an anonymous file in memory. Child processes inherit its descriptor.
+pub fn memory_file(name: &str) -> io::Result<File> {
+    Ok(memfd_create(name, MemfdFlags::empty())?.into())
+}
+
+/// Returns a path to an open file. It is valid in every process that has the descriptor.
+pub fn descriptor_path(file: &File) -> PathBuf {
+    format!("/proc/self/fd/{}", file.as_raw_fd()).into()
+}
+
+/// Calls `action` with an alias of `dir` that fits into a socket address, which holds about 100 bytes.
+pub fn with_short_path<T>(dir: &Path, action: impl FnOnce(&Path) -> io::Result<T>) -> io::Result<T> {
+    let dir = File::open(dir)?;
+    action(&descriptor_path(&dir))
+}

@@ -1,0 +1,13 @@
+//! The implementation for Linux.
+
+pub mod children;
+pub mod fs;
+pub mod hardening;
+pub mod memory;
+pub mod net;
+pub mod process;
+pub mod signals;
+pub mod thread;
+
+/// The program that opens a URL in the default browser.
+pub const URL_OPENER: &str = "xdg-open";
