@@ -33,6 +33,9 @@ pub(crate) fn log_pending_warnings() {
 /// permitted, and raises the open file limit.
 pub fn process(name: &str) {
     platform::process::set_name(name);
+    if let Some(warning) = platform::Limitation::Node.warning() {
+        defer_warning(warning.to_owned());
+    }
     if let Err(error) = platform::hardening::protect_memory() {
         defer_warning(format!("cannot disable core dumps and debugger attachment: {error}"));
     }
@@ -66,7 +69,7 @@ fn raise_open_file_limit() {
     if limit.current.is_none_or(|current| current >= wanted) {
         return;
     }
-    let allowed = limit.maximum.map_or(wanted, |maximum| maximum.min(wanted));
+    let allowed = limit.maximum.unwrap_or(platform::MAX_OPEN_FILES).min(wanted).max(limit.current.unwrap_or(0));
     if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: Some(allowed), maximum: limit.maximum }) {
         defer_warning(format!("cannot raise the limit on open files: {error}"));
     }

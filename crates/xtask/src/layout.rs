@@ -22,6 +22,24 @@ fn product_uses_no_test_only_clients() {
     assert!(found.is_empty(), "{found:#?}");
 }
 
+/// A path in `/proc` passes the type check for macOS, and fails only at run time.
+#[test]
+fn only_the_platform_crate_uses_proc() {
+    // A support bundle reports each file that it cannot read.
+    let exempt = ["crates/platform", "crates/bench", "crates/worst-case", "crates/xtask", "test", "support_bundle"];
+    let uses_proc = |text: String| {
+        let mut code = text.lines().take_while(|line| *line != "mod tests {");
+        code.any(|line| line.contains("\"/proc") || line.contains("\"/sys/"))
+    };
+    let mut found = source_files().unwrap();
+    found.retain(|file| {
+        let path = file.to_string_lossy();
+        let is_product = path.contains("/src/") && path.ends_with(".rs") && !exempt.iter().any(|it| path.contains(it));
+        is_product && fs::read_to_string(root().join(file)).is_ok_and(uses_proc)
+    });
+    assert!(found.is_empty(), "{found:#?}");
+}
+
 #[test]
 fn top_level_has_only_allowed_entries() {
     let agreed = ["Cargo.toml", "Cargo.lock", "LICENSE", "README.md", "crates", "deploy", "proto", "target", "tests"];

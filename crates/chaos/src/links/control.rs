@@ -94,8 +94,10 @@ impl ControlClient {
     fn call(&self, request: &Request) -> Result<Vec<Link>> {
         let exchange = || -> Result<Response> {
             let stream = with_socket_path(&self.dir, |path| UnixStream::connect(path))?;
+            // macOS rejects socket options once the server has responded and closed the connection.
+            stream.set_read_timeout(Some(RESPONSE_TIMEOUT))?;
             send(&stream, request)?;
-            receive(&stream, RESPONSE_TIMEOUT)
+            receive(&stream)
         };
         exchange().context("`conclave dev` did not respond; it may be suspended")?.map_err(|error| anyhow!(error))
     }
@@ -136,7 +138,8 @@ fn serve(listener: &UnixListener, links: &Weak<Links>) {
 }
 
 fn respond(stream: &UnixStream, links: &Links) -> Response {
-    let request: Request = receive(stream, REQUEST_TIMEOUT).map_err(|error| format!("invalid request: {error}"))?;
+    stream.set_read_timeout(Some(REQUEST_TIMEOUT)).map_err(|error| error.to_string())?;
+    let request: Request = receive(stream).map_err(|error| format!("invalid request: {error}"))?;
     request.map_or(Ok(()), |change| links.apply(&change)).map_err(|error| error.to_string())?;
     Ok(links.list())
 }
@@ -147,8 +150,7 @@ fn send(mut stream: &UnixStream, message: &impl Serialize) -> Result<()> {
     Ok(stream.shutdown(Shutdown::Write)?)
 }
 
-fn receive<T: DeserializeOwned>(stream: &UnixStream, timeout: Duration) -> Result<T> {
-    stream.set_read_timeout(Some(timeout))?;
+fn receive<T: DeserializeOwned>(stream: &UnixStream) -> Result<T> {
     let mut bytes = Vec::new();
     stream.take(MAX_MESSAGE_BYTES).read_to_end(&mut bytes)?;
     Ok(serde_json::from_slice(&bytes)?)

@@ -72,6 +72,9 @@ async fn print_status(address: SocketAddr, output: Output) -> anyhow::Result<()>
 
 fn serve(mut config: Config, options: ConnectionOptions, output: Output) -> anyhow::Result<()> {
     agent::init_logging();
+    if let Some(warning) = platform::Limitation::Memory.warning() {
+        warn(warning);
+    }
     warn_about_aws_token(&config);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let result = runtime.block_on(async {

@@ -159,8 +159,8 @@ impl DevCluster {
             });
             // A failed read is retried on the next poll.
             for entry in self.layout.read_nodes().unwrap_or_default() {
-                let is_alive = node::is_alive(&self.layout, &entry);
                 let is_child = |pid| self.children.iter().any(|(_, child)| child.id() == pid);
+                let is_alive = is_child(entry.pid) || node::is_alive(&self.layout, &entry);
                 let (pid, lived) = seen.insert(entry.id, (entry.pid, is_alive)).unwrap_or((entry.pid, is_alive));
                 if lived && (pid != entry.pid || !is_alive) && !is_child(pid) {
                     report_exit(&self.layout, entry.id, "");

@@ -34,6 +34,7 @@ use self::options::DevOptions;
 /// Runs `dev` or one of its subcommands.
 pub(crate) fn run(args: DevArgs, output: Output) -> anyhow::Result<()> {
     hide_secret(&args)?;
+    platform::process::check_can_inspect().context("cannot determine which nodes are running")?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     match args.command {
         Some(DevCommand::RestartNode { id }) => {
@@ -81,6 +82,9 @@ fn without_secret(mut arguments: impl Iterator<Item = OsString>) -> Option<Vec<O
 async fn run_cluster(args: DevArgs) -> anyhow::Result<()> {
     // Install the handlers first, so that an early signal stops any nodes that have already started.
     let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+    if let Some(warning) = platform::Limitation::Node.warning() {
+        cli::output::warn(warning);
+    }
     let temporary = match args.data_dir {
         Some(_) => None,
         None => Some(tempfile::Builder::new().prefix("conclave-dev-").tempdir()?),

@@ -1,8 +1,8 @@
 //! The identity of this process, and the state of others.
 
 use std::ffi::OsStr;
-use std::fs;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 /// Returns a path that executes the running binary. Unlike [`std::env::current_exe`], it remains valid after an upgrade
 /// replaces the file, and needs no access to the file's directory.
@@ -20,6 +20,13 @@ pub fn is_session_leader() -> bool {
     let stat = fs::read_to_string("/proc/self/stat").unwrap_or_default();
     // The session is the fourth field after the command name, which ends at the last parenthesis.
     stat.rsplit_once(") ").is_some_and(|(start, rest)| start.split(' ').next() == rest.split(' ').nth(3))
+}
+
+/// Fails if processes cannot be inspected. They would all appear to have exited.
+pub fn check_can_inspect() -> io::Result<()> {
+    fs::metadata("/proc/self/cmdline")
+        .map(drop)
+        .map_err(|error| io::Error::other(format!("cannot read /proc: {error}")))
 }
 
 /// Returns whether a process is running with this argument. A zombie has no arguments.

@@ -16,6 +16,11 @@ pub fn stops_container(signal: Signal) -> bool {
     signal == Signal::POWER || Some(signal) == Signal::rt(3)
 }
 
+/// Returns whether the terminal sent a signal of a kind that it can send.
+pub fn is_from_terminal(is_from_kernel: bool) -> bool {
+    is_from_kernel
+}
+
 /// Returns the signals that this process ignores.
 pub fn ignored() -> Vec<Signal> {
     let mask = ignored_mask();

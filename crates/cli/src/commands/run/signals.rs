@@ -49,7 +49,8 @@ impl Received {
             _ => JOB_CONTROL.contains(&signal),
         };
         let sender = origin.process.and_then(|process| Pid::from_raw(process.pid));
-        Some(Self { signal, sender, is_from_terminal: is_for_group && origin.cause == Cause::Kernel })
+        let is_from_terminal = is_for_group && platform::signals::is_from_terminal(origin.cause == Cause::Kernel);
+        Some(Self { signal, sender, is_from_terminal })
     }
 
     /// Returns whether the signal usually asks a program to exit.

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use client::Client;
+use platform::Limitation;
 use rustix::process::{Pid, Signal};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -28,6 +29,7 @@ pub(super) async fn supervise(
     plan: &Plan,
     environment: Environment,
 ) -> anyhow::Result<ExitCode> {
+    [Limitation::Memory, Limitation::Supervision].into_iter().filter_map(Limitation::warning).for_each(warn);
     let (sender, receiver) = watch::channel(environment.clone());
     let supervisor = Supervisor {
         signals: Signals::new()?,
