@@ -56,7 +56,7 @@ enum Task {
     Generate,
     /// Run the formatter, the linters and all tests
     Ci(check::CheckArgs),
-    /// Run the checks that CI leaves out: the upgrade test, `prove` and the fuzz targets
+    /// Run the checks that CI leaves out, such as the upgrade test and other platforms
     ReleaseCheck(release_check::ReleaseCheckArgs),
     /// Benchmark a local cluster and compare it with etcd
     Bench(bench::BenchArgs),

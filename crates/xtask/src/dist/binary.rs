@@ -1,13 +1,12 @@
 //! Builds a binary that runs on older distributions, by linking it against glibc 2.28 instead of the host's.
 
-use std::env;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 
 use super::release::{DATE_VARIABLE, RUST_TARGET, Release};
 use crate::provision;
-use crate::step::{Step, root, target};
+use crate::step::{Step, cargo_home, root, target};
 
 /// The oldest supported glibc, which RHEL 8 ships.
 pub(super) const GLIBC: &str = "2.28";
@@ -41,11 +40,6 @@ pub(super) fn build(dir: &Path) -> Result<PathBuf> {
     let binary = dir.join("dist/conclave");
     Requirements::of(&binary)?.ensure_portable()?;
     Ok(binary)
-}
-
-fn cargo_home() -> Result<PathBuf> {
-    let home = env::var_os("CARGO_HOME").map(PathBuf::from).or_else(|| Some(env::home_dir()?.join(".cargo")));
-    home.context("cannot find Cargo's home directory; set CARGO_HOME")
 }
 
 /// Copies a binary into the release, with its debug symbols in a separate file where backtraces can find them.

@@ -158,3 +158,20 @@ fn create_output_dir(chosen: Option<&Path>) -> Result<PathBuf> {
     fs::create_dir(&dir).with_context(|| format!("cannot create the directory {}", dir.display()))?;
     Ok(dir)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::release::{RUST_TARGET, VERSION};
+    use super::*;
+
+    /// `release-check platforms` also runs this test on an emulated arm64 machine.
+    #[test]
+    fn artifacts_are_named_after_the_architecture() {
+        let machine = std::env::consts::ARCH;
+        let expected = machine.replace("x86_64", "amd64").replace("aarch64", "arm64");
+        assert_eq!(RUST_TARGET, format!("{machine}-unknown-linux-gnu"));
+        assert_eq!(bundle::name(), format!("conclave-{VERSION}-bundle-{expected}"));
+        assert_eq!(image::file_name(), format!("conclave-{VERSION}-image-{expected}.tar"));
+        assert_eq!(sbom::file_name(), format!("conclave-{VERSION}-{expected}.cdx.json"));
+    }
+}

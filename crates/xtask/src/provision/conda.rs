@@ -26,6 +26,15 @@ pub(crate) fn portable_compiler(target: &Path, glibc: &str) -> Result<PathBuf> {
     Ok(compiler)
 }
 
+/// Returns the `bin` directory of the oldest supported Rust, with the standard libraries of `platforms`.
+pub(crate) fn minimum_rust(target: &Path, platforms: &[&str]) -> Result<PathBuf> {
+    let version = concat!(env!("CARGO_PKG_RUST_VERSION"), ".0");
+    let mut packages = vec![format!("rust={version}")];
+    packages.extend(platforms.iter().map(|platform| format!("rust-std-{platform}={version}")));
+    let packages: Vec<&str> = packages.iter().map(String::as_str).collect();
+    Ok(install(target, &packages)?.join("bin"))
+}
+
 /// Returns whether `packages` are installed or can be.
 pub(super) fn can_provide(target: &Path, packages: &[&str]) -> bool {
     on_path("micromamba").is_some() || is_installed(&prefix(target, packages), &packages.join(" "))

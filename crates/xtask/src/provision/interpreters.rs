@@ -43,6 +43,21 @@ pub(super) fn python_environment(target: &Path, base: &Path) -> Result<PathBuf> 
     Ok(interpreter)
 }
 
+/// Returns the interpreter of a virtual environment that can install the client library and run it under gunicorn. The
+/// packages are the newest that support `base`, as a user would get them.
+pub(crate) fn gunicorn_environment(target: &Path, base: &Path) -> Result<PathBuf> {
+    let packages = ["flit_core<5", "grpcio", "gunicorn[gevent]", "protobuf"];
+    let version = Step::new("python", base).args(["--version"]).output()?;
+    let directory = target.join("tools/gunicorn").join(version.replace(' ', "-"));
+    let interpreter = directory.join("bin/python");
+    install_once(&directory, &packages.join(" "), || {
+        Step::new("python environment", base).args(["-m", "venv"]).args([&directory]).run()?;
+        let pip = Step::new("python packages", &interpreter).args(["-m", "pip", "install", "--only-binary=:all:"]);
+        pip.args(["--disable-pip-version-check"]).args(packages).run()
+    })?;
+    Ok(interpreter)
+}
+
 /// Returns the installed Node.js if it is recent enough and has npm.
 pub(super) fn system_node() -> Option<PathBuf> {
     let node = on_path("npm").and(on_path("node"))?;

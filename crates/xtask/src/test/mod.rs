@@ -89,6 +89,15 @@ impl Plan {
         result
     }
 
+    /// Runs the selected cluster tests with another source for one tool, and with an environment variable.
+    pub(crate) fn run_variant(&self, replacement: (&str, Source), variable: &'static str, value: &str) -> Result<()> {
+        let nextest = nextest::find(&self.target)?;
+        let tools = self.install_tools(Some(replacement))?;
+        self.build()?;
+        let step = self.nextest(&nextest, &tools, &nextest::filterset(&self.selection.included))?;
+        step.env(variable, value).args(["--run-ignored=only"]).run()
+    }
+
     fn check_prerequisites(&mut self) -> Result<()> {
         // A privilege cannot be installed, so its absence is reported but is not an error.
         for tool in self.selection.tools() {

@@ -63,6 +63,9 @@ impl Gunicorn {
         let directory = TempDir::new().unwrap();
         let program = cluster.python(&["-m", "gunicorn", "--preload", "--bind", "unix:socket", "--timeout", "0"]);
         let program = program.unwrap().args(["--workers", &WORKERS.to_string(), "--pythonpath", &script("library")]);
+        // `cargo xtask release-check python` sets this variable.
+        let worker = std::env::var("CONCLAVE_TEST_GUNICORN_WORKER").unwrap_or_else(|_| "sync".to_owned());
+        let program = program.args(["--worker-class", &worker]);
         let program = program.args(["wsgi_app"]).envs([("PYTHONPATH", library)]).in_directory(directory.path());
         Self { process: program.command().process_group(0).spawn().unwrap(), directory }
     }

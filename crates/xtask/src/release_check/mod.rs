@@ -1,11 +1,14 @@
 //! `cargo xtask release-check`: runs the checks that take too long for CI.
 
+mod platforms;
+mod python;
+
 use anyhow::{Result, ensure};
 use clap::{Args, ValueEnum};
 
 use crate::step::print_status;
 use crate::test::{Plan, Scope, TestArgs, UPGRADE_TEST};
-use crate::{fuzz, previous_release, prove};
+use crate::{check, fuzz, previous_release, prove};
 
 #[derive(Debug, Args)]
 pub(crate) struct ReleaseCheckArgs {
@@ -15,15 +18,21 @@ pub(crate) struct ReleaseCheckArgs {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Part {
+    /// Look the dependencies up in the local copy of the security advisory database
+    Advisories,
     /// Upgrade a cluster from the previous release node by node, and roll it back
     Upgrade,
     /// Check that `conclave chaos run` detects deliberately broken guarantees
     Prove,
     /// Run each fuzz target briefly
     Fuzz,
+    /// With the minimum Rust version, type-check for macOS, and run an arm64 build under emulation
+    Platforms,
+    /// Test the Python library on the oldest and newest Python, under gunicorn's sync and gevent workers
+    Python,
 }
 
-/// Runs the selected parts, and fails at the end if any of them did.
+/// Runs the selected parts, and fails at the end if any of them did, or if a part that was named could not run.
 pub(crate) fn run(args: &ReleaseCheckArgs) -> Result<()> {
     let is_selected = |part: Part| args.parts.is_empty() || args.parts.contains(&part);
     if is_selected(Part::Fuzz) {
@@ -35,6 +44,12 @@ pub(crate) fn run(args: &ReleaseCheckArgs) -> Result<()> {
         match is_selected(part).then(|| part.run()) {
             None => summary.push(format!("left out {name}: run `cargo xtask release-check {name}`")),
             Some(Ok(())) => summary.push(format!("{name}: passed")),
+            Some(Err(error)) if error.is::<check::NoAdvisoryDatabase>() => {
+                summary.push(format!("{name}: DID NOT RUN: {error}"));
+                if args.parts.contains(&part) {
+                    failed.push(name);
+                }
+            }
             Some(Err(error)) => {
                 summary.push(format!("{name}: FAILED: {error:#}"));
                 failed.push(name);
@@ -49,9 +64,12 @@ pub(crate) fn run(args: &ReleaseCheckArgs) -> Result<()> {
 impl Part {
     fn run(self) -> Result<()> {
         match self {
+            Self::Advisories => check::advisories(),
             Self::Upgrade => upgrade(),
             Self::Prove => prove::run(&prove::ProveArgs::default()),
             Self::Fuzz => fuzz::run(),
+            Self::Platforms => platforms::run(),
+            Self::Python => python::run(),
         }
     }
 }
