@@ -103,10 +103,12 @@ impl BestFailure {
 
 impl Why {
     /// Ranks failure causes by how much they reveal about the state of the cluster.
-    const fn rank(&self) -> u8 {
+    fn rank(&self) -> u8 {
         match self {
             Self::Answer(Refusal { code: Some(_), .. }) => 3,
             Self::Certificate(_) | Self::Credentials(_) => 2,
+            // The public variant carries the rustls error only as text.
+            Self::Connection(cause) if cause.starts_with("invalid peer certificate") => 2,
             Self::Answer(_) => 1,
             Self::Connection(_) | Self::NoAnswer => 0,
         }
@@ -210,5 +212,15 @@ mod tests {
         let denial = ApiError::new(ErrorCode::AccessDenied, "No").with_reason(Reason::MfaRequired);
         let Why::Answer(refusal) = Why::from_status(&to_wire_error(&denial, "r-1")) else { panic!("no response") };
         assert_eq!(Error::Refused(refusal).reason(), Some(Reason::MfaRequired));
+    }
+
+    #[test]
+    fn rejected_server_certificate_outranks_a_stopped_node() {
+        let failure = |cause: String| AttemptError { endpoint: "node:7400".to_owned(), why: Why::Connection(cause) };
+        let rejection = rustls::Error::InvalidCertificate(rustls::CertificateError::NotValidForName).to_string();
+        let mut best = BestFailure::default();
+        best.record(failure(rejection.clone()), AttemptOutcome::NotApplied);
+        let (reported, _) = best.record(failure("Connection refused".to_owned()), AttemptOutcome::NotApplied);
+        assert!(reported.to_string().contains(&rejection), "{reported}");
     }
 }
