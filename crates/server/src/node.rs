@@ -343,7 +343,7 @@ async fn serve(
         peer = %config.peer.listen, version = VERSION, "the node listens for connections");
     systemd::notify(ServiceState::Unsealed);
     if let Some(advice) = unjoined.advice() {
-        tracing::warn!("{advice}");
+        tracing::info!("{advice}");
     }
 
     critical.spawn("barrier key usage", term_count.run(replica.clone()));
