@@ -337,6 +337,11 @@ pub(super) const GUIDE: &[Page] = &[
                 commands: &["conclave operator rotate-root --with-shares"],
             },
         ],
+        // The previous page has just unsealed the nodes, which may not have elected a leader yet.
+        before: &[(
+            "conclave operator provider add shamir --shares 5 --threshold 3",
+            "for _ in $(seq 20); do conclave secret list && break; sleep 0.2; done",
+        )],
         ..Page::new("deploy/docs/operations/keyring.md")
     },
 ];
