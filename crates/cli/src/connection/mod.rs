@@ -300,6 +300,11 @@ impl Connection {
         let (endpoints, ca) = self.endpoints_and_ca()?;
         match self {
             Self { cert: Some(cert), key: Some(key), .. } => Ok(CertificateConnection { endpoints, ca, cert, key }),
+            Self { cert: None, key: None, details, .. } if details.cluster.is_some() => Err(Usage(
+                "this command needs a client certificate, not a login: pass --cert and --key, or source `env` in the \
+                 operator directory and omit --cluster"
+                    .to_owned(),
+            )),
             _ => Err(self.missing_credentials_error()),
         }
     }
@@ -521,6 +526,16 @@ pub(crate) mod tests {
             nothing.starts_with("CONCLAVE_ENDPOINTS (--endpoints) and CONCLAVE_CA (--ca) are not set."),
             "{nothing}"
         );
+    }
+
+    #[test]
+    fn login_is_not_suggested_in_place_of_a_certificate() {
+        let mut connection = Home::new(&DEV).connection(ConnectionOptions::default());
+        connection.cert = None;
+        connection.key = None;
+        connection.details.cluster = Some("prod".to_owned());
+        connection.details.problem = Some("no active password session".to_owned());
+        assert!(connection.require_certificate().unwrap_err().to_string().contains("needs a client certificate"));
     }
 
     #[test]
