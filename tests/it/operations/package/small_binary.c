@@ -7,5 +7,8 @@ int main(int argc, char **argv) {
     if (argc == 3 && strcmp(argv[1], "man-pages") == 0) {
         return chdir(argv[2]) != 0 || creat("conclave.1", 0644) < 0;
     }
+    if (argc == 4 && strcmp(argv[1], "manual") == 0) {
+        return write(creat(argv[3], 0644), "manual\n", 7) != 7;
+    }
     return 0;
 }
