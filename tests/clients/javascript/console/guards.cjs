@@ -80,8 +80,9 @@ for user, text in json.loads(${JSON.stringify(JSON.stringify(users.map((user, in
 }
 
 function ask(path, options = {}, body = "") {
+  const url = consoles[0] + path;
   return new Promise((resolve, reject) => {
-    const request = http.request(consoles[0] + path, options, (response) => (checkHeaders(path, response.headers), resolve(response.resume())));
+    const request = http.request(url, options, (response) => (checkHeaders(url, response.headers), resolve(response.resume())));
     request.on("error", reject).end(body);
   });
 }
