@@ -86,6 +86,13 @@ reasons! {
 pub const AUDIT_COPY_PENDING: &str = "copying the audit trail from node ";
 /// The start of the stored failure for [`Reason::AuditCopyFailed`].
 pub const AUDIT_COPY_FAILED: &str = "the backup is stored, but copying the audit trail failed: ";
+/// Follows [`AUDIT_COPY_FAILED`] if the copy only needs more time.
+pub const AUDIT_COPY_UNFINISHED: &str = "it has not finished yet, and continues in the background";
+
+/// Returns whether a stored backup failure says only that the copy of the audit trail is still running.
+pub fn is_audit_copy_unfinished(failure: &str) -> bool {
+    failure.strip_prefix(AUDIT_COPY_FAILED) == Some(AUDIT_COPY_UNFINISHED)
+}
 
 macro_rules! released_errors {
     ($($name:ident = $code:ident, $reason:ident, $message:expr;)+) => {

@@ -1,6 +1,7 @@
 //! Checks that backups are scheduled, written and still readable.
 
 use types::format::rounded_duration;
+use types::reason::is_audit_copy_unfinished;
 
 use crate::facts::{BackupFacts, ClusterFacts, DestinationFault};
 use crate::finding::{Check, Finding, Severity};
@@ -14,18 +15,25 @@ pub(super) fn schedule(facts: &ClusterFacts) -> Vec<Finding> {
         Some(last) => format!("the latest backup is {} old", rounded_duration(facts.now.since(*last))),
         None => "there is no backup yet".to_owned(),
     };
-    let (message, action) = match failure {
-        Some(failure) => (
+    let (severity, message, action) = match failure {
+        Some(failure) if !is_audit_copy_unfinished(failure) => (
+            Severity::Problem,
             format!("the last scheduled backup reported an error ({age}): {failure}"),
             "Fix the cause. The next attempt clears this problem",
         ),
-        None if *is_overdue => (
+        _ if *is_overdue => (
+            Severity::Problem,
             format!("two scheduled backups were missed, and {age}"),
             "Check that the schedule has future runs, and that the destination responds",
         ),
+        Some(_) => (
+            Severity::Warning,
+            format!("{age}, but the audit trail is still being copied, so a restore would lack audit records"),
+            "Wait for the copy to finish",
+        ),
         None => return Vec::new(),
     };
-    vec![Finding::problem(Check::Backup, message, action).run("conclave backup schedule show")]
+    vec![Finding::new(Check::Backup, severity, message, action).run("conclave backup schedule show")]
 }
 
 pub(super) fn destination(facts: &ClusterFacts) -> Vec<Finding> {
@@ -77,6 +85,18 @@ mod tests {
         assert!(with(Some(pending.clone())).is_empty());
         assert_eq!(with(Some(BackupFacts { is_overdue: true, ..pending.clone() })), ["problem backup"]);
         assert_eq!(with(Some(BackupFacts { failure: Some("full".to_owned()), ..pending })), ["problem backup"]);
+    }
+
+    #[test]
+    fn running_audit_copy_is_only_a_warning() {
+        let running = "it has not finished yet, and continues in the background";
+        for (cause, is_overdue, expected) in
+            [(running, false, "warning backup"), (running, true, "problem backup"), ("full", false, "problem backup")]
+        {
+            let failure = Some(format!("the backup is stored, but copying the audit trail failed: {cause}"));
+            let backups = Some(BackupFacts { last: None, failure, is_overdue });
+            assert_eq!(found(&ClusterFacts { backups, ..cluster(3) }), [expected]);
+        }
     }
 
     #[test]

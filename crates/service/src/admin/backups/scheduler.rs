@@ -22,7 +22,7 @@ use state::{
 };
 use storage::backup::ClusterEpoch;
 use tasks::Ticker;
-use types::reason::AUDIT_COPY_FAILED;
+use types::reason::{AUDIT_COPY_FAILED, AUDIT_COPY_UNFINISHED};
 use types::{Principal, ProposalId, Reason, Timestamp, limits};
 
 use super::audit_export::{AuditCopier, Copied, Request};
@@ -192,7 +192,7 @@ fn audit_failure(copied: Result<Copied, String>, copier: &mut AuditCopier, now: 
     let reason = match copied {
         Err(reason) => format!("{AUDIT_COPY_FAILED}{reason}"),
         // As a failure, it warns that a restore would lack records, and makes the next leader finish the copy.
-        Ok(Copied::Part) => format!("{AUDIT_COPY_FAILED}it has not finished yet, and continues in the background"),
+        Ok(Copied::Part) => format!("{AUDIT_COPY_FAILED}{AUDIT_COPY_UNFINISHED}"),
         // A retry cannot repair damaged records.
         Ok(Copied::All) => {
             format!("the backup lacks audit records; run `conclave audit verify`: {}", copier.take_faults()?)
