@@ -165,6 +165,9 @@ pub struct NodeReport {
     pub stall: Option<String>,
     /// The voters that did not respond to the node's last probe.
     pub unreachable_peers: Vec<u64>,
+    /// True if the node has only just started, joined or resumed, so probe results from and about it may be stale.
+    #[serde(default)]
+    pub is_reconnecting: bool,
     /// The members whose state differed from the node's at the last comparison.
     pub differing_peers: Vec<u64>,
     /// The certificates and CAs that the node uses.

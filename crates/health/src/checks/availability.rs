@@ -122,8 +122,10 @@ fn if_lost(facts: &ClusterFacts, member: &Member) -> String {
 /// Finds broken links between nodes that are otherwise well. They matter once one of the two nodes leads.
 pub(super) fn network(facts: &ClusterFacts) -> Vec<Finding> {
     let is_serving = |id: u64| facts.running().any(|(member, node)| member.id.0 == id && node.has_quorum);
-    let broken = facts.reports().filter(|(id, _)| is_serving(id.0)).filter_map(|(id, report)| {
-        let peers: Vec<u64> = report.unreachable_peers.iter().copied().filter(|peer| is_serving(*peer)).collect();
+    let is_reconnecting = |id: u64| facts.reports().any(|(node, report)| node.0 == id && report.is_reconnecting);
+    let is_stable = |id: u64| is_serving(id) && !is_reconnecting(id);
+    let broken = facts.reports().filter(|(id, _)| is_stable(id.0)).filter_map(|(id, report)| {
+        let peers: Vec<u64> = report.unreachable_peers.iter().copied().filter(|peer| is_stable(*peer)).collect();
         let message = format!("node {id} gets no response from node {}", list(&peers));
         let finding = Finding::warning(Check::Network, message, "Check the network between their peer ports");
         (!peers.is_empty()).then(|| finding.on(id))
@@ -210,6 +212,19 @@ mod tests {
         assert_eq!(found(&facts), ["problem fault-tolerance", "problem network 3"]);
         report(&mut facts, 3).slow_sync_ms = Some(20_000);
         assert_eq!(found(&facts), ["problem fault-tolerance", "problem disk 3"]);
+    }
+
+    #[test]
+    fn reconnecting_node_excuses_only_its_own_links() {
+        let mut facts = cluster(3);
+        report(&mut facts, 2).unreachable_peers = vec![3];
+        report(&mut facts, 3).unreachable_peers = vec![1, 2];
+        report(&mut facts, 3).is_reconnecting = true;
+        assert!(found(&facts).is_empty());
+        report(&mut facts, 1).unreachable_peers = vec![2];
+        assert_eq!(found(&facts), ["warning network 1"]);
+        node(&mut facts, 3).has_quorum = false;
+        assert_eq!(found(&facts), ["problem fault-tolerance", "problem network 3", "warning network 1"]);
     }
 
     #[test]

@@ -22,6 +22,10 @@ use crate::metrics::{MetricSources, Metrics, capacity};
 use crate::tls::client_renewals;
 
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
+/// A longer gap between samples suggests that the process was paused.
+const MAX_SAMPLE_GAP: Duration = Duration::from_secs(3);
+/// How soon after a node's return the probes from and to it should succeed.
+const RECONNECT_PERIOD: Duration = Duration::from_secs(6);
 /// A disk measurement older than this counts as unknown.
 const MAX_SAMPLE_AGE: Duration = Duration::from_secs(30);
 /// How soon every member should apply a committed entry.
@@ -81,6 +85,7 @@ impl Reporter {
     fn report(&self) -> NodeReport {
         let sampled = self.sampled.lock().clone();
         let is_fresh = sampled.as_ref().is_some_and(|(at, _)| at.elapsed() < MAX_SAMPLE_AGE);
+        let was_paused = sampled.as_ref().is_some_and(|(at, _)| at.elapsed() > MAX_SAMPLE_GAP);
         let sampled = sampled.map(|(_, report)| report).unwrap_or_default();
         let sources = &self.metrics.sources;
         let replica = sources.service.replica();
@@ -92,6 +97,7 @@ impl Reporter {
             repairs: recent_repairs(),
             stall: self.readiness.stall().map(str::to_owned),
             unreachable_peers: unreachable.map(|(id, _)| id.0).collect(),
+            is_reconnecting: was_paused || sampled.is_reconnecting,
             differing_peers: replica.differing_members().into_iter().map(|id| id.0).collect(),
             certificates: [sources.certificates.health_facts(), sampled.certificates].concat(),
             tls_reload_failed: sources.certificates.has_reload_failed(),
@@ -145,6 +151,8 @@ fn sample(sources: &MetricSources, history: &mut History) -> NodeReport {
     let written = trail.written + trail.waiting;
     let refused_headers = sources.clients.get().map_or(0, |clients| clients.refused_proxy_headers());
     history.record(Counters { at: now, committed, written, evicted: trail.evicted, refused_headers });
+    let replica = sources.service.replica();
+    history.record_quorum(now, replica.has_quorum() && replica.members().contains_key(&replica.id()));
     let refused_earlier = history.before(now, DELIVERY_PERIOD).map_or(0, |then| then.refused_headers);
     let recent = history.before(now, DELIVERY_PERIOD).map(|then| written.saturating_sub(then.written));
     let sinks = lags.into_iter().map(|(sink, lag)| SinkFacts {
@@ -154,13 +162,14 @@ fn sample(sources: &MetricSources, history: &mut History) -> NodeReport {
         skipped: sink.skipped(),
     });
     let (expiring_root, expiring_clients) = expiring_clients(sources);
-    let renewals = |seen| client_renewals::for_peers(seen, sources.service.replica(), SystemTime::now());
+    let renewals = |seen| client_renewals::for_peers(seen, replica, SystemTime::now());
     NodeReport {
         disk: disk(&sources.data_dir),
         certificates: sources.sinks.progress().iter().filter_map(|sink| sink.certificate()).collect(),
         expiring_root,
         expiring_clients,
         renewed_clients: sources.certificates.seen_clients().map(renewals).unwrap_or_default(),
+        is_reconnecting: history.is_reconnecting(),
         committed_earlier: history.before(now, APPLY_PERIOD).map_or(0, |then| then.committed),
         audit: AuditFacts {
             failure: None,
@@ -218,6 +227,8 @@ struct Counters {
 struct History {
     samples: VecDeque<Counters>,
     last_eviction: Option<Instant>,
+    /// The first and latest sample of the current period with a quorum and without a pause.
+    connected: Option<(Instant, Instant)>,
 }
 
 impl History {
@@ -229,6 +240,16 @@ impl History {
         while self.samples.get(1).is_some_and(|second| new.at - second.at >= DELIVERY_PERIOD) {
             self.samples.pop_front();
         }
+    }
+
+    fn record_quorum(&mut self, now: Instant, has_quorum: bool) {
+        let uninterrupted = self.connected.filter(|&(_, latest)| now - latest <= MAX_SAMPLE_GAP);
+        let first = uninterrupted.map_or(now, |(first, _)| first);
+        self.connected = has_quorum.then_some((first, now));
+    }
+
+    fn is_reconnecting(&self) -> bool {
+        self.connected.is_none_or(|(first, latest)| latest - first < RECONNECT_PERIOD)
     }
 
     /// Returns the latest sample that is at least `age` old.
@@ -254,6 +275,16 @@ mod tests {
             assert_eq!(history.before(at, APPLY_PERIOD).map(|then| then.committed), second.checked_sub(10));
             assert_eq!(history.before(at, DELIVERY_PERIOD).map(|then| then.committed), second.checked_sub(60));
             assert!(history.samples.len() <= 61);
+        }
+    }
+
+    #[test]
+    fn node_reconnects_after_a_start_a_pause_or_quorum_loss() {
+        let start = Instant::now();
+        let mut history = History::default();
+        for second in [0, 2, 4, 6, 8, 20, 22, 24, 26, 28, 30, 32, 34, 36] {
+            history.record_quorum(start + Duration::from_secs(second), second != 28);
+            assert_eq!(history.is_reconnecting(), !matches!(second, 6 | 8 | 26 | 36), "at {second} s");
         }
     }
 
