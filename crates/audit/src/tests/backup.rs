@@ -124,7 +124,12 @@ async fn restore_without_audit_data_records_total_loss() {
     let trail = home.open();
     add(&trail, [read(0)]).await;
     let anchors = [anchor(&trail)];
-    assert_eq!(faults(&restore(&home, &[], &anchors).open(), &anchors), [(home.node, 1, true)]);
+    let restored = restore(&home, &[], &anchors);
+    let restored = restored.open();
+    assert_eq!(faults(&restored, &anchors), [(home.node, 1, true)]);
+    // `--audit-since` leaves the same gap if all of a node's records are older.
+    let fault = restored.verify(&anchors).unwrap().into_iter().find_map(|chain| chain.fault).unwrap();
+    assert!(fault.what.contains("all records are lost or only in a backup"), "{fault:?}");
 }
 
 #[tokio::test]

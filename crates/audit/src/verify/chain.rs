@@ -207,7 +207,8 @@ impl Chain {
     fn check_end(&self) -> Result<(), TrailFault> {
         let last = self.last();
         if let Some(gap) = self.gap_over(last + 1, None) {
-            let lost = if last == 0 { "all records are lost" } else { "any later records are lost" };
+            let lost =
+                if last == 0 { "all records are lost or only in a backup" } else { "any later records are lost" };
             // An eviction takes precedence over a known gap in the report.
             return self.known_gap_fault(gap, lost).filter(|_| self.evicted.is_none()).map_or(Ok(()), Err);
         }
