@@ -97,6 +97,11 @@ pub(crate) fn with_denial_hint(error: anyhow::Error) -> anyhow::Error {
     if is_denial && !error.is::<Hint>() { with_hint(error, DENIAL_HINT.to_owned()) } else { error }
 }
 
+/// Converts a failure to assume a role. A caller who sent an MFA code needs no advice to send one.
+pub(crate) fn from_assume_role(error: client::Error, has_mfa_code: bool) -> anyhow::Error {
+    if has_mfa_code { error.into() } else { with_denial_hint(error.into()) }
+}
+
 /// Returns the error for a resource that the CLI itself could not find. It has the same exit code as the cluster's.
 pub(crate) fn not_found(code: ErrorCode, message: String) -> client::Error {
     client::Error::Refused(Refusal { code: Some(code), reason: code.aws_name().to_owned(), message, request_id: None })
@@ -368,6 +373,14 @@ mod tests {
         let json = ErrorReport::of(&error).json();
         assert_eq!(json["Error"]["Code"], "KMSInvalidSignatureException");
         assert_eq!(json["Error"]["Message"], "mismatch: KMSInvalidSignatureException");
+    }
+
+    #[test]
+    fn denied_role_mentions_mfa_unless_a_code_was_sent() {
+        let denial = || not_found(ErrorCode::AccessDenied, "No".to_owned());
+        let hint = |has_mfa_code| ErrorReport::of(&from_assume_role(denial(), has_mfa_code)).hint;
+        assert!(hint(false).unwrap().contains("--mfa-serial"));
+        assert_eq!(hint(true), None);
     }
 
     #[test]

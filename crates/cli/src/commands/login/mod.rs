@@ -24,6 +24,7 @@ use super::{block_on, connect, connect_in, warn_certificate_validity, warn_ignor
 use crate::connection::saved_clusters::{self, PasswordUser, SavedCluster, SsoAccount};
 use crate::connection::web_identity::DEFAULT_SESSION_NAME;
 use crate::connection::{Connection, ConnectionOptions, Environment, aws};
+use crate::error::from_assume_role;
 use crate::output::format::whole_seconds;
 use crate::output::{Output, note, stdio, warn};
 
@@ -294,7 +295,8 @@ fn start_session(wanted: SessionOptions, connection: &Connection, output: Output
                     token_code,
                     ..AssumeRoleRequest::default()
                 };
-                sessions.assume_role(request).await?.credentials
+                let asked_for_mfa = request.token_code.is_some() || base.is_some();
+                sessions.assume_role(request).await.map_err(|error| from_assume_role(error, asked_for_mfa))?.credentials
             }
             None => {
                 let request = GetSessionTokenRequest { duration_seconds, serial_number, token_code };

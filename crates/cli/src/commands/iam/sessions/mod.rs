@@ -24,7 +24,7 @@ use self::args::{KeyArgs, MfaCommand, OidcProviderCommand, RevokeArgs, StsComman
 use super::json::Json;
 use super::{list, parsed_tags};
 use crate::commands::{block_on, connect};
-use crate::error::with_hint;
+use crate::error::{from_assume_role, with_hint};
 use crate::input::{policy_from_argument, read_certificates, read_jwks, read_token};
 use crate::output::{Output, stdio};
 use crate::parser::values::parse_provider_arn;
@@ -75,7 +75,9 @@ async fn execute(command: StsCommand) -> anyhow::Result<Value> {
                 token_code,
                 source_identity,
             };
-            connect(&connection)?.sessions().assume_role(request).await?.json()
+            let has_mfa_code = request.token_code.is_some();
+            let result = connect(&connection)?.sessions().assume_role(request).await;
+            result.map_err(|error| from_assume_role(error, has_mfa_code))?.json()
         }
         StsCommand::AssumeRoleWithWebIdentity {
             role_arn,
