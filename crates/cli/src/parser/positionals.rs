@@ -6,7 +6,7 @@
 use clap::{Arg, ArgMatches, Command};
 
 /// The suffix that turns an option's ID into the ID of its positional form.
-const SUFFIX: &str = "_argument";
+pub(super) const SUFFIX: &str = "_argument";
 /// The options that identify IAM entities, in the order of their positional forms.
 const IAM_NAMES: [&str; 11] = [
     "user_name",

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use clap::{Arg, ArgAction, Command};
 
+use super::positionals::SUFFIX;
 use super::{groups, tree};
 use crate::connection::HEADING;
 
@@ -60,7 +61,7 @@ fn describe(command: &Command, heading_level: &str, blocks: &mut Vec<String>) {
     let is_own = |argument: &&Arg| {
         !argument.is_hide_set() && !is_shared(argument) && !matches!(argument.get_action(), ArgAction::Help)
     };
-    let (positionals, options): (Vec<&Arg>, Vec<&Arg>) =
+    let (positionals, mut options): (Vec<&Arg>, Vec<&Arg>) =
         command.get_arguments().filter(is_own).partition(|argument| argument.is_positional());
 
     blocks.push(format!("{heading_level} {}", command.get_bin_name().unwrap()));
@@ -72,7 +73,17 @@ fn describe(command: &Command, heading_level: &str, blocks: &mut Vec<String>) {
         summary.extend(usage.trim_start_matches("Usage:").lines().map(|form| format!("Usage: `{}`", form.trim())));
     }
     blocks.push(summary.join("\n"));
-    blocks.push(lines(positionals.into_iter().chain(options).map(argument_entry)));
+    let mut entries = Vec::new();
+    for positional in positionals {
+        let mut names = format!("`{positional}`");
+        // An option shares the entry of its positional form.
+        let option_id = positional.get_id().as_str().strip_suffix(SUFFIX);
+        if let Some(index) = options.iter().position(|option| Some(option.get_id().as_str()) == option_id) {
+            names = format!("{names} or `--{}`", options.remove(index).get_long().unwrap());
+        }
+        entries.push(entry(&names, positional));
+    }
+    blocks.push(lines(entries.into_iter().chain(options.into_iter().map(argument_entry))));
     for subcommand in command.get_subcommands().filter(|subcommand| !subcommand.is_hide_set()) {
         describe(subcommand, "###", blocks);
     }
@@ -85,7 +96,11 @@ fn is_shared(argument: &Arg) -> bool {
 
 fn argument_entry(argument: &Arg) -> String {
     let short = argument.get_short().map(|short| format!("-{short}, ")).unwrap_or_default();
-    let mut parts = vec![format!("* `{short}{argument}`:"), sentence(argument.get_help())];
+    entry(&format!("`{short}{argument}`"), argument)
+}
+
+fn entry(names: &str, argument: &Arg) -> String {
+    let mut parts = vec![format!("* {names}:"), sentence(argument.get_help())];
     if argument.get_action().takes_values() {
         let values = argument.get_possible_values();
         let values = values.iter().filter(|value| !value.is_hide_set()).map(|value| value.get_name().to_owned());
