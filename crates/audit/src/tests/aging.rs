@@ -180,3 +180,19 @@ async fn verification_survives_expiry_but_not_a_restart() {
     drop(old.trail);
     assert!(old.home.open().verify_step(next, Vec::new()).await.is_err());
 }
+
+#[tokio::test]
+async fn nothing_expires_until_the_retention_is_known() {
+    let home = TrailFixture { now: || Timestamp::from_millis(1_000_000).plus_days(91), ..TrailFixture::new() };
+    let trail =
+        NodeTrail::open_without_deleting(home.audit(), home.node, home.cluster.clone(), home.options()).unwrap();
+    for number in 1..=2 {
+        add(&trail, [read(number)]).await;
+        trail.settle().await;
+    }
+    for (days, is_kept) in [(2_555, true), (90, false)] {
+        trail.enforce_retention(RetentionLimits { days, archive_bytes: u64::MAX });
+        trail.settle().await;
+        assert_eq!(found(&trail, &all()).await.contains(&read(1)), is_kept, "{days} days");
+    }
+}

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::*;
 use crate::backup::{Chunk, Export, Inventory, Position, RestoredTrail, Series};
-use crate::{Failure, KNOWN_GAP, Kind, MissingRange};
+use crate::{Failure, Head, KNOWN_GAP, Kind, MissingRange};
 
 const RESTORED: NodeId = NodeId(101);
 

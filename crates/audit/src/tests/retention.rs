@@ -4,7 +4,7 @@ use types::AccountId;
 
 use super::*;
 use crate::fixtures::account;
-use crate::{Actor, ActorKind, Failure};
+use crate::{Actor, ActorKind, Failure, Head, Page};
 
 const CAPACITY: u64 = 256 << 10;
 const ROUNDS: u64 = 8;

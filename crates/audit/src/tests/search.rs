@@ -1,8 +1,13 @@
-//! Searches by caller find the same records in the log and through the archive's index.
+//! Searches find the same records in the log and through the archive's index.
 
-use super::{TrailFixture, add, all, found, with};
+use types::Timestamp;
+
+use super::{TrailFixture, WAIT_TIMEOUT, add, all, found, with};
 use crate::fixtures::{account, full, read};
-use crate::{Actor, ActorKind, Attribute, NodeTrail, Record, Search, Trail, Value, caller_name, cloudtrail};
+use crate::{
+    Actor, ActorKind, Attribute, MemoryTrail, NodeTrail, Page, Record, RecordPosition, Search, Trail, Value,
+    caller_name, cloudtrail,
+};
 
 /// Returns one record for each kind of caller. A record's time is its position, starting at 1.
 fn callers() -> Vec<Record> {
@@ -92,4 +97,81 @@ async fn later_page_includes_the_block_that_spans_its_cursor() {
     trail.settle().await;
     let before = trail.find(&Search { limit: 2, ..all() }).await.unwrap().next;
     assert_eq!(found(&trail, &Search { before, ..all() }).await, [read(10)]);
+}
+
+#[tokio::test]
+async fn searches_do_not_starve_other_accounts() {
+    let home = TrailFixture::new();
+    let trail = home.open();
+    let greedy = types::AccountId::from_number(7);
+    let _slots: Vec<_> = std::iter::from_fn(|| trail.search_slots().try_acquire(greedy, 1).ok()).collect();
+    let search = Search { account: Some(account()), ..all() };
+    tokio::time::timeout(WAIT_TIMEOUT, trail.find(&search)).await.unwrap().unwrap();
+}
+
+#[tokio::test]
+async fn search_matches_full_scan() {
+    let (home, model) = (TrailFixture::new(), MemoryTrail::default());
+    let trail = home.open();
+    // Timestamps repeat and sometimes go backwards.
+    for number in 0..300_u64 {
+        let mut record = read(number / 2 * 7 % 150);
+        record.actor.name = Some(format!("user-{}", number % 7));
+        record.resources[0].name = Some(format!("secret-{}", number % 11));
+        if number % 5 == 0 {
+            record.action = "kms:Decrypt".to_owned();
+            record.region = "eu-central-1".to_owned();
+            record.read_only = false;
+        }
+        model.add(record.clone()).durable().await.unwrap();
+        trail.add(record).durable().await.unwrap();
+    }
+    let text = str::to_owned;
+    let time = Timestamp::from_millis;
+    let searches = [
+        all(),
+        with(Attribute::Username(text("user-3"))),
+        with(Attribute::Username(text("user"))),
+        with(Attribute::ResourceName(text("secret-10"))),
+        with(Attribute::ResourceName(text("arn:aws:secretsmanager:us-east-1:000000000042:secret:prod/db-a1B2c3"))),
+        with(Attribute::ResourceType(text("AWS::SecretsManager::Secret"))),
+        with(Attribute::EventName(text("Decrypt"))),
+        with(Attribute::EventSource(text("kms.amazonaws.com"))),
+        with(Attribute::EventSource(text("kms"))),
+        with(Attribute::ReadOnly(false)),
+        with(Attribute::AccessKeyId(text("AKIAEXAMPLE"))),
+        with(Attribute::AccessKeyId(text("AKIAOTHER"))),
+        Search { region: Some(text("eu-central-1")), from: time(20), until: time(80), ..all() },
+        Search { account: types::AccountId::from_number(43), ..all() },
+    ];
+    for search in &searches {
+        let expected = found(&model, search).await;
+        assert_eq!(found(&trail, search).await, expected, "{search:?}");
+        let (mut paged, mut page) = (Vec::new(), Search { limit: 7, ..search.clone() });
+        loop {
+            let Page { records, next } = trail.find(&page).await.unwrap();
+            assert!(records.len() <= 7);
+            paged.extend(records.into_iter().map(|located| located.record));
+            page.before = next;
+            if next.is_none() {
+                break;
+            }
+        }
+        assert_eq!(paged, expected, "{search:?}");
+    }
+    assert!(found(&model, &searches[1]).await.len() > 40, "the searches find something");
+}
+
+#[tokio::test]
+async fn event_is_found_by_id() {
+    let home = TrailFixture::new();
+    let trail = home.open();
+    add(&trail, (0..200).map(read)).await;
+    let page = trail.find(&Search { limit: 60, ..all() }).await.unwrap();
+    let wanted = &page.records[50];
+    let located = trail.find(&with(Attribute::EventId(wanted.event_id.clone()))).await.unwrap();
+    assert_eq!(located, Page { records: vec![wanted.clone()], next: None });
+    let RecordPosition { node, sequence, .. } = wanted.position;
+    assert_eq!((node, sequence), (3, trail.head().unwrap().sequence - 50));
+    assert!(found(&trail, &with(Attribute::EventId("1".to_owned()))).await.is_empty());
 }
