@@ -218,6 +218,10 @@ def check_scaling(release: Release) -> None:
         raise AssertionError("a rollback stopped two voters")
     except RuntimeError:
         assert release.voters(5) == five
+    hook = [pod for pod in release.kubelet.pods.values() if "rollback-check" in pod.containers][-1]
+    assert "conclave cluster remove-node" in hook.containers["rollback-check"].log.read_text()
+    # A failed hook keeps its pods for an hour, even after `helm uninstall`.
+    release.kubectl("delete", "job", "conclave-rollback-check")
     release.shell(release.commands("Restart and upgrade"))
     for pod in ["conclave-3", "conclave-4"]:
         release.as_root(f"conclave cluster remove-node {five[pod]} --yes")
