@@ -16,6 +16,8 @@ const UNIT: &str = "conclave";
 const BOOTED: &str = "/run/systemd/system";
 /// The parent of a unit's `StateDirectory`.
 const STATE_ROOT: &str = "/var/lib";
+/// The unit restarts a node indefinitely, so an exit after this many restarts counts as a failure.
+const MAX_RESTARTS: u32 = 2;
 
 /// How a node is started.
 pub(super) enum Launcher {
@@ -56,16 +58,16 @@ impl Launcher {
         if !self.starts(node) {
             return Ok(false);
         }
-        // A former node that kept exiting has exhausted the unit's start limit. This fails if the unit is not loaded.
+        // Clear the restart count of a former node that kept exiting. This fails if the unit is not loaded.
         let _reset = systemctl(&["reset-failed", UNIT]);
         systemctl(&["enable", "--now", UNIT])
             .with_context(|| format!("the node is installed, but `{}` failed", self.command()))?;
         Ok(true)
     }
 
-    /// Fails if systemd has given up on the node.
+    /// Fails if the node keeps exiting.
     pub(super) fn ensure_not_failed(&self) -> anyhow::Result<()> {
-        let has_failed = matches!(self, Self::Systemd) && systemctl(&["is-failed", "--quiet", UNIT]).is_ok();
+        let has_failed = matches!(self, Self::Systemd) && Unit::show().is_some_and(|unit| unit.has_failed());
         anyhow::ensure!(!has_failed, "the node is installed, but it exits at startup: see `journalctl -u {UNIT}`");
         Ok(())
     }
@@ -79,12 +81,18 @@ impl Unit {
         if effective_uid() != 0 || !Path::new(BOOTED).is_dir() {
             return None;
         }
-        systemctl(&["show", "--property=ExecStart,User,StateDirectory,ReadWritePaths", UNIT]).ok().map(Self)
+        let properties = "--property=ExecStart,User,StateDirectory,ReadWritePaths,SubState,NRestarts";
+        systemctl(&["show", properties, UNIT]).ok().map(Self)
     }
 
     fn words(&self, property: &str) -> impl Iterator<Item = &str> {
         let values = self.0.lines().filter_map(move |line| line.strip_prefix(property)?.strip_prefix('='));
         values.flat_map(str::split_whitespace)
+    }
+
+    fn has_failed(&self) -> bool {
+        let restarts: u32 = self.words("NRestarts").find_map(|count| count.parse().ok()).unwrap_or(0);
+        self.words("SubState").any(|state| state == "failed" || (state == "auto-restart" && restarts >= MAX_RESTARTS))
     }
 
     fn runs(&self, config: &Path) -> bool {
@@ -123,6 +131,13 @@ mod tests {
              ; ignore_errors=no }\nUser=conclave\nReadWritePaths=/etc/conclave -/srv/data\nStateDirectory=conclave\n"
                 .to_owned(),
         )
+    }
+
+    #[test]
+    fn restart_loop_is_a_failure_until_the_node_runs() {
+        let has_failed = |state, restarts| Unit(format!("NRestarts={restarts}\nSubState={state}\n")).has_failed();
+        assert!(has_failed("failed", 0) && has_failed("auto-restart", 2));
+        assert!(!has_failed("auto-restart", 0) && !has_failed("running", 5));
     }
 
     #[test]
