@@ -259,11 +259,11 @@ async fn serve(
     custody.set_trail(trail.clone());
     replica.register_trail(Arc::new(PeerTrailSource { trail: trail.clone(), durable: config.audit.durable }));
     critical.spawn("audit replication", trail::replication::run(replica.clone(), trail.clone()));
-    critical.spawn("audit anchoring", trail::anchoring::run(replica.clone(), trail.clone()));
     critical.spawn("disk monitor", disk::watch(replica.clone(), trail.clone()));
     custody.scrub_periodically(&critical);
     let sinks = sinks.start(&config.node.data_dir, &trail, critical.clone())?;
     sinks.release_when_allowed(replica.clone());
+    critical.spawn("audit anchoring", trail::anchoring::run(replica.clone(), trail.clone(), sinks.handle()));
     let shared = trail.clone();
     let service = Service::new(
         replica.clone(),

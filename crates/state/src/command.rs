@@ -240,7 +240,7 @@ commands! {
         CreateRotator: |state, _, command| state.create_rotator(command);
         DeleteRotator: |state, _, command| state.delete_rotator(command);
         /// Records the head of a node's audit trail.
-        AnchorTrail: |state, _, command| state.anchor_trail(&command);
+        AnchorTrail from level: |state, _, command| state.anchor_trail(command);
         /// Starts the change history that watches resume from.
         BeginHistory: |state, by, command| state.begin_history(by.index, &command);
         /// Changes the level. Before proposing this command, the caller must ensure that every member that will receive

@@ -101,7 +101,7 @@ pub use cloudwatch::{
     Stretch, Subscription, TidyMonitoring, Topic, TopicSettings, Trial, Usage, UsageAmounts, UsageGroup, UsageRow,
     Watched, WeightedValue,
 };
-pub use cluster::audit_anchors::{AnchorTrail, TrailAnchor, TrailAnchors};
+pub use cluster::audit_anchors::{AnchorTrail, SinkCursor, TrailAnchor, TrailAnchors};
 pub use cluster::backup_schedule::{
     BackupFailure, BackupProgress, BackupSchedule, BackupSettings, CompletedBackup, NoteBackup, RetainedBackups,
     SetBackupSchedule,

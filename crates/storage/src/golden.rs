@@ -601,7 +601,7 @@ fn envelopes_match_golden() {
         .chain(keys::key_commands())
         .chain([quota_command()])
         .chain(rotations::commands())
-        .chain([audit_anchors::command()])
+        .chain(audit_anchors::commands())
     {
         let envelope = envelope_of(command);
         golden.check(name, &encode_envelope(&envelope));
@@ -676,7 +676,7 @@ fn records_match_golden() {
         .chain(keys::records_of_keys())
         .chain([quotas_record()])
         .chain(rotations::records())
-        .chain([audit_anchors::record()])
+        .chain(audit_anchors::records())
     {
         let golden = match key.kind {
             RecordKind::Rotator => &rotator,

@@ -1,5 +1,5 @@
-//! Audit records reach a real rsyslog that requires client certificates, across restarts of either side. The server
-//! runs the configuration from the manual's page on audit sinks.
+//! Audit records reach a real rsyslog that requires client certificates, across restarts of either side and the
+//! loss of a node. The server runs the configuration from the manual's page on audit sinks.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -119,22 +119,59 @@ fn until_all_arrived(home: &Path, newest: &str) {
     .unwrap();
 }
 
-#[ignore = "needs `cargo xtask test`"]
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn rsyslog_receives_every_record_across_restarts() {
-    let (directory, port) = (tempfile::tempdir().unwrap(), free_port().unwrap());
-    let (home, dir) = (directory.path(), directory.path().display());
+/// Writes the server's certificate. Returns its CA, and the settings of a sink that sends to the server.
+fn configure(home: &Path, port: u16) -> (CertificateAuthority, String) {
+    let dir = home.display();
     let ca = CertificateAuthority::create("syslog", SystemTime::now()).unwrap();
     let server = ca.issue_server(&["127.0.0.1".to_owned()], SystemTime::now()).unwrap();
     write_private(&home.join("ca.pem"), ca.to_pem().0);
     write_private(&home.join("server.pem"), &server.certificate);
     write_private(&home.join("server.key"), server.key.expose_secret());
-    issue_client(&ca, "intruder.example.com", home);
-    let rsyslog = Rsyslog::start(home, port);
     let syslog = format!(
         "{{ address = '127.0.0.1:{port}', ca = '{dir}/ca.pem', certificate = '{dir}/client.pem', \
          key = '{dir}/client.key', max_message_bytes = 262144 }}"
     );
+    (ca, syslog)
+}
+
+#[ignore = "needs `cargo xtask test`"]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rsyslog_receives_the_backlog_of_a_removed_node() {
+    let (directory, port) = (tempfile::tempdir().unwrap(), free_port().unwrap());
+    let home = directory.path();
+    let (ca, syslog) = configure(home, port);
+    issue_client(&ca, PERMITTED, home);
+    let cluster = Cluster::start_with(3, &[("CONCLAVE_AUDIT_SYSLOG", &syslog)]).unwrap();
+    send_requests(&cluster, "stranded").await;
+    let peer = [("CONCLAVE_ENDPOINTS", cluster.node(2).unwrap().client_addr)];
+    let at_peer = |command: &str| cluster.conclave(command.split(' ')).envs(peer.clone()).run();
+    until("node 1's records to be anchored and copied", WAIT_TIMEOUT, || {
+        let is_anchored = at_peer("audit anchors")?.stdout.lines().any(|line| line.split(' ').nth(2) == Some("1"));
+        let reads = at_peer("audit lookup --event GetSecretValue --output json")?.stdout;
+        Ok((is_anchored && reads.matches("eventID").count() >= 10).then_some(()))
+    })
+    .unwrap();
+
+    cluster.kill_9(&[1]).unwrap();
+    cluster.leader(Some(1)).await.unwrap();
+    at_peer("cluster remove-node 1 --yes").unwrap().success().unwrap();
+    let _rsyslog = Rsyslog::start(home, port);
+    until("node 1's reads to reach rsyslog", WAIT_TIMEOUT, || {
+        let mut reads = received(home);
+        reads.retain(|record| record["eventName"] == "GetSecretValue");
+        Ok((event_ids(&reads).len() >= 10).then_some(()))
+    })
+    .unwrap();
+}
+
+#[ignore = "needs `cargo xtask test`"]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rsyslog_receives_every_record_across_restarts() {
+    let (directory, port) = (tempfile::tempdir().unwrap(), free_port().unwrap());
+    let (home, dir) = (directory.path(), directory.path().display());
+    let (ca, syslog) = configure(home, port);
+    issue_client(&ca, "intruder.example.com", home);
+    let rsyslog = Rsyslog::start(home, port);
     let file = format!("{{ path = '{dir}/reference.json' }}");
     let cluster =
         Cluster::start_with(1, &[("CONCLAVE_AUDIT_SYSLOG", &syslog), ("CONCLAVE_AUDIT_FILE", &file)]).unwrap();

@@ -81,7 +81,7 @@ async fn sinks_skip_only_damaged_records() {
     damage_log(&home);
     let (mut times, mut after) = (Vec::new(), 0);
     loop {
-        let records = trail.own_after(after).unwrap();
+        let records = trail.records_after(trail.node(), after).unwrap();
         let Some(last) = records.last() else { break };
         after = last.position.sequence;
         times.extend(records.iter().map(|located| located.position.time.as_millis()));

@@ -361,9 +361,9 @@ impl NodeTrail {
         self.inner.committer.probe_disk();
     }
 
-    /// Returns this node's records after `sequence` from the next undamaged run, oldest first. Blocks on disk I/O.
-    pub fn own_after(&self, sequence: u64) -> Result<Vec<LocatedRecord>, Unavailable> {
-        self.inner.own_after(sequence)
+    /// Returns a node's records after `sequence` from the next undamaged run, oldest first. Blocks on disk I/O.
+    pub fn records_after(&self, node: NodeId, sequence: u64) -> Result<Vec<LocatedRecord>, Unavailable> {
+        self.inner.records_after(node, sequence)
     }
 
     /// Returns the current metrics. This reads the metadata of every file.

@@ -50,21 +50,17 @@ impl TrailCore {
         }
     }
 
-    pub(super) fn own_after(&self, mut sequence: u64) -> Result<Vec<LocatedRecord>, Unavailable> {
+    pub(super) fn records_after(&self, node: NodeId, mut sequence: u64) -> Result<Vec<LocatedRecord>, Unavailable> {
         let store = self.require_store()?;
         let mut reader = Reader::new(&store);
         loop {
             let pass = |facts: &RunSummary, error: &ReadError| self.log_damaged_run(facts, error);
-            let run = reader.readable_after(&self.catalog, self.node, sequence, pass);
+            let run = reader.readable_after(&self.catalog, node, sequence, pass);
             let Some(run) = run.map_err(|error| unreadable(&error))? else { return Ok(Vec::new()) };
             let locate = |(number, frame): (u64, &[u8])| {
                 let record = decode_record(pb::Record::decode(message(frame)).ok()?).ok()?;
-                let position = RecordPosition { time: record.time, node: self.node.0, sequence: number };
-                Some(LocatedRecord {
-                    position,
-                    event_id: event_id(self.cluster.cluster(), self.node.0, number),
-                    record,
-                })
+                let position = RecordPosition { time: record.time, node: node.0, sequence: number };
+                Some(LocatedRecord { position, event_id: event_id(self.cluster.cluster(), node.0, number), record })
             };
             let records: Vec<LocatedRecord> =
                 run.frames().filter(|(number, _)| *number > sequence).filter_map(locate).collect();

@@ -313,6 +313,7 @@ impl State {
             self.downgrade_password_resets(to);
             self.downgrade_quotas(to);
             self.downgrade_settings(to);
+            self.downgrade_sink_cursors(to);
             self.downgrade_sso(to);
             self.downgrade_token_revocation(to);
         }

@@ -1,15 +1,16 @@
 //! A sink's position in the audit trail, and the counters behind its metrics.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use audit::NodeTrail;
+use audit::{NodeTrail, Trail};
 use files::validity::seconds;
 use parking_lot::Mutex;
+use types::NodeId;
 
 use super::cursor::CursorFile;
 use super::event::Event;
@@ -29,6 +30,10 @@ pub(crate) struct Progress {
     pub(crate) sink: &'static str,
     /// Sequence number of the last record that counts as delivered.
     delivered: AtomicU64,
+    /// Sequence number of the last confirmed record, for each chain that the sink has read.
+    pub(super) cursors: Mutex<BTreeMap<NodeId, u64>>,
+    /// The removed nodes whose records the sink must deliver, and the cursor to start from.
+    pub(super) inherited: Mutex<BTreeMap<NodeId, u64>>,
     skipped: AtomicU64,
     shortened: AtomicU64,
     /// The last delivery error, until the receiver confirms another record.
@@ -37,7 +42,7 @@ pub(crate) struct Progress {
 }
 
 impl Progress {
-    /// Counts the records in the trail that the sink has not delivered.
+    /// Counts this node's records that the sink has not delivered.
     pub(crate) fn lag(&self, trail: &NodeTrail) -> u64 {
         trail.own_count_after(self.delivered.load(Ordering::Relaxed))
     }
@@ -75,13 +80,15 @@ impl Progress {
     }
 }
 
-/// The records that a sink has yet to deliver, oldest first.
+/// The records of one node that a sink has yet to deliver, oldest first.
 pub(super) struct Feed {
     trail: Arc<NodeTrail>,
+    node: NodeId,
     progress: Arc<Progress>,
     /// Sequence number of the last confirmed record.
     cursor: u64,
-    file: CursorFile,
+    /// `None` for a removed node, whose cursor is kept only in the replicated state.
+    file: Option<CursorFile>,
     saved_at: Instant,
     /// Records that have been read but not yet consumed. Holds at most one batch plus one block of the trail.
     queue: VecDeque<Event>,
@@ -100,11 +107,23 @@ impl Feed {
         let file = CursorFile::open(cursor_file);
         // A cursor beyond the last record is damaged, and would skip new records.
         let cursor = if trail.head().is_some_and(|head| file.saved() > head.sequence) { 0 } else { file.saved() };
+        let progress = Arc::new(Progress { sink, delivered: cursor.into(), ..Progress::default() });
+        Self { file: Some(file), ..Self::new(trail.node(), cursor, trail, progress) }
+    }
+
+    /// Opens the same sink's feed of a removed node's records.
+    pub(super) fn of_removed_node(&self, node: NodeId, cursor: u64) -> Self {
+        Self::new(node, cursor, self.trail.clone(), self.progress.clone())
+    }
+
+    fn new(node: NodeId, cursor: u64, trail: Arc<NodeTrail>, progress: Arc<Progress>) -> Self {
+        progress.cursors.lock().insert(node, cursor);
         Self {
             trail,
-            progress: Arc::new(Progress { sink, delivered: cursor.into(), ..Progress::default() }),
+            node,
+            progress,
             cursor,
-            file,
+            file: None,
             saved_at: Instant::now(),
             queue: VecDeque::new(),
             read: cursor,
@@ -125,7 +144,8 @@ impl Feed {
         if is_open && self.trail.head().is_some_and(|head| head.sequence < self.cursor) {
             let sink = self.progress.sink;
             tracing::warn!(sink, "the cursor of an audit sink is ahead of the trail; all records will be sent again");
-            (self.cursor, self.checked) = (0, 0);
+            self.checked = 0;
+            self.confirm(0);
             self.rewind();
         }
     }
@@ -134,6 +154,7 @@ impl Feed {
         &self.progress
     }
 
+    #[cfg(test)]
     pub(super) const fn cursor(&self) -> u64 {
         self.cursor
     }
@@ -168,12 +189,13 @@ impl Feed {
 
     /// Returns the first record after a sequence number, regardless of the feed's position.
     pub(super) fn first_after(&self, sequence: u64) -> anyhow::Result<Option<Event>> {
-        Ok(self.trail.own_after(sequence).context("cannot read the audit trail")?.first().map(Event::of))
+        let records = self.trail.records_after(self.node, sequence).context("cannot read the audit trail")?;
+        Ok(records.first().map(Event::of))
     }
 
-    /// Returns the newest record of the trail.
+    /// Returns the newest record of the chain.
     pub(super) fn newest(&self) -> anyhow::Result<Option<Event>> {
-        self.trail.head().map_or(Ok(None), |head| self.first_after(head.sequence.saturating_sub(1)))
+        self.trail.last_sequences().get(&self.node).map_or(Ok(None), |last| self.first_after(last.saturating_sub(1)))
     }
 
     /// Advances past the records up to `sequence`. Until they are confirmed, a rewind returns to them.
@@ -184,7 +206,9 @@ impl Feed {
 
     /// Excludes the records up to `sequence` from the lag without moving the cursor. A rewind counts them again.
     pub(super) fn assume_delivered(&self, sequence: u64) {
-        self.progress.delivered.store(sequence, Ordering::Relaxed);
+        if self.node == self.trail.node() {
+            self.progress.delivered.store(sequence, Ordering::Relaxed);
+        }
     }
 
     /// Moves the cursor: the records up to `sequence` will not be sent again.
@@ -194,6 +218,7 @@ impl Feed {
         }
         self.consume(sequence);
         self.cursor = sequence;
+        self.progress.cursors.lock().insert(self.node, sequence);
         self.assume_delivered(sequence);
     }
 
@@ -239,13 +264,15 @@ impl Feed {
     }
 
     pub(super) fn save(&mut self) {
-        self.file.save(self.cursor);
+        if let Some(file) = &mut self.file {
+            file.save(self.cursor);
+        }
         self.saved_at = Instant::now();
     }
 
     fn read_more(&mut self) -> anyhow::Result<()> {
         self.has_reached_end = false;
-        let records = self.trail.own_after(self.read).context("cannot read the audit trail")?;
+        let records = self.trail.records_after(self.node, self.read).context("cannot read the audit trail")?;
         self.has_reached_end = records.is_empty();
         for located in records {
             self.read = located.position.sequence;
@@ -259,8 +286,8 @@ impl Feed {
     fn report_gap_before(&mut self, sequence: u64) {
         let missing = sequence.saturating_sub(self.checked).saturating_sub(1);
         if missing > 0 && self.checked > 0 {
-            let (sink, after, before) = (self.progress.sink, self.checked, sequence);
-            tracing::error!(sink, after, before, "audit sink skipped records that are no longer in the trail");
+            let (sink, node, after, before) = (self.progress.sink, self.node.0, self.checked, sequence);
+            tracing::error!(sink, node, after, before, "audit sink skipped records that are no longer in the trail");
             self.progress.skipped.fetch_add(if missing < CHAIN_DISTANCE { missing } else { 1 }, Ordering::Relaxed);
         }
         self.checked = self.checked.max(sequence);

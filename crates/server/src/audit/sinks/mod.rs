@@ -3,6 +3,7 @@
 //! Each sink reads the trail on its own thread, so a slow or unreachable receiver never delays requests. Delivery is
 //! at-least-once: a sink's cursor advances only past records that the receiver has confirmed, and after a failure or a
 //! restart the sink resumes from the cursor. Each sink's module defines what counts as a confirmation.
+//! The leader also delivers the records that removed nodes have left behind.
 
 mod confinement;
 mod cursor;
@@ -10,6 +11,7 @@ mod event;
 mod feed;
 mod file;
 mod https;
+mod removed_nodes;
 mod running;
 mod syslog;
 #[cfg(test)]
@@ -29,6 +31,7 @@ use types::backoff::Backoff;
 use self::feed::Feed;
 use self::file::FileSink;
 use self::https::HttpsSink;
+use self::removed_nodes::InheritedFeeds;
 use self::syslog::SyslogSink;
 use crate::config::{AuditFile, Config, HttpsCollector, Material, SyslogServer};
 
@@ -163,6 +166,11 @@ impl Sink {
         while Instant::now() < deadline && feed.peek(1)?.first().is_some_and(|next| next.sequence <= last) {
             Box::pin(self.step(feed, false)).await?;
         }
+        self.finish(feed).await
+    }
+
+    /// Has the receiver confirm everything that was sent, after which the sink can be used with another feed.
+    async fn finish(&mut self, feed: &mut Feed) -> anyhow::Result<()> {
         match self {
             Self::Syslog(sink) => sink.close(feed).await,
             Self::File(_) | Self::Https(_) => Ok(()),
@@ -181,6 +189,7 @@ impl Sink {
             feed.monitor_certificate(sink.config.certificate.clone());
         }
         let (sink, mut backoff, mut last_error) = (self.name(), BACKOFF.initial, None);
+        let mut inherited = InheritedFeeds::default();
         loop {
             if interrupt.is_cancelled() && !stop.is_cancelled() {
                 // Another attempt to reach a failing receiver would only delay the successor.
@@ -192,10 +201,13 @@ impl Sink {
                 feed.rewind();
                 break;
             }
-            let (is_stopping, cursor) = (stop.is_cancelled(), feed.cursor());
-            let step = Box::pin(self.step(feed, is_stopping)).await;
+            let is_stopping = stop.is_cancelled();
+            let mut step = Box::pin(self.step(feed, is_stopping)).await;
+            if matches!(step, Ok(Step::Idle | Step::Unconfirmed)) && !is_stopping {
+                step = Box::pin(inherited.deliver(&mut self, feed)).await.and(step);
+            }
             // Only a confirmation ends an outage: a receiver may accept each connection and then drop it.
-            if feed.cursor() > cursor {
+            if feed.progress().failure().is_none() {
                 backoff = BACKOFF.initial;
                 if last_error.take().is_some() {
                     tracing::info!(sink, "audit sink recovered");

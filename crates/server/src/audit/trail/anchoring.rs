@@ -1,25 +1,29 @@
-//! Anchors the head of this node's hash chain in the replicated state.
+//! Anchors the head of this node's hash chain in the replicated state, together with the cursors of its sinks.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use audit::NodeTrail;
 use consensus::Replica;
-use state::{AnchorTrail, Command, State};
+use state::{AnchorTrail, Command, SinkCursor, State, TrailAnchors};
 use types::limits::REQUEST_DEADLINE;
 
 use super::{WARN_AFTER_FAILURES, anchors};
+use crate::audit::sinks::SinksHandle;
 use crate::health::disk::slow_sync;
 
 const ANCHOR_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Proposes an anchor once per second if the chain has advanced, for as long as the node runs.
-pub(crate) async fn run(replica: Replica, trail: Arc<NodeTrail>) {
-    let (mut anchored, mut failures) = (None, 0);
+/// Proposes an anchor once per second if the chain or a cursor has advanced, for as long as the node runs.
+pub(crate) async fn run(replica: Replica, trail: Arc<NodeTrail>, sinks: SinksHandle) {
+    let (mut anchored, mut reported, mut failures) = (None, Vec::new(), 0);
     loop {
         tokio::time::sleep(ANCHOR_INTERVAL).await;
+        take_over_removed_nodes(&replica, &trail, &sinks).await;
+        let stores_cursors = replica.local_state().state.level() >= SinkCursor::SINCE;
+        let cursors = if stores_cursors { sinks.cursors(replica.id()) } else { Vec::new() };
         // On a slow disk, a repeated anchor shows whether the Raft log has recovered, and how fast the peers' logs are.
-        let is_due = trail.head() != anchored || slow_sync().is_some();
+        let is_due = trail.head() != anchored || cursors != reported || slow_sync().is_some();
         if !is_due || replica.local_state().state.cluster().is_none() {
             continue;
         }
@@ -29,12 +33,13 @@ pub(crate) async fn run(replica: Replica, trail: Arc<NodeTrail>) {
                 confirm(&trail, &replica.read_barrier(Instant::now() + REQUEST_DEADLINE).await?.state).await?;
             }
             let Some(head) = trail.head() else { return Ok(None) };
-            let anchor = AnchorTrail { node: replica.id(), sequence: head.sequence, hash: head.hash };
+            let anchor =
+                AnchorTrail { node: replica.id(), sequence: head.sequence, hash: head.hash, sinks: cursors.clone() };
             replica.propose_as_system(Command::AnchorTrail(anchor), REQUEST_DEADLINE).await?;
             anyhow::Ok(Some(head))
         };
         match attempt.await {
-            Ok(head) => (anchored, failures) = (head, 0),
+            Ok(head) => (anchored, reported, failures) = (head, cursors, 0),
             Err(error) => {
                 failures += 1;
                 if failures == WARN_AFTER_FAILURES {
@@ -45,6 +50,27 @@ pub(crate) async fn run(replica: Replica, trail: Arc<NodeTrail>) {
                     );
                 }
             }
+        }
+    }
+}
+
+/// On the leader, passes the chains of removed nodes to the sinks, and reports what they have delivered.
+async fn take_over_removed_nodes(replica: &Replica, trail: &NodeTrail, sinks: &SinksHandle) {
+    let (published, members, own) = (replica.local_state(), replica.members(), replica.id());
+    // The sinks would skip the records that an incomplete copy lacks.
+    let is_responsible = replica.status().leader == Some(own) && members.contains_key(&own) && !trail.is_copying();
+    let chains = published.state.trail_anchors().map(Arc::as_ref);
+    let removed: Vec<&TrailAnchors> =
+        chains.filter(|chain| is_responsible && !members.contains_key(&chain.node)).collect();
+    sinks.inherit(&removed);
+    for chain in removed {
+        let mut advanced = sinks.cursors(chain.node);
+        advanced.retain(|new| chain.sinks.iter().any(|old| old.sink == new.sink && old.sequence < new.sequence));
+        let Some(head) = chain.anchors.last().filter(|_| !advanced.is_empty()) else { continue };
+        let report = AnchorTrail { node: chain.node, sequence: head.sequence, hash: head.hash, sinks: advanced };
+        if let Err(error) = replica.propose_as_system(Command::AnchorTrail(report), REQUEST_DEADLINE).await {
+            tracing::debug!(%error, "cannot report the sink cursors of a removed node; retrying");
+            return;
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Cluster-wide state.
 
+mod audit_anchors;
 mod backup_schedule;
 mod bootstrap;
 mod certificates;

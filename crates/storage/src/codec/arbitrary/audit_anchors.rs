@@ -4,14 +4,15 @@ use std::sync::Arc;
 
 use proptest::collection::vec;
 use proptest::prelude::*;
-use state::{AnchorTrail, Command, Record, RecordKey, RecordKind, TrailAnchor, TrailAnchors};
+use state::{AnchorTrail, Command, Record, RecordKey, RecordKind, SinkCursor, TrailAnchor, TrailAnchors};
 use types::NodeId;
 
 use super::timestamp;
 
 pub(super) fn command() -> impl Strategy<Value = Command> {
-    any::<(u64, u64, [u8; 32])>()
-        .prop_map(|(node, sequence, hash)| Command::AnchorTrail(AnchorTrail { node: NodeId(node), sequence, hash }))
+    (any::<(u64, u64, [u8; 32])>(), sinks()).prop_map(|((node, sequence, hash), sinks)| {
+        Command::AnchorTrail(AnchorTrail { node: NodeId(node), sequence, hash, sinks })
+    })
 }
 
 pub(super) fn records() -> impl Strategy<Value = (RecordKey, Record)> {
@@ -20,8 +21,12 @@ pub(super) fn records() -> impl Strategy<Value = (RecordKey, Record)> {
         hash,
         at,
     });
-    (any::<u64>(), vec(anchor, 0..4)).prop_map(|(node, anchors)| {
+    (any::<u64>(), vec(anchor, 0..4), sinks()).prop_map(|(node, anchors, sinks)| {
         let key = RecordKey { kind: RecordKind::TrailAnchors, id: node, part: 0 };
-        (key, Record::TrailAnchors(Arc::new(TrailAnchors { node: NodeId(node), anchors })))
+        (key, Record::TrailAnchors(Arc::new(TrailAnchors { node: NodeId(node), anchors, sinks })))
     })
+}
+
+fn sinks() -> impl Strategy<Value = Vec<SinkCursor>> {
+    vec(("[a-z]{1,6}", any::<u64>()).prop_map(|(sink, sequence)| SinkCursor { sink: sink.into(), sequence }), 0..3)
 }
