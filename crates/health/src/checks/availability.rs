@@ -218,7 +218,7 @@ mod tests {
     fn reconnecting_node_excuses_only_its_own_links() {
         let mut facts = cluster(3);
         report(&mut facts, 2).unreachable_peers = vec![3];
-        report(&mut facts, 3).unreachable_peers = vec![1, 2];
+        report(&mut facts, 3).unreachable_peers = vec![1];
         report(&mut facts, 3).is_reconnecting = true;
         assert!(found(&facts).is_empty());
         report(&mut facts, 1).unreachable_peers = vec![2];
