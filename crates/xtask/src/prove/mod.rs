@@ -35,8 +35,8 @@ struct Proof {
 
 /// Ordered by the patched crate, from the bottom of the dependency graph up, to minimize rebuilding.
 const PROOFS: [Proof; 12] = [
-    Proof { name: "lost-write", guarantees: &["durability"], faults: "kill-all" },
-    // Nodes that notice the loss refuse to serve, so that their data cannot be inspected.
+    // In these two, nodes that notice the loss refuse to serve, which prevents the durability check from inspecting them.
+    Proof { name: "lost-write", guarantees: &["durability", "linearizability"], faults: "kill-all" },
     Proof { name: "missing-sync", guarantees: &["durability", "recovery"], faults: "power-all" },
     Proof { name: "diverging-state", guarantees: &["digest"], faults: "delay,transfer" },
     Proof { name: "unconfirmed-leader", guarantees: &["linearizability"], faults: "partition" },
