@@ -73,10 +73,10 @@ pub(crate) fn run(args: &ProveArgs) -> Result<()> {
     let by_chaos = PROOFS.iter().filter(|proof| is_selected(&proof.name)).map(|proof| {
         (proof.name, proof.build(&directory).and_then(|binary| proof.detect(&binary, &directory, args.seed)))
     });
-    let by_simulator = simulator::BUGS
-        .into_iter()
-        .filter(is_selected)
-        .map(|name| (name, simulator::detect(name, &directory, args.seed)));
+    let by_simulator = simulator::PROOFS
+        .iter()
+        .filter(|proof| is_selected(&proof.name))
+        .map(|proof| (proof.name, proof.detect(&directory, args.seed)));
     let (mut summary, mut failed) = (Vec::new(), Vec::new());
     for (name, result) in by_chaos.chain(by_simulator) {
         let line = match result {
@@ -99,7 +99,7 @@ pub(crate) fn run(args: &ProveArgs) -> Result<()> {
 }
 
 fn bug_names() -> BTreeSet<&'static str> {
-    PROOFS.iter().map(|proof| proof.name).chain(simulator::BUGS).collect()
+    PROOFS.iter().map(|proof| proof.name).chain(simulator::PROOFS.iter().map(|proof| proof.name)).collect()
 }
 
 /// Returns the new contents of the files that the patch changes.
