@@ -16,17 +16,18 @@ use crate::base::transport::errors::PeerError;
 const NOT_OPEN: &str = "the audit trail is not open yet";
 const COPY_STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Asks a member for the status of its copy. Releases before 0.5.0 report none.
-pub(crate) async fn copy_status_of(calls: &PeerCalls, id: NodeId) -> Result<Option<TrailCopy>, PeerError> {
+/// Asks a member for the status of its copy.
+pub(crate) async fn copy_status_of(calls: &PeerCalls, id: NodeId) -> Result<TrailCopy, PeerError> {
     let request = pb::ReadTrailRequest { status_only: true, ..Default::default() };
     let response =
         calls.call_peer(id, COPY_STATUS_TIMEOUT, async move |mut peer| peer.read_trail(request).await).await?;
-    Ok(response.status.map(|copy| TrailCopy {
+    let copy = response.status.ok_or_else(|| PeerError::Failed { id, why: "the response has no status".to_owned() })?;
+    Ok(TrailCopy {
         records: copy.records,
         is_complete: copy.is_complete,
         drained: copy.drained.into_iter().map(NodeId).collect(),
         expired_before: Timestamp::from_millis(copy.expired_before_ms),
-    }))
+    })
 }
 
 fn copy_to(copy: TrailCopy) -> pb::TrailCopy {
@@ -97,35 +98,19 @@ impl AuditTrail {
 
     /// Serves a member's request to verify the trail.
     pub(crate) async fn serve_verify(&self, request: pb::VerifyTrailRequest) -> io::Result<pb::VerifyTrailResponse> {
-        let mut step = match request.id {
-            Some(id) => {
-                VerifyStep { id, is_first: request.is_first, period: request.period_seconds.map(Duration::from_secs) }
-            }
-            None => VerifyStep {
-                id: getrandom::u64().map_err(|error| io::Error::other(error.to_string()))?,
-                is_first: true,
-                period: None,
+        let period = request.period_seconds.map(Duration::from_secs);
+        let step = VerifyStep { id: request.id(), is_first: request.is_first, period };
+        Ok(match self.verify(step).await? {
+            VerifyProgress::Unfinished { verified, total } => pb::VerifyTrailResponse {
+                chains: Vec::new(),
+                is_unfinished: true,
+                verified_records: verified,
+                total_records: total,
             },
-        };
-        loop {
-            match self.verify(step).await? {
-                VerifyProgress::Unfinished { .. } if request.id.is_none() => step.is_first = false,
-                VerifyProgress::Unfinished { verified, total } => {
-                    return Ok(pb::VerifyTrailResponse {
-                        chains: Vec::new(),
-                        is_unfinished: true,
-                        verified_records: verified,
-                        total_records: total,
-                    });
-                }
-                VerifyProgress::Finished(chains) => {
-                    return Ok(pb::VerifyTrailResponse {
-                        chains: chains.iter().map(chain_to).collect(),
-                        ..Default::default()
-                    });
-                }
+            VerifyProgress::Finished(chains) => {
+                pb::VerifyTrailResponse { chains: chains.iter().map(chain_to).collect(), ..Default::default() }
             }
-        }
+        })
     }
 
     /// Serves a member's request to replicate the trail.
@@ -134,7 +119,7 @@ impl AuditTrail {
             return Err(Status::failed_precondition(NOT_OPEN));
         };
         if request.status_only {
-            return Ok(pb::ReadTrailResponse { parcels: Vec::new(), status: source.copy_status().map(copy_to) });
+            return Ok(pb::ReadTrailResponse { parcels: Vec::new(), status: Some(copy_to(source.copy_status())) });
         }
         let known = request.known.iter().map(|end| (NodeId(end.node), end.sequence)).collect();
         let read = tasks::blocking(move || source.parcels_after(&known, request.packed)).await;

@@ -17,8 +17,7 @@ use crate::replica::Replica;
 
 /// Timeout for a peer to return a few megabytes of audit records.
 const TRAIL_TIMEOUT: Duration = Duration::from_secs(10);
-/// Timeout for one step of a peer's verification. Releases before 0.5.0 verify everything in that step, so it is nearly
-/// as long as the client's timeout.
+/// Timeout for one step of a peer's verification. It must be shorter than the client's timeout.
 const VERIFY_TIMEOUT: Duration = Duration::from_secs(50);
 
 /// A source of audit records. It remains usable after the node's removal, so that its last records can be fetched.
@@ -63,8 +62,8 @@ impl Replica {
         Ok(response.parcels.into_iter().map(parcel).collect())
     }
 
-    /// Returns the status of a member's copy of the trail, if its release reports one.
-    pub async fn peer_trail_status(&self, id: NodeId) -> Result<Option<TrailCopy>, PeerError> {
+    /// Returns the status of a member's copy of the trail.
+    pub async fn peer_trail_status(&self, id: NodeId) -> Result<TrailCopy, PeerError> {
         copy_status_of(&self.inner.handles.calls, id).await
     }
 

@@ -12,7 +12,7 @@ use state::{Level, State};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tonic::Code;
-use types::{NodeId, VerifyProgress, VerifyStep};
+use types::{NodeId, TrailCopy, VerifyProgress, VerifyStep};
 
 use super::harness::{Cluster, FAST, create, member, soon, until, wait};
 use super::peer_auth::{client, code};
@@ -429,6 +429,10 @@ async fn leadership_is_not_transferred_to_stopping_nodes() {
 struct FullTrail;
 
 impl TrailSource for FullTrail {
+    fn copy_status(&self) -> TrailCopy {
+        TrailCopy { is_complete: true, ..TrailCopy::default() }
+    }
+
     fn is_ready(&self) -> bool {
         false
     }

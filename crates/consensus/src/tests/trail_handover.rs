@@ -18,8 +18,8 @@ struct FakeTrail {
 }
 
 impl TrailSource for FakeTrail {
-    fn copy_status(&self) -> Option<TrailCopy> {
-        Some(TrailCopy { is_complete: self.is_complete.load(Ordering::Relaxed), ..TrailCopy::default() })
+    fn copy_status(&self) -> TrailCopy {
+        TrailCopy { is_complete: self.is_complete.load(Ordering::Relaxed), ..TrailCopy::default() }
     }
 
     fn is_ready(&self) -> bool {

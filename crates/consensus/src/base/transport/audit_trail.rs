@@ -91,10 +91,8 @@ pub trait TrailSource: Send + Sync {
     /// many records, only some of them may be returned.
     fn parcels_after(&self, known: &BTreeMap<NodeId, u64>, packed: bool) -> io::Result<Vec<TrailParcel>>;
 
-    /// Returns the status of this node's copy, or `None` if it does not keep track of it.
-    fn copy_status(&self) -> Option<TrailCopy> {
-        None
-    }
+    /// Returns the status of this node's copy.
+    fn copy_status(&self) -> TrailCopy;
 
     /// Waits until every peer, including one that has just been removed, has been polled for its records.
     fn next_copy_round(&self) -> BoxFuture<'_, ()> {

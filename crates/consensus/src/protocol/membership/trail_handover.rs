@@ -40,8 +40,6 @@ pub(super) struct TrailHandover {
 /// What a member reports about its copy of the trail.
 enum Report {
     Status(TrailCopy),
-    /// The member's release does not report a status, and its copy is assumed to be complete.
-    Unsupported,
     Unavailable,
 }
 
@@ -103,7 +101,7 @@ impl TrailHandover {
         } else {
             copy_status_of(&self.calls, id).await.ok()
         };
-        response.map_or(Report::Unavailable, |status| status.map_or(Report::Unsupported, Report::Status))
+        response.map_or(Report::Unavailable, Report::Status)
     }
 }
 
@@ -111,7 +109,6 @@ impl Report {
     fn has_records_of(&self, leaving: NodeId) -> bool {
         match self {
             Self::Status(copy) => copy.is_complete || copy.drained.contains(&leaving),
-            Self::Unsupported => true,
             Self::Unavailable => false,
         }
     }
@@ -119,7 +116,7 @@ impl Report {
     const fn records(&self) -> u64 {
         match self {
             Self::Status(copy) => copy.records,
-            Self::Unsupported | Self::Unavailable => 0,
+            Self::Unavailable => 0,
         }
     }
 }
@@ -128,7 +125,6 @@ fn pending(leaving: NodeId, source: &Report, copy: &Report) -> MembershipError {
     let copied = grouped(copy.records());
     let progress = match source {
         Report::Status(source) => format!("{copied} of {} records", grouped(source.records)),
-        Report::Unsupported => format!("{copied} records so far"),
         Report::Unavailable => "it has stopped responding, and counts as dead after a minute".to_owned(),
     };
     MembershipError::Unfinished(format!("{AUDIT_COPY_PENDING}{leaving} before it can be removed: {progress}"))

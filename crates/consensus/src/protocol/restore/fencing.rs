@@ -266,8 +266,7 @@ impl Fencing {
 /// Returns whether a node was running when the sender's epoch began. `uptime` is the total on its monotonic clock.
 fn was_running(periods: &[Period], uptime: Duration, request: &pb::SupersedeRequest) -> bool {
     let (began, age) = (Timestamp::from_millis(request.founded_ms), Duration::from_millis(request.age_ms));
-    // Releases up to 0.4.0 report no periods.
-    let Some(current) = periods.last() else { return uptime >= age };
+    let Some(current) = periods.last() else { return false };
     if periods.iter().any(|period| period.contains(began)) {
         return true;
     }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use state::{Level, State};
-use types::{NodeId, VerifyProgress, VerifyStep};
+use types::{NodeId, TrailCopy, VerifyProgress, VerifyStep};
 
 use crate::tests::disk::Disk;
 use crate::{TrailParcel, TrailSource};
@@ -16,6 +16,10 @@ use crate::{TrailParcel, TrailSource};
 pub(super) struct DiskMonitor(pub(super) Arc<Disk>);
 
 impl TrailSource for DiskMonitor {
+    fn copy_status(&self) -> TrailCopy {
+        TrailCopy { is_complete: true, ..TrailCopy::default() }
+    }
+
     fn is_ready(&self) -> bool {
         !self.0.is_hung()
     }

@@ -150,8 +150,8 @@ impl TrailSource for PeerTrailSource {
         Ok(parcels.into_iter().map(parcel).collect())
     }
 
-    fn copy_status(&self) -> Option<TrailCopy> {
-        Some(self.trail.copy_status())
+    fn copy_status(&self) -> TrailCopy {
+        self.trail.copy_status()
     }
 
     fn next_copy_round(&self) -> BoxFuture<'_, ()> {

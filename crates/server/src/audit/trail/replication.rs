@@ -293,7 +293,7 @@ impl Copier {
     /// Learns which records had expired before this node could copy them.
     async fn adopt_expiry(&self, peers: &BTreeSet<NodeId>) {
         for peer in peers {
-            let Ok(Some(status)) = self.replica.peer_trail_status(*peer).await else { continue };
+            let Ok(status) = self.replica.peer_trail_status(*peer).await else { continue };
             let trail = self.trail.clone();
             if let Ok(Err(error)) = tasks::blocking(move || trail.adopt_expiry(&status)).await {
                 tracing::warn!(%error, "cannot note which audit records have expired");

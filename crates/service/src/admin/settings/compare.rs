@@ -34,7 +34,7 @@ pub(super) fn differences(reports: &[(NodeId, &SettingsReport)]) -> Vec<Differen
     sections.into_iter().filter_map(compare).chain(single_keys.filter_map(|name| compare_key(name, reports))).collect()
 }
 
-/// Compares a key among the nodes that report it. Older releases do not, and neither does a node that has no use for it.
+/// Compares a key among the nodes that report it. A node that has no use for it does not.
 fn compare_key(name: &'static str, reports: &[(NodeId, &SettingsReport)]) -> Option<Difference> {
     let (section, field) = name.rsplit_once('.')?;
     let mut groups: BTreeMap<Fingerprints<'_>, Vec<NodeId>> = BTreeMap::new();
