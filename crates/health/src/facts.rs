@@ -35,9 +35,23 @@ pub struct ClusterFacts {
     /// The first account's credentials for Kubernetes token review: the API server and the expiry time.
     pub review_credentials: Vec<(String, Timestamp)>,
     pub settings: SettingsFacts,
+    /// `None` unless the policy `ReadOnlyAccess` allows reading secret values.
+    pub legacy_read_only: Option<ReadOnlyFacts>,
     /// The highest timestamp in the log, or zero if it is unknown.
     pub log_time: Timestamp,
     pub storage: Option<StorageFacts>,
+}
+
+/// Where the policy `ReadOnlyAccess` allows reading secret values.
+#[derive(Clone, Debug)]
+pub enum ReadOnlyFacts {
+    SessionPolicies,
+    Everywhere {
+        /// The first account's identities that use the policy, such as `user/anna`.
+        identities: Vec<String>,
+        /// The number of such identities in each other account. Their names are private to that account.
+        other_accounts: BTreeMap<AccountId, u64>,
+    },
 }
 
 /// A running node of another history of this cluster.

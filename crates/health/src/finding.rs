@@ -58,6 +58,7 @@ checks! {
     ClientCertificate = "client-certificate",
     ReviewCredential = "review-credential",
     SecretExpiry = "secret-expiry",
+    ReadOnlyAccess = "read-only-access",
     AuditTrail = "audit-trail",
     AuditRetention = "audit-retention",
     AuditSink = "audit-sink",

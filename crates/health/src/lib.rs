@@ -23,7 +23,7 @@ pub use crate::checks::{
 pub use crate::facts::{
     AlarmFacts, AuditFacts, AuditForecast, BackupFacts, CapacityFacts, Certificate, CertificateKind, ClientCertificate,
     ClockOffset, ClusterFacts, DestinationFault, Disk, Endpoint, EndpointFailure, HistoryConflict, JoinFacts,
-    JoinStage, Member, NextStart, NodeReport, NodeState, ReductionFacts, RepairFacts, RotationFacts, Running,
-    SealFacts, SettingsFacts, SinkFacts, StorageFacts, Unsealing,
+    JoinStage, Member, NextStart, NodeReport, NodeState, ReadOnlyFacts, ReductionFacts, RepairFacts, RotationFacts,
+    Running, SealFacts, SettingsFacts, SinkFacts, StorageFacts, Unsealing,
 };
 pub use crate::finding::{Check, Finding, Severity, sort};

@@ -136,11 +136,12 @@ pub use iam::account::{Account, AccountChange, AccountState, ChangeAccount, NewA
 pub use iam::credential::{CredentialKind, Revocation, TRACKS_ANCESTORS};
 pub use iam::deleted::DeletedIdentity;
 pub use iam::parent::Parent;
+pub use iam::read_only_access::LegacyReadOnly;
 pub use iam::sign_in::{EndSession, EndedSession, LoginProfile, NotePassword, Password, PutLoginProfile};
 pub use iam::sso::{ApproveDevice, CollectDevice, DeviceApproval, RevokeSubject, RevokedSubject, Sso, SsoClient};
 pub use iam::{
-    AccessKey, Binding, BuiltInPolicy, CertificateName, ChangeIdentity, Cluster, Document, Group, Holder,
-    IdentityApplied, IdentityChange, IdentityRefusal, InlinePolicy, KeyUse, KeysUsed, LastUse, LoadedPolicy,
+    AccessKey, Binding, BuiltInPolicy, BuiltInVersion, CertificateName, ChangeIdentity, Cluster, Document, Group,
+    Holder, IdentityApplied, IdentityChange, IdentityRefusal, InlinePolicy, KeyUse, KeysUsed, LastUse, LoadedPolicy,
     ManagedPolicy, NewBinding, NewGroup, NewPolicy, NewRole, NewUser, Owner, Permissions, PolicyRef, PolicyVersion,
     PrincipalPolicies, Role, User,
 };

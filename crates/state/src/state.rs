@@ -215,6 +215,7 @@ impl State {
         is_same(cluster.as_ref(), earlier.cluster.as_ref())
             && is_same(client_authorities.as_ref(), earlier.client_authorities.as_ref())
             && is_same(settings.as_ref(), earlier.settings.as_ref())
+            && self.legacy_read_only() == earlier.legacy_read_only()
             && self.token_revocation() == earlier.token_revocation()
             && accounts.ptr_eq(&earlier.accounts)
             && identities.is_authorization_unchanged(&earlier.identities)

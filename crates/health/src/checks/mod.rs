@@ -16,6 +16,7 @@ mod host_names;
 mod joins;
 mod next_start;
 mod paused;
+mod read_only_access;
 mod replication;
 mod resources;
 mod rotations;
@@ -73,6 +74,7 @@ const CHECKS: &[fn(&ClusterFacts) -> Vec<Finding>] = &[
     certificates::clients,
     expiry::review_credentials,
     expiry::secrets,
+    read_only_access::legacy,
     host_names::missing,
     audit::trails,
     audit::integrity,

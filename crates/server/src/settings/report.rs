@@ -18,7 +18,7 @@ use crate::config::{Config, Material};
 /// Keys that identify a node, so that only their presence is compared.
 const NODE_IDENTITY: [&str; 3] = ["audit.syslog.certificate", "audit.syslog.key", "notify.smtp.ehlo_name"];
 
-/// Starts a report with the regions, the shared host names and the facts about the configuration file.
+/// Starts a report with the regions, the keys that exist only in the cluster and the facts about the configuration file.
 pub(super) fn of_node(state: &State, config: &Config) -> SettingsReport {
     let names = |regions: &[Region]| regions.iter().map(ToString::to_string).collect::<Vec<_>>();
     let served = state.served_regions(&Arc::new(config.cluster.regions.clone()));
@@ -34,6 +34,10 @@ pub(super) fn of_node(state: &State, config: &Config) -> SettingsReport {
     if !state.shared_hosts().is_empty() {
         let hosts = Value::from(state.shared_hosts().iter().map(|host| &**host).collect::<Vec<&str>>()).to_string();
         settings.push(reported(SettingKey::HOSTS.name, hosts.clone(), SettingSource::Cluster, &hosts));
+    }
+    if let Some(scope) = state.legacy_read_only().filter(|_| state.level() >= SettingKey::LEGACY_READ_ONLY.level()) {
+        let scope = Value::from(scope.name()).to_string();
+        settings.push(reported(SettingKey::LEGACY_READ_ONLY.name, scope.clone(), SettingSource::Cluster, &scope));
     }
     settings.extend(config.uniform_values().into_iter().map(|(name, value)| {
         let source = if config.uniform.contains(&name) { SettingSource::File } else { SettingSource::Default };

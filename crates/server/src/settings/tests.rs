@@ -73,7 +73,7 @@ fn every_key_is_parsed_and_reported_without_secrets() {
         assert!(settings.iter().all(|setting| setting.source == "cluster"), "{settings:?}");
         count += settings.len();
     }
-    assert_eq!(count + 2, SettingKey::ALL.len(), "only the regions and the host names belong to no component");
+    assert_eq!(count + 3, SettingKey::ALL.len(), "only the keys in [cluster] and [iam] belong to no component");
 }
 
 #[test]

@@ -12,7 +12,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use types::{ApiError, ErrorCode, Namespace, Region, Timestamp, limits};
+use types::{AccountId, ApiError, ErrorCode, Namespace, Region, Timestamp, limits};
 
 use crate::command::Command;
 use crate::iam::Document;
@@ -26,6 +26,9 @@ use crate::versioned_errors::Errors;
 const MAX_LISTED_RECORDS: usize = 10;
 /// How to make a resource policy readable by older releases.
 const SID_REMEDY: &str = "use only ASCII letters, digits and spaces in the Sids of its policy";
+const NEW_POLICY_REMEDY: &str = "it uses AWSSecretsManagerClientReadOnlyAccess";
+const READ_ONLY_BLOCKER: &str = "the policy ReadOnlyAccess, whose users would gain access to secret values (detach it, or \
+    accept that with `conclave cluster config set iam.legacy_read_only_access=everywhere`)";
 
 /// A cluster version, which gates the commands and records that may be written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -207,7 +210,7 @@ impl State {
 
     fn records_blocking(&self, to: Level, now: Timestamp) -> Vec<RecordKey> {
         let revocations = self.revocations_blocking(to, now).chain(self.token_revocation_blocking(to, now));
-        self.records_above(to).into_iter().chain(revocations).collect()
+        self.records_above(to).into_iter().chain(revocations).chain(self.read_only_blocking(to)).collect()
     }
 
     /// Returns the user-facing name of a record that can block a downgrade.
@@ -219,8 +222,21 @@ impl State {
             format!("{kind} {name:?} (account {}, {})", home.account, home.region)
         };
         let blocks = |policy: Option<&Document>| policy.is_some_and(|policy| policy.level() == self.level());
+        let identity = |kind: &str, name: &str, account: AccountId| {
+            format!("{kind} {name} (account {account}; {NEW_POLICY_REMEDY})")
+        };
+        let identities = &self.identities;
         let monitoring = &self.monitoring;
         match key.kind {
+            RecordKind::User => {
+                find(&identities.users, key.id).map(|it| identity("user", it.name.as_str(), it.account))
+            }
+            RecordKind::Group => {
+                find(&identities.groups, key.id).map(|it| identity("group", it.name.as_str(), it.account))
+            }
+            RecordKind::Role => {
+                find(&identities.roles, key.id).map(|it| identity("role", it.name.as_str(), it.account))
+            }
             RecordKind::Alarm => find(&monitoring.alarms, key.id).map(|it| named("alarm", &it.name, &it.home)),
             RecordKind::Topic => find(&monitoring.topics, key.id).map(|it| {
                 let topic = named("topic", &it.name, &it.home);
@@ -283,6 +299,9 @@ impl State {
                 Some("the quotas on stored bytes (reset them with `conclave cluster set-quota NAME 0`)".to_owned())
             }
             RecordKind::BackupSchedule => Some("the backup schedule".to_owned()),
+            RecordKind::Settings if self.read_only_blocking(self.level().previous()?).is_some() => {
+                Some(READ_ONLY_BLOCKER.to_owned())
+            }
             RecordKind::Settings => Some("the cluster settings (see `conclave cluster config unset`)".to_owned()),
             RecordKind::BackupProgress => Some("the status of scheduled backups".to_owned()),
             RecordKind::Founding if self.is_drill() => {
@@ -329,6 +348,7 @@ impl State {
 
     /// Sets the level. The first level has no record, so that releases predating levels can read the state.
     pub(crate) fn store_level(&mut self, level: Level, held: bool) {
+        self.migrate_read_only(level);
         self.upgrade = (level > Level::FIRST).then(|| Arc::new(Upgrade { level, held }));
     }
 }

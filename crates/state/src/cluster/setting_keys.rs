@@ -5,6 +5,7 @@
 use self::SettingKind::{Certificates, Secret, Text, Toml, Url};
 use crate::cluster::level::Level;
 use crate::cluster::settings::Settings;
+use crate::iam::read_only_access::LegacyReadOnly;
 
 /// The length from which a segment of a URL's path is assumed to be a token.
 const TOKEN_CHARS: usize = 20;
@@ -71,6 +72,8 @@ impl SettingKey {
     pub const REGIONS: Self = key("cluster.regions", Toml);
     /// Exists only in the cluster, and not in the configuration file.
     pub const HOSTS: Self = key("cluster.hosts", Toml);
+    /// A [`LegacyReadOnly`]. Exists only in the cluster, because all nodes must authorize alike.
+    pub const LEGACY_READ_ONLY: Self = key("iam.legacy_read_only_access", Text);
     pub const AUDIT_DAYS: Self = key("audit.days", Toml);
     pub const AUDIT_MAX_BYTES: Self = key("audit.max_bytes", Toml);
 
@@ -89,6 +92,7 @@ impl SettingKey {
         key("audit.https.url", Url),
         key("audit.https.ca", Certificates),
         key("audit.https.authorization_file", Secret),
+        Self::LEGACY_READ_ONLY,
         key("notify.allow_hosts", Toml),
         key("notify.allow_networks", Toml),
         key("notify.allow_loopback", Toml),
@@ -151,6 +155,8 @@ impl SettingKey {
     pub fn level(self) -> Level {
         if self == Self::HOSTS {
             Settings::HOSTS_SINCE
+        } else if self == Self::LEGACY_READ_ONLY {
+            LegacyReadOnly::SINCE
         } else if self.is_audit_retention() {
             Level(4)
         } else {

@@ -1,7 +1,7 @@
 //! Cluster settings: the configuration that all nodes share.
 //!
-//! Except for the regions and the host names, the values are opaque here. They are validated before they are proposed,
-//! and each node applies them on its own.
+//! Except for the regions, the host names and [`SettingKey::LEGACY_READ_ONLY`], the values are opaque here. They are
+//! validated before they are proposed, and each node applies them on its own.
 
 use std::sync::Arc;
 
@@ -84,13 +84,14 @@ impl Settings {
 
 impl SetSettings {
     pub(crate) fn level(&self) -> Level {
-        let level = if self.reductions.is_empty() { level_of(&self.values) } else { PendingReduction::SINCE };
+        let level = level_of(&self.values);
+        let level = if self.reductions.is_empty() { level } else { level.max(PendingReduction::SINCE) };
         if self.hosts.is_empty() { level } else { level.max(Settings::HOSTS_SINCE) }
     }
 }
 
-fn level_of(values: &[Setting]) -> Level {
-    let keys = values.iter().filter_map(|setting| SettingKey::named(&setting.key));
+fn level_of<'a>(values: impl IntoIterator<Item = &'a Setting>) -> Level {
+    let keys = values.into_iter().filter_map(|setting| SettingKey::named(&setting.key));
     keys.map(SettingKey::level).max().unwrap_or(Settings::SINCE)
 }
 
@@ -114,10 +115,14 @@ impl State {
             return Err(Refusal::Conflict);
         }
         self.set_regions(index, regions)?;
+        let legacy_read_only = self.legacy_read_only();
         let settings = self.settings_mut();
         (settings.revision, settings.values, settings.secrets) = (revision.saturating_add(1), values, secrets);
         settings.reductions = reductions;
         settings.set_hosts(hosts);
+        if self.legacy_read_only() != legacy_read_only {
+            self.mark_read_only_changed(index);
+        }
         Ok(Applied::BootNoted)
     }
 
@@ -163,9 +168,11 @@ impl Stored for Settings {
 
     fn key(&self) {}
 
-    /// Only the settings that an operator has set block a downgrade, except for the host names.
+    /// Only the settings that an operator has set block a downgrade, except for the host names and
+    /// [`SettingKey::LEGACY_READ_ONLY`].
     fn level(&self) -> Level {
-        let is_disposable = self.values.is_empty() && self.secrets.is_empty() && !self.regions_are_set;
-        if is_disposable { Level::FIRST } else { level_of(&self.values) }
+        let values = || self.values.iter().filter(|setting| *setting.key != *SettingKey::LEGACY_READ_ONLY.name);
+        let is_disposable = values().next().is_none() && self.secrets.is_empty() && !self.regions_are_set;
+        if is_disposable { Level::FIRST } else { level_of(values()) }
     }
 }

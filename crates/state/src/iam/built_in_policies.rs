@@ -6,13 +6,21 @@
 //!
 //! Their text may differ between the releases in one cluster. That is safe because the state stores only a policy's
 //! name, and `apply` only asks whether a policy has conditions on the tags of secrets or keys. A built-in policy must
-//! never have such a condition.
+//! never have such a condition. A change that affects released actions needs a new [`BuiltInVersion`], which takes effect
+//! with a level, so that all nodes decide alike.
 
 use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::{Arc, LazyLock};
 
 use policy::{Action, Kind, Policy, Scope, Tier};
+
+use crate::cluster::level::Level;
+
+/// The level that introduced the second versions, and `AWSSecretsManagerClientReadOnlyAccess`.
+pub(super) const REVISED_SINCE: Level = Level(6);
+const ANY_SECRET: &str = "arn:aws:secretsmanager:*:*:secret:*";
+const OWN_USER: &str = "arn:aws:iam::*:user/${aws:username}";
 
 macro_rules! built_in {
     ($($variant:ident, $description:literal, $statements:expr;)+) => {
@@ -47,6 +55,24 @@ macro_rules! built_in {
 }
 
 built_in! {
+    AWSSecretsManagerClientReadOnlyAccess,
+    "Provides read access to all secrets, including their values.",
+    vec![
+        Statement {
+            resource: ANY_SECRET,
+            ..Statement::allow([Action::DescribeSecret, Action::GetSecretValue].map(Action::name))
+        },
+        Statement::allow([Action::BatchGetSecretValue, Action::ListSecrets].map(Action::name)),
+        Statement {
+            resource: "arn:aws:kms:*:*:key/*",
+            condition: Some(condition(
+                "StringLike",
+                &[("kms:EncryptionContext:SecretARN", ANY_SECRET), ("kms:ViaService", "secretsmanager.*.amazonaws.com")],
+            )),
+            ..Statement::allow([Action::Decrypt.name()])
+        },
+    ];
+
     AdministratorAccess,
     "Provides full access to all services and resources.",
     vec![Statement::allow(["*"])];
@@ -78,21 +104,20 @@ built_in! {
 
     IAMUserChangePassword,
     "Allows users to change their own passwords.",
-    vec![
-        Statement {
-            resource: "arn:aws:iam::*:user/${aws:username}",
-            ..Statement::allow([Action::ChangePassword.name()])
-        },
-        Statement::allow(["iam:GetAccountPasswordPolicy"]),
-    ];
+    change_password(&[OWN_USER, "arn:aws:iam::*:user/*/${aws:username}"]);
 
     ReadOnlyAccess,
-    "Provides read access to secrets with their values, keys, identities and the cluster.",
-    up_to(
-        Tier::Reader,
-        &["cloudtrail", "conclave", "iam", "kms", "secretsmanager", "sts"],
-        &[Action::BatchGetSecretValue, Action::GetSecretValue].map(Action::name),
-    );
+    "Provides read access to the metadata of secrets, keys, identities, alarms and the cluster, but not to secret values.",
+    {
+        let services = ["cloudtrail", "cloudwatch", "conclave", "iam", "kms", "logs", "secretsmanager", "sns", "sts"];
+        let named = ["iam:GenerateCredentialReport", Action::GetSessionToken.name(), Action::TestMetricFilter.name()];
+        let mut statements = up_to(Tier::Reader, &services, &named);
+        // AWS's policy lacks this reader action.
+        for statement in &mut statements {
+            statement.actions.remove(Action::ValidateResourcePolicy.name());
+        }
+        statements
+    };
 
     SecretsManagerReadWrite,
     "Provides read and write access to secrets, and read access to the metadata of their keys.",
@@ -103,17 +128,67 @@ built_in! {
     );
 }
 
+/// One version of a built-in policy. [`State::built_in_version`](crate::State::built_in_version) returns the one in effect.
+#[derive(Debug)]
+pub struct BuiltInVersion {
+    /// Starts at 1, and is unrelated to AWS's version numbers.
+    pub number: u32,
+    pub description: &'static str,
+    pub text: String,
+    pub policy: Arc<Policy>,
+}
+
+impl BuiltInVersion {
+    fn new(number: u32, description: &'static str, statements: &[Statement]) -> Self {
+        let statements: Vec<_> = statements.iter().map(Statement::text).collect();
+        let text = format!(
+            "{{\n    \"Version\": \"2012-10-17\",\n    \"Statement\": [\n{}\n    ]\n}}",
+            statements.join(",\n")
+        );
+        let policy = Policy::parse(&text, Kind::Identity).expect("a test parses every built-in policy");
+        Self { number, description, text, policy: Arc::new(policy) }
+    }
+}
+
+/// Returns the first version of a policy that has two.
+fn superseded(policy: BuiltInPolicy) -> Option<BuiltInVersion> {
+    let (description, statements) = match policy {
+        BuiltInPolicy::IAMUserChangePassword => (policy.description(), change_password(&[OWN_USER])),
+        BuiltInPolicy::ReadOnlyAccess => (
+            "Provides read access to secrets with their values, keys, identities and the cluster.",
+            up_to(
+                Tier::Reader,
+                &["cloudtrail", "conclave", "iam", "kms", "secretsmanager", "sts"],
+                &[Action::BatchGetSecretValue, Action::GetSecretValue].map(Action::name),
+            ),
+        ),
+        _ => return None,
+    };
+    Some(BuiltInVersion::new(1, description, &statements))
+}
+
+fn change_password(users: &[&'static str]) -> Vec<Statement> {
+    let own = users.iter().map(|resource| Statement { resource, ..Statement::allow([Action::ChangePassword.name()]) });
+    own.chain([Statement::allow(["iam:GetAccountPasswordPolicy"])]).collect()
+}
+
+/// Returns the JSON text of a condition block.
+fn condition(operator: &str, values: &[(&str, &str)]) -> String {
+    let values: Vec<_> = values.iter().map(|(key, value)| format!(r#""{key}": "{value}""#)).collect();
+    format!(r#"{{"{operator}": {{{}}}}}"#, values.join(", "))
+}
+
 struct Statement {
     sid: Option<&'static str>,
     effect: &'static str,
     actions: BTreeSet<&'static str>,
     resource: &'static str,
-    scope: Option<Scope>,
+    condition: Option<String>,
 }
 
 impl Statement {
     fn allow(actions: impl IntoIterator<Item = &'static str>) -> Self {
-        Self { sid: None, effect: "Allow", actions: actions.into_iter().collect(), resource: "*", scope: None }
+        Self { sid: None, effect: "Allow", actions: actions.into_iter().collect(), resource: "*", condition: None }
     }
 
     /// Returns the JSON text, with one action per line so that a diff shows each grant.
@@ -125,8 +200,8 @@ impl Statement {
             format!("\"Action\": [\n{}\n            ]", actions.join(",\n")),
             format!(r#""Resource": "{}""#, self.resource),
         ]);
-        if let Some(scope) = self.scope {
-            fields.push(format!(r#""Condition": {{"StringEquals": {{"{}": "{}"}}}}"#, Scope::KEY, scope.name()));
+        if let Some(condition) = &self.condition {
+            fields.push(format!(r#""Condition": {condition}"#));
         }
         format!("        {{\n            {}\n        }}", fields.join(",\n            "))
     }
@@ -140,24 +215,27 @@ fn up_to(tier: Tier, services: &[&str], named: &[&'static str]) -> Vec<Statement
     let scopes = Scope::ALL.iter().filter(|scope| services.contains(&scope.action().service()) && scope.tier() <= tier);
     let scoped: Vec<_> = scopes
         .filter(|scope| !whole.actions.contains(scope.action().name()))
-        .map(|scope| Statement { scope: Some(*scope), ..Statement::allow([scope.action().name()]) })
+        .map(|scope| Statement {
+            condition: Some(condition("StringEquals", &[(Scope::KEY, scope.name())])),
+            ..Statement::allow([scope.action().name()])
+        })
         .collect();
     [whole].into_iter().chain(scoped).collect()
 }
 
-/// The policy documents, indexed by variant.
-static TEXTS: LazyLock<Vec<String>> = LazyLock::new(|| {
-    let text = |policy: &BuiltInPolicy| {
-        let statements: Vec<_> = policy.statements().iter().map(Statement::text).collect();
-        format!("{{\n    \"Version\": \"2012-10-17\",\n    \"Statement\": [\n{}\n    ]\n}}", statements.join(",\n"))
-    };
-    BuiltInPolicy::ALL.iter().map(text).collect()
-});
+struct Versions {
+    superseded: Option<BuiltInVersion>,
+    newest: BuiltInVersion,
+}
 
-/// The parsed policies, indexed by variant.
-static POLICIES: LazyLock<Vec<Arc<Policy>>> = LazyLock::new(|| {
-    let parsed = BuiltInPolicy::ALL.iter().filter_map(|policy| Policy::parse(policy.text(), Kind::Identity).ok());
-    parsed.map(Arc::new).collect()
+/// Indexed by variant.
+static VERSIONS: LazyLock<Vec<Versions>> = LazyLock::new(|| {
+    let versions = |policy: &BuiltInPolicy| {
+        let superseded = superseded(*policy);
+        let number = if superseded.is_some() { 2 } else { 1 };
+        Versions { superseded, newest: BuiltInVersion::new(number, policy.description(), &policy.statements()) }
+    };
+    BuiltInPolicy::ALL.iter().map(versions).collect()
 });
 
 impl BuiltInPolicy {
@@ -175,14 +253,31 @@ impl BuiltInPolicy {
         "ANPA".chars().chain(letters).collect()
     }
 
-    /// Returns the JSON document.
-    pub fn text(self) -> &'static str {
-        &TEXTS[self as usize]
+    /// Returns the first level at which the policy can be used. Older releases cannot decode its name.
+    pub const fn level(self) -> Level {
+        match self {
+            Self::AWSSecretsManagerClientReadOnlyAccess => REVISED_SINCE,
+            _ => Level::FIRST,
+        }
     }
 
-    /// Returns the parsed policy. This cannot panic, because a test parses every document.
+    /// Returns the JSON document of the newest version.
+    pub fn text(self) -> &'static str {
+        &self.newest_version().text
+    }
+
+    /// Returns the newest version, parsed. A cluster may still use an earlier one.
     pub fn policy(self) -> &'static Arc<Policy> {
-        &POLICIES[self as usize]
+        &self.newest_version().policy
+    }
+
+    pub(super) fn newest_version(self) -> &'static BuiltInVersion {
+        &VERSIONS[self as usize].newest
+    }
+
+    pub fn first_version(self) -> &'static BuiltInVersion {
+        let versions = &VERSIONS[self as usize];
+        versions.superseded.as_ref().unwrap_or(&versions.newest)
     }
 }
 
@@ -218,7 +313,8 @@ mod tests {
         let subject = Subject::from_arn("arn:aws:iam::123456789012:user/anna").unwrap();
         let identity = [Named { name: policy.name(), policy: policy.policy() }];
         let layers = Layers { identity: &identity, ..Layers::default() };
-        evaluate(&subject, action, Some("*"), &Context::new(), &layers).is_allowed()
+        let secret = "arn:aws:secretsmanager:us-east-1:123456789012:secret:db-AbCdEf";
+        evaluate(&subject, action, Some(secret), &Context::new(), &layers).is_allowed()
     }
 
     #[test]
@@ -227,7 +323,10 @@ mod tests {
         let read = "secretsmanager:GetSecretValue";
         let who_reads = |policy: &&BuiltInPolicy| allows(**policy, read);
         let readers: Vec<_> = BuiltInPolicy::ALL.iter().filter(who_reads).copied().collect();
-        assert_eq!(readers, [P::AdministratorAccess, P::ReadOnlyAccess, P::SecretsManagerReadWrite]);
+        assert_eq!(
+            readers,
+            [P::AWSSecretsManagerClientReadOnlyAccess, P::AdministratorAccess, P::SecretsManagerReadWrite]
+        );
         for (policy, action, expected) in [
             (P::AdministratorAccess, "conclave:RemoveNode", true),
             (P::ConclaveOperator, "conclave:RemoveNode", true),
@@ -238,6 +337,9 @@ mod tests {
             (P::ConclaveAuditor, "iam:SimulatePrincipalPolicy", true),
             (P::ReadOnlyAccess, "secretsmanager:PutSecretValue", false),
             (P::ReadOnlyAccess, "kms:Decrypt", false),
+            (P::ReadOnlyAccess, "secretsmanager:BatchGetSecretValue", false),
+            (P::ReadOnlyAccess, "secretsmanager:DescribeSecret", true),
+            (P::ReadOnlyAccess, "cloudwatch:DescribeAlarms", true),
             (P::SecretsManagerReadWrite, "secretsmanager:DeleteSecret", true),
             (P::SecretsManagerReadWrite, "kms:CreateKey", false),
             (P::IAMFullAccess, "iam:CreateUser", true),

@@ -3,6 +3,7 @@
 use types::{AccountId, GroupName, IamPath, IdentityKind, Timestamp, UniqueId};
 
 use super::permissions::Permissions;
+use crate::cluster::level::Level;
 use crate::state::State;
 use crate::store::table::{Check, Stored};
 
@@ -41,6 +42,10 @@ impl Stored for Group {
 
     fn number(&self) -> u64 {
         self.uid
+    }
+
+    fn level(&self) -> Level {
+        self.permissions.level(None)
     }
 
     fn check(&self, state: &State) -> Check {

@@ -28,6 +28,7 @@ mod policy_document;
 mod preconditions;
 mod principal_display;
 mod purge;
+pub(crate) mod read_only_access;
 mod revoke_all;
 mod role;
 mod root;
@@ -38,7 +39,7 @@ mod tags;
 mod user;
 
 pub use access_key::{AccessKey, KeyUse, KeysUsed, LastUse, Owner};
-pub use built_in_policies::BuiltInPolicy;
+pub use built_in_policies::{BuiltInPolicy, BuiltInVersion};
 pub use certificate_binding::{Binding, CertificateName, Holder, NewBinding};
 pub use command::{ChangeIdentity, IdentityApplied, IdentityChange, NewGroup, NewPolicy, NewRole, NewUser};
 pub use error::IdentityRefusal;

@@ -7,6 +7,7 @@ use types::{PolicyName, UniqueId};
 
 use super::built_in_policies::BuiltInPolicy;
 use super::policy_document::Document;
+use crate::cluster::level::Level;
 use crate::state::State;
 
 /// A reference to a managed policy.
@@ -15,6 +16,16 @@ pub enum PolicyRef {
     /// A customer managed policy.
     Customer(UniqueId),
     BuiltIn(BuiltInPolicy),
+}
+
+impl PolicyRef {
+    /// Returns the first level at which a command, a record or a session may refer to the policy.
+    pub const fn level(self) -> Level {
+        match self {
+            Self::Customer(_) => Level::FIRST,
+            Self::BuiltIn(policy) => policy.level(),
+        }
+    }
 }
 
 /// A policy that is embedded in a single identity.
@@ -39,6 +50,11 @@ impl Permissions {
     pub fn inline_named(&self, name: &PolicyName) -> Option<&InlinePolicy> {
         let index = self.inline.binary_search_by(|policy| policy.name.cmp(name)).ok()?;
         self.inline.get(index)
+    }
+
+    /// Returns the level that an identity with these policies and this permissions boundary requires.
+    pub(super) fn level(&self, boundary: Option<PolicyRef>) -> Level {
+        self.attached.iter().copied().chain(boundary).map(PolicyRef::level).max().unwrap_or(Level::FIRST)
     }
 
     /// Adds an inline policy, replacing any with the same name.
@@ -90,7 +106,9 @@ impl State {
     /// Returns the default version of a managed policy, parsed and named by its ARN.
     pub fn load_managed_policy(&self, policy: PolicyRef) -> Option<LoadedPolicy<'_>> {
         match policy {
-            PolicyRef::BuiltIn(policy) => Some(LoadedPolicy { name: policy.arn(), policy: policy.policy().clone() }),
+            PolicyRef::BuiltIn(policy) => {
+                Some(LoadedPolicy { name: policy.arn(), policy: self.built_in_version(policy).policy.clone() })
+            }
             PolicyRef::Customer(id) => {
                 let policy = self.managed_policy(&id)?;
                 Some(load_policy(policy.arn(), &policy.default_version()?.document))

@@ -9,6 +9,7 @@ use types::{
 use super::permissions::{Permissions, PolicyRef};
 use super::policy_document::Document;
 use super::tags;
+use crate::cluster::level::Level;
 use crate::state::State;
 use crate::store::table::{Check, Stored, ensure};
 
@@ -73,6 +74,10 @@ impl Stored for Role {
 
     fn number(&self) -> u64 {
         self.uid
+    }
+
+    fn level(&self) -> Level {
+        self.permissions.level(self.boundary)
     }
 
     fn check(&self, state: &State) -> Check {

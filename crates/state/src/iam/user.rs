@@ -6,6 +6,7 @@ use types::{AccountId, IamPath, IdentityKind, Principal, Tag, Timestamp, UniqueI
 
 use super::permissions::{Permissions, PolicyRef};
 use super::tags;
+use crate::cluster::level::Level;
 use crate::state::State;
 use crate::store::table::{Check, Stored, ensure};
 
@@ -60,6 +61,10 @@ impl Stored for User {
 
     fn number(&self) -> u64 {
         self.uid
+    }
+
+    fn level(&self) -> Level {
+        self.permissions.level(self.boundary)
     }
 
     fn check(&self, state: &State) -> Check {

@@ -2,6 +2,7 @@
 
 mod alarms;
 mod expiring;
+mod read_only_access;
 mod rotations;
 
 use ::health::{
@@ -92,9 +93,15 @@ impl Service {
         let state = published.state.clone();
         // Jobs are judged by the time that they follow.
         let settled = self.pipeline.clock.settled();
-        let counted =
-            tasks::blocking(move || (alarms::undelivered(&state, settled), rotations::failing(&state, settled))).await;
-        let (alarms, rotations) = counted.map_err(|_| ErrorCode::InternalService)?;
+        let counted = tasks::blocking(move || {
+            (
+                alarms::undelivered(&state, settled),
+                rotations::failing(&state, settled),
+                read_only_access::legacy(&state),
+            )
+        })
+        .await;
+        let (alarms, rotations, legacy_read_only) = counted.map_err(|_| ErrorCode::InternalService)?;
         let facts = ClusterFacts {
             now,
             members,
@@ -117,6 +124,7 @@ impl Service {
             expiring_secrets: expiring::secrets(&published.state),
             review_credentials: expiring::review_credentials(&published.state, self.pipeline.barrier()),
             settings,
+            legacy_read_only,
             log_time: published.state.time(),
             storage: Some(storage_facts(replica)),
         };

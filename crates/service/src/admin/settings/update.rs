@@ -5,7 +5,7 @@ use std::sync::OnceLock;
 
 use api::responses;
 use api::settings::UpdateSettingsInput;
-use state::{Applied, Command, SettingKey, SettingKind};
+use state::{Applied, Command, LegacyReadOnly, SettingKey, SettingKind};
 use types::{ApiError, ErrorCode, Namespace};
 
 use super::{SettingValues, SettingsValidator, reductions};
@@ -93,6 +93,9 @@ impl UpdateSettingsRequest {
         if value.len() > MAX_VALUE_BYTES {
             return Err(invalid(format!("{} is larger than {MAX_VALUE_BYTES} bytes", key.name)));
         }
+        if key == SettingKey::LEGACY_READ_ONLY && LegacyReadOnly::named(value).is_none() {
+            return Err(invalid(format!("{} must be everywhere or session-policies, or be unset", key.name)));
+        }
         self.set.push(key);
         self.values.insert(key, value);
         Ok(())
@@ -153,6 +156,10 @@ impl Write for UpdateSettings {
             sections.into_iter().try_for_each(|section| validate(&next, section)).map_err(invalid)?;
         }
         let named = [request.set.as_slice(), request.unset.as_slice()].concat();
+        if named.contains(&SettingKey::LEGACY_READ_ONLY) {
+            // Below this level, unsetting the key would succeed without taking any access away.
+            ctx.state().require_level(LegacyReadOnly::SINCE)?;
+        }
         reductions::defer(&current, &mut next, &named, ctx)?;
         if request.changed_keys(&current, &next).is_empty() && next.reductions == current.reductions {
             return Ok(Plan::Respond(UpdateSettingsOutput { revision }));

@@ -145,7 +145,7 @@ impl Model {
     fn texts(&self, id: UniqueId) -> Option<Texts> {
         let entity = self.entities.get(&id)?;
         let managed = |policy: &PolicyRef| match policy {
-            PolicyRef::BuiltIn(policy) => policy.text().into(),
+            PolicyRef::BuiltIn(policy) => policy.first_version().text.as_str().into(),
             PolicyRef::Customer(id) => self.entities[id].versions[&self.entities[id].default].clone(),
         };
         let mut texts = Vec::new();
@@ -488,7 +488,10 @@ impl World {
     fn policy(&self, which: Index, flag: bool) -> PolicyRef {
         match flag {
             true => PolicyRef::Customer(self.one(IdentityKind::Policy, which)),
-            false => PolicyRef::BuiltIn(BuiltInPolicy::ALL[which.index(BuiltInPolicy::ALL.len())]),
+            false => {
+                let usable: Vec<_> = BuiltInPolicy::ALL.iter().filter(|it| it.level() == state::Level::FIRST).collect();
+                PolicyRef::BuiltIn(*usable[which.index(usable.len())])
+            }
         }
     }
 

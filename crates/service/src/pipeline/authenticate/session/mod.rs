@@ -144,7 +144,7 @@ impl Session {
         if self.policy.is_none() && self.claims.policies.is_empty() {
             return None;
         }
-        let managed = self.claims.policies.iter().map(|policy| state.load_managed_policy(*policy));
+        let managed = self.claims.policies.iter().map(|policy| state.load_session_policy(*policy));
         // A deleted policy may have denied something, so fail closed and allow nothing.
         let Some(mut policies) = managed.collect::<Option<Vec<_>>>() else { return Some(Vec::new()) };
         policies.extend(self.policy.iter().map(|policy| LoadedPolicy { name: SESSION_POLICY, policy: policy.clone() }));
