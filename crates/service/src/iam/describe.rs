@@ -10,9 +10,6 @@ use super::messages::{
 };
 use crate::pipeline::RequestContext;
 
-/// The version number of every built-in policy.
-const BUILT_IN_VERSION: u32 = 1;
-
 /// Describes a user for a listing, without permissions boundary and tags.
 pub(super) fn listed_user(user: &User) -> UserDescription {
     UserDescription {
@@ -97,30 +94,32 @@ pub(super) fn policy(policy: &ManagedPolicy, ctx: &RequestContext<'_>) -> Policy
 /// Describes a built-in policy. Its dates are the Unix epoch.
 pub(super) fn built_in_policy(policy: BuiltInPolicy, ctx: &RequestContext<'_>) -> PolicyDescription {
     let reference = PolicyRef::BuiltIn(policy);
+    let version = ctx.state().built_in_version(policy);
     PolicyDescription {
         policy_name: policy.name().to_owned(),
         policy_id: policy.id(),
         arn: policy.arn().to_owned(),
         path: "/".to_owned(),
-        default_version_id: version_id(BUILT_IN_VERSION),
+        default_version_id: version_id(version.number),
         attachment_count: ctx.state().attachment_count(reference, ctx.namespace.account),
         permissions_boundary_usage_count: ctx.state().boundary_count(reference, ctx.namespace.account),
-        description: Some(policy.description().into()),
+        description: Some(version.description.into()),
         create_date: Timestamp::ZERO,
         update_date: Timestamp::ZERO,
         tags: Vec::new(),
     }
 }
 
-/// Describes the only version of a built-in policy.
-pub(super) fn built_in_version(policy: BuiltInPolicy) -> (u32, PolicyVersionDescription) {
+/// Describes the version of a built-in policy that is in effect.
+pub(super) fn built_in_version(policy: BuiltInPolicy, ctx: &RequestContext<'_>) -> (u32, PolicyVersionDescription) {
+    let version = ctx.state().built_in_version(policy);
     let description = PolicyVersionDescription {
-        document: Some(policy.text().into()),
-        version_id: version_id(BUILT_IN_VERSION),
+        document: Some(version.text.as_str().into()),
+        version_id: version_id(version.number),
         is_default_version: true,
         create_date: Timestamp::ZERO,
     };
-    (BUILT_IN_VERSION, description)
+    (version.number, description)
 }
 
 pub(super) fn version(policy: &ManagedPolicy, version: &PolicyVersion) -> PolicyVersionDescription {

@@ -193,7 +193,7 @@ impl Read for ListPolicyVersions {
 
 fn versions(arn: &str, ctx: &RequestContext<'_>) -> Result<Vec<(u32, PolicyVersionDescription)>, ApiError> {
     Ok(match policy_ref(ctx, arn)? {
-        PolicyRef::BuiltIn(policy) => vec![describe::built_in_version(policy)],
+        PolicyRef::BuiltIn(policy) => vec![describe::built_in_version(policy, ctx)],
         PolicyRef::Customer(_) => {
             let policy = own_policy(ctx, arn)?;
             policy.versions.iter().map(|version| (version.number, describe::version(policy, version))).collect()

@@ -253,6 +253,11 @@ impl ChangeIdentity {
         match self.change {
             IdentityChange::ConfigureSso { .. } | IdentityChange::RevokeSubject(_) => sso::SINCE,
             IdentityChange::RevokeRootSessions => TRACKS_ANCESTORS,
+            IdentityChange::AttachPolicy { policy, .. }
+            | IdentityChange::DetachPolicy { policy, .. }
+            | IdentityChange::SetBoundary { policy, .. }
+            | IdentityChange::CreateUser(NewUser { boundary: Some(policy), .. })
+            | IdentityChange::CreateRole(NewRole { boundary: Some(policy), .. }) => policy.level(),
             _ => Level::FIRST,
         }
     }
