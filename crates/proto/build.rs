@@ -27,6 +27,7 @@ const FILES: &[&str] = &[
     "conclave/topics/v1/topics.proto",
     "conclave/logs/v1/logs.proto",
     "conclave/identity/v1/login_profiles.proto",
+    "conclave/identity/v1/access.proto",
     "conclave/console/v1/console.proto",
     "conclave/raft/v1/join.proto",
     "conclave/raft/v1/raft.proto",

@@ -20,6 +20,7 @@ pub(crate) const MODULES: &[(&str, &str)] = &[
     ("topics", "conclave/topics/v1/topics.proto"),
     ("logs", "conclave/logs/v1/logs.proto"),
     ("login_profiles", "conclave/identity/v1/login_profiles.proto"),
+    ("access", "conclave/identity/v1/access.proto"),
     ("console", "conclave/console/v1/console.proto"),
 ];
 /// Declares the fields that exist only in the AWS API.

@@ -51,6 +51,7 @@
 //! The crate has its own TLS setup, so that applications do not depend on the server's listeners and certificate
 //! authority.
 
+pub mod access;
 pub mod accounts;
 pub mod alarms;
 pub mod audit;

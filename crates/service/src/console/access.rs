@@ -11,7 +11,7 @@ use types::{AccountId, ApiError, ErrorCode, Namespace, Principal, SessionName, l
 
 use super::AnyCaller;
 use super::secret_history::SecretQuery;
-use crate::pipeline::authorize::access_analysis::{AccessConditions, access_conditions, cross_account_conditions};
+use crate::pipeline::authorize::access_analysis::{AccessConditions, Analysis, cross_account_conditions};
 use crate::pipeline::authorize::{
     Action, Authorized, Object, SecretObject, also_allowed, may_use_key, must_be_allowed,
 };
@@ -29,7 +29,6 @@ const OWN_ACTIONS: usize = 50;
 const STEPS_PER_PRINCIPAL: u64 = 1 << 14;
 /// Total size of the conditions in a response. Later principals are listed without theirs.
 const CONDITION_BYTES: usize = 1 << 20;
-const THEIR_ACCOUNT: &str = "its own account allows it too";
 const OMITTED: &str = "the request meets conditions that do not fit in this response";
 
 use_case! {
@@ -99,17 +98,16 @@ impl Read for ListAllowedPrincipals {
             .map(|role| (role.session(session.clone()), role.arn(), "role", role.name.to_string()));
         let own: Vec<_> =
             [(root.clone(), root.arn(), "root", "root".to_owned())].into_iter().chain(users).chain(roles).collect();
-        let (mut allowed, mut bytes) = (Vec::new(), 0);
-        let mut fit = |mut conditions: AccessConditions| {
-            bytes += conditions.conditions.iter().map(String::len).sum::<usize>();
-            if bytes > CONDITION_BYTES && !conditions.conditions.is_empty() {
-                conditions.conditions = vec![OMITTED.to_owned()];
-            }
+        let mut allowed = Vec::new();
+        let mut budget = ConditionBudget::default();
+        let mut fit = |mut conditions| {
+            budget.fit(&mut conditions);
             conditions
         };
         for (principal, arn, kind, name) in own {
-            let conditions =
-                access_conditions(ctx, &ctx.as_principal(principal, &ctx.namespace), question.action, &object);
+            let policies = state.principal_policies(&principal).unwrap_or_default();
+            let analysis = Analysis { ctx: &ctx.as_principal(principal, &ctx.namespace), policies: &policies };
+            let conditions = analysis.with_keys(ctx, question.action, &object);
             if conditions.is_some() {
                 may_simulate(ctx, &arn)?;
             }
@@ -119,10 +117,8 @@ impl Read for ListAllowedPrincipals {
         }
         let Some((policy, text)) = written.zip(text) else { return Ok(Principals(allowed)) };
         for (name, owner, arn) in policy_principals(&text).into_iter().filter(|(_, owner, _)| *owner != account) {
-            if let Some(mut conditions) =
-                cross_account_conditions(ctx, question.action, (&object, &policy), (owner, &arn))
+            if let Some(conditions) = cross_account_conditions(ctx, question.action, (&object, &policy), (owner, &arn))
             {
-                conditions.conditions.push(THEIR_ACCOUNT.to_owned());
                 let arn = if name == "*" { name.clone() } else { arn };
                 allowed.push(Allowed { arn, kind: "other account", name, conditions: fit(conditions) });
             }
@@ -133,9 +129,23 @@ impl Read for ListAllowedPrincipals {
     }
 }
 
+/// The bytes of conditions that a response has so far.
+#[derive(Default)]
+pub(crate) struct ConditionBudget(usize);
+
+impl ConditionBudget {
+    /// Replaces the conditions with a short note if the response has no space for them.
+    pub(crate) fn fit(&mut self, access: &mut AccessConditions) {
+        self.0 += access.conditions.iter().map(String::len).sum::<usize>();
+        if self.0 > CONDITION_BYTES && !access.conditions.is_empty() {
+            access.conditions = vec![OMITTED.to_owned()];
+        }
+    }
+}
+
 /// Checks that the caller may simulate the policies of a listed principal. A denial fails the whole request, because a
 /// list with omissions would understate who has access.
-fn may_simulate(ctx: &RequestContext<'_>, arn: &str) -> Result<(), ApiError> {
+pub(crate) fn may_simulate(ctx: &RequestContext<'_>, arn: &str) -> Result<(), ApiError> {
     let state = ctx.state();
     let tags = state.id_of_arn(arn).and_then(|id| {
         state.user(&id).map(|user| user.tags.as_slice()).or_else(|| state.role(&id).map(|role| role.tags.as_slice()))
@@ -146,7 +156,7 @@ fn may_simulate(ctx: &RequestContext<'_>, arn: &str) -> Result<(), ApiError> {
 
 /// Returns the `AWS` principals in a policy. Each entry has the principal as written, its account and its ARN. `*` is
 /// represented by an account ID that does not exist.
-fn policy_principals(text: &str) -> BTreeSet<(String, AccountId, String)> {
+pub(crate) fn policy_principals(text: &str) -> BTreeSet<(String, AccountId, String)> {
     fn each(value: &Value) -> &[Value] {
         value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice)
     }

@@ -3,7 +3,7 @@
 //! The pages are in the `console` crate. Console requests go through the same request pipeline as all others, with a
 //! cookie as the credential.
 
-mod access;
+pub(crate) mod access;
 mod node_load;
 mod password_session;
 mod passwords;
@@ -11,7 +11,6 @@ mod permissions;
 mod search;
 mod secret_fields;
 mod secret_history;
-mod secret_keys;
 mod sign_in;
 mod sign_out;
 mod sso;
@@ -32,7 +31,6 @@ pub use user_search::UserSearch;
 #[cfg(test)]
 pub(crate) use {
     secret_fields::{FieldsQuery, ListSecretFields},
-    secret_keys::DescribeSecretKeys,
     step_up::Proof,
     user_search::SearchUsers,
 };

@@ -4,6 +4,7 @@
 //! same state used to authorize the request. If an identity has changed or been deleted by the time the command is
 //! applied, the request is evaluated again.
 
+mod access;
 mod access_keys;
 mod account_summary;
 mod administrators;
@@ -42,6 +43,7 @@ use crate::pipeline::authorize::{Action, Object, must_be_allowed};
 use crate::pipeline::{Change, Plan, RequestContext, audit};
 use validate::{Entity, IdentityRequest, no_such, no_such_policy};
 
+pub(crate) use access::{ListAccessGrants, ListPathAccess};
 pub(crate) use access_keys::{CreateAccessKey, DeleteAccessKey, GetAccessKeyLastUsed, ListAccessKeys, UpdateAccessKey};
 pub(crate) use account_summary::GetAccountSummary;
 pub(crate) use attachments::{

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use state::{IdentityChange, RevokeSubject};
+use state::{DeletedIdentity, IdentityChange, RevokeSubject};
 use types::{ApiError, IdentityKind, UniqueId};
 
 use super::id_of;
@@ -38,14 +38,17 @@ changes! {
 
 /// Returns the ID of any user or role that has or had the name. The revocation applies to all of them.
 fn current_or_deleted_id(entity: &Entity, ctx: &RequestContext<'_>) -> Result<UniqueId, ApiError> {
-    id_of(entity, ctx).or_else(|missing| {
-        let (kind, name) = match entity {
-            Entity::User(name) => (IdentityKind::User, name.as_str()),
-            Entity::Role(name) => (IdentityKind::Role, name.as_str()),
-            _ => return Err(missing),
-        };
-        ctx.state().deleted_identities_named(ctx.namespace.account, kind, name).find_map(|it| it.id).ok_or(missing)
-    })
+    id_of(entity, ctx).or_else(|missing| last_deleted(entity, ctx).and_then(|deleted| deleted.id).ok_or(missing))
+}
+
+/// Returns the user or role of this name that was deleted last.
+pub(super) fn last_deleted(entity: &Entity, ctx: &RequestContext<'_>) -> Option<Arc<DeletedIdentity>> {
+    let (kind, name) = match entity {
+        Entity::User(name) => (IdentityKind::User, name.as_str()),
+        Entity::Role(name) => (IdentityKind::Role, name.as_str()),
+        _ => return None,
+    };
+    ctx.state().deleted_identities_named(ctx.namespace.account, kind, name).max_by_key(|deleted| deleted.uid).cloned()
 }
 
 fn current_or_deleted_provider(entity: &Entity, ctx: &RequestContext<'_>) -> Result<Arc<str>, ApiError> {

@@ -2,6 +2,7 @@
 
 use std::future::ready;
 
+use api::access::{GrantAccessInput, RemoveIdentityInput, RevokeAccessInput};
 use api::backups::RecoverSecretInput;
 use api::cluster::{SealStatusInput, ShredStatusInput, UnsealInput};
 use api::login_profiles::{ChangePasswordInput, CreateLoginProfileInput, UpdateLoginProfileInput};
@@ -49,18 +50,18 @@ use crate::iam::{
     DeleteVirtualMFADevice, DetachGroupPolicy, DetachRolePolicy, DetachUserPolicy, EnableMFADevice, ExplainDecision,
     GetAccessKeyLastUsed, GetAccountSummary, GetContextKeysForCustomPolicy, GetContextKeysForPrincipalPolicy, GetGroup,
     GetGroupPolicy, GetOpenIDConnectProvider, GetPolicy, GetPolicyVersion, GetRole, GetRolePolicy, GetUser,
-    GetUserPolicy, ListAccessKeys, ListAttachedGroupPolicies, ListAttachedRolePolicies, ListAttachedUserPolicies,
-    ListCertificateBindings, ListEntitiesForPolicy, ListGroupPolicies, ListGroups, ListGroupsForUser,
-    ListMFADeviceTags, ListMFADevices, ListOpenIDConnectProviderTags, ListOpenIDConnectProviders, ListPolicies,
-    ListPolicyTags, ListPolicyVersions, ListRolePolicies, ListRoleTags, ListRoles, ListUserPolicies, ListUserTags,
-    ListUsers, ListVirtualMFADevices, PutGroupPolicy, PutRolePermissionsBoundary, PutRolePolicy,
-    PutUserPermissionsBoundary, PutUserPolicy, RemoveClientIDFromOpenIDConnectProvider, RemoveUserFromGroup,
-    ResyncMFADevice, RevokeRoleSessions, RevokeSubjectSessions, RevokeUserSessions, SetDefaultPolicyVersion,
-    SimulateCustomPolicy, SimulatePrincipalPolicy, TagMFADevice, TagOpenIDConnectProvider, TagPolicy, TagRole, TagUser,
-    UnbindCertificate, UntagMFADevice, UntagOpenIDConnectProvider, UntagPolicy, UntagRole, UntagUser, UpdateAccessKey,
-    UpdateAssumeRolePolicy, UpdateGroup, UpdateOpenIDConnectProviderKeys, UpdateOpenIDConnectProviderSignIn,
-    UpdateOpenIDConnectProviderThumbprint, UpdateOpenIDConnectProviderTokenReview, UpdateRole, UpdateRoleDescription,
-    UpdateUser,
+    GetUserPolicy, ListAccessGrants, ListAccessKeys, ListAttachedGroupPolicies, ListAttachedRolePolicies,
+    ListAttachedUserPolicies, ListCertificateBindings, ListEntitiesForPolicy, ListGroupPolicies, ListGroups,
+    ListGroupsForUser, ListMFADeviceTags, ListMFADevices, ListOpenIDConnectProviderTags, ListOpenIDConnectProviders,
+    ListPathAccess, ListPolicies, ListPolicyTags, ListPolicyVersions, ListRolePolicies, ListRoleTags, ListRoles,
+    ListUserPolicies, ListUserTags, ListUsers, ListVirtualMFADevices, PutGroupPolicy, PutRolePermissionsBoundary,
+    PutRolePolicy, PutUserPermissionsBoundary, PutUserPolicy, RemoveClientIDFromOpenIDConnectProvider,
+    RemoveUserFromGroup, ResyncMFADevice, RevokeRoleSessions, RevokeSubjectSessions, RevokeUserSessions,
+    SetDefaultPolicyVersion, SimulateCustomPolicy, SimulatePrincipalPolicy, TagMFADevice, TagOpenIDConnectProvider,
+    TagPolicy, TagRole, TagUser, UnbindCertificate, UntagMFADevice, UntagOpenIDConnectProvider, UntagPolicy, UntagRole,
+    UntagUser, UpdateAccessKey, UpdateAssumeRolePolicy, UpdateGroup, UpdateOpenIDConnectProviderKeys,
+    UpdateOpenIDConnectProviderSignIn, UpdateOpenIDConnectProviderThumbprint, UpdateOpenIDConnectProviderTokenReview,
+    UpdateRole, UpdateRoleDescription, UpdateUser,
 };
 use crate::kms::{
     CancelKeyDeletion, CreateAlias, CreateGrant, CreateKey, Decrypt, DeleteAlias, DescribeKey, DisableKey,
@@ -179,6 +180,22 @@ const CUSTOM: &[Entry] = &[
         operation: ChangePasswordInput::OPERATION,
         action: Action::ChangePassword,
         handler: || custom(|service, caller, input| Box::pin(service.pipeline.change_password(caller, input))),
+    },
+    // Each makes several IAM calls, which are authorized one by one.
+    Entry {
+        operation: GrantAccessInput::OPERATION,
+        action: Action::CreatePolicyVersion,
+        handler: || custom(|service, caller, input| Box::pin(service.pipeline.grant_access(caller, input))),
+    },
+    Entry {
+        operation: RevokeAccessInput::OPERATION,
+        action: Action::CreatePolicyVersion,
+        handler: || custom(|service, caller, input| Box::pin(service.pipeline.revoke_access(caller, input))),
+    },
+    Entry {
+        operation: RemoveIdentityInput::OPERATION,
+        action: Action::DeleteUser,
+        handler: || custom(|service, caller, input| Box::pin(service.pipeline.remove_identity(caller, input))),
     },
     // The endpoint's host name is resolved first.
     Entry {
@@ -481,6 +498,10 @@ operations! {
     write DeleteMetricFilter;
     read TestMetricFilter;
     read GetUsageReport;
+
+    // Access by path
+    read ListAccessGrants;
+    read ListPathAccess;
 
     // Console
     read SearchSecrets;

@@ -10,14 +10,14 @@ use types::limits;
 
 /// Paces the attempts of one write.
 #[derive(Debug, Default)]
-pub(super) struct Backoff {
+pub(crate) struct Backoff {
     failed_attempts: u32,
 }
 
 impl Backoff {
     /// Pauses after a failed attempt that took `attempt`. Returns `false` immediately if another attempt would probably
     /// miss the deadline, which would leave the caller with an unknown outcome.
-    pub(super) async fn pause(&mut self, attempt: Duration, deadline: Instant) -> bool {
+    pub(crate) async fn pause(&mut self, attempt: Duration, deadline: Instant) -> bool {
         let pause = self.next_pause(attempt, u16::from_le_bytes(key_service::random()));
         if pause.is_zero() {
             return true;

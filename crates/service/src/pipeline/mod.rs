@@ -4,7 +4,7 @@
 pub(crate) mod audit;
 pub(crate) mod authenticate;
 pub(crate) mod authorize;
-mod backoff;
+pub(crate) mod backoff;
 pub(crate) mod budget;
 pub(crate) mod caller;
 pub(crate) mod consistency;
@@ -56,7 +56,8 @@ pub(crate) use simple_write::{Change, SimpleWrite};
 use throttle::{InFlightGuard, ServiceLimits, Throttle};
 pub(crate) use use_case::{Call, DynRead, DynUseCase, DynWrite, Plan, Read, UseCase, Write};
 
-const CONCURRENT_CHANGES: &str = "The request conflicted with concurrent changes. Nothing was changed. Retry it.";
+pub(crate) const CONCURRENT_CHANGES: &str =
+    "The request conflicted with concurrent changes. Nothing was changed. Retry it.";
 
 /// The request pipeline: everything between a frontend and the replicated state.
 pub(crate) struct Pipeline<R> {

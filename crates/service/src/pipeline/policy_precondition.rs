@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use aws_lc_rs::digest::{SHA256, digest};
-use state::{Command, IdentityChange, KeyChange, State};
+use state::{Command, IdentityChange, KeyChange, PolicyRef, State};
 use types::{ApiError, ErrorCode};
 
 const CHANGED: &str = "The policy was changed while you were editing it, and nothing was saved.";
@@ -33,7 +33,7 @@ impl PolicyDigest {
     }
 }
 
-/// Returns the policy that `command` replaces or deletes, if there is one.
+/// Returns the policy that `command` replaces, deletes or attaches, if there is one.
 ///
 /// # Errors
 /// InternalService if the command does not write a policy, so that a condition is never ignored.
@@ -54,7 +54,8 @@ fn replaced_policy(command: &Command, state: &State) -> Result<Option<Arc<str>>,
             IdentityChange::UpdateTrustPolicy { role, .. } => {
                 state.role(role).map(|role| state.render_policy(role.account, &role.trust))
             }
-            IdentityChange::CreatePolicyVersion { policy, .. } => {
+            IdentityChange::CreatePolicyVersion { policy, .. }
+            | IdentityChange::AttachPolicy { policy: PolicyRef::Customer(policy), .. } => {
                 let version = state.managed_policy(policy).and_then(|policy| policy.default_version());
                 version.map(|version| version.document.text().clone())
             }

@@ -1,4 +1,4 @@
-//! Conditions that the console attaches to writes which would otherwise replace existing data.
+//! Conditions on writes that would otherwise replace existing data.
 //!
 //! A condition is checked whenever the write is planned. If the data changes before the command is applied, the command
 //! conflicts, and the write is planned and checked again.

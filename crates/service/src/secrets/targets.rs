@@ -19,7 +19,7 @@ use crate::pipeline::RequestContext;
 use crate::pipeline::authorize::object::{KeyObject, Object, SecretObject};
 use crate::pipeline::authorize::{Conditions, Target};
 use crate::pipeline::macros::no_resource;
-use crate::pipeline::resource_id::{KeyTarget, SecretTarget};
+use crate::pipeline::resource_id::{DEFAULT_ALIAS, KeyTarget, SecretTarget};
 
 const VERSION_STAGE: &str = "secretsmanager:VersionStage";
 
@@ -96,7 +96,10 @@ secret_targets! {
 
     UpdateSecretRequest: |request, keys, ctx| {
         keys.set_some("secretsmanager:Description", request.description.as_deref());
-        key(request.kms_key_id.as_deref(), keys, ctx);
+        // An empty ID selects the default key. Policies must see that if it takes the secret off a customer managed key.
+        let leaves_key = request.kms_key_id.as_deref() == Some("")
+            && ctx.secret(&request.secret).is_ok_and(|secret| secret.kms_key_id.is_some());
+        key(if leaves_key { Some(DEFAULT_ALIAS) } else { request.kms_key_id.as_deref() }, keys, ctx);
     };
 }
 

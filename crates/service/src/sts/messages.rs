@@ -11,6 +11,7 @@ pub struct GetCallerIdentityOutput {
     pub account: AccountId,
     /// The ARN that appears in policies and audit records.
     pub arn: String,
+    pub region: String,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -72,6 +73,7 @@ responses! {
         "Arn": caller.arn,
         "UserId": caller.user_id,
         "Account": caller.account,
+        ours "Region": caller.region,
     }
     GetAccessKeyInfoOutput: |key| {
         "Account": key.account,

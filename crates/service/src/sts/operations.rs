@@ -51,7 +51,8 @@ impl Read for GetCallerIdentity {
             Principal::Session(session) => format!("{}:{}", session.role, session.session),
             Principal::Root(_) | Principal::System => account.to_string(),
         };
-        Ok(GetCallerIdentityOutput { user_id, account, arn: ctx.principal.arn() })
+        let region = ctx.namespace.region.to_string();
+        Ok(GetCallerIdentityOutput { user_id, account, arn: ctx.principal.arn(), region })
     }
 }
 

@@ -76,7 +76,7 @@ impl Permissions {
     }
 
     /// Appends all inline and attached policies to `into`.
-    pub(super) fn collect<'a>(&'a self, state: &'a State, into: &mut Vec<LoadedPolicy<'a>>) {
+    pub fn collect<'a>(&'a self, state: &'a State, into: &mut Vec<LoadedPolicy<'a>>) {
         into.extend(self.inline.iter().map(|inline| load_policy(inline.name.as_str(), &inline.document)));
         into.extend(self.attached.iter().filter_map(|attached| state.load_managed_policy(*attached)));
     }

@@ -70,8 +70,8 @@ async function whoCanRead(page) {
 
 async function passwords(root) {
   await root.goto("/us-east-1/grant?name=prod/db");
-  await root.getByLabel("User or role name").fill("anna");
-  await root.send("Review policy");
+  await root.getByLabel("User, group or role name").fill("anna");
+  await root.send("Review");
   await root.send("Grant access");
   const [, id, key] = /ID=(\S+)\s+export AWS_SECRET_ACCESS_KEY=(\S+)/.exec(await root.getByText("AWS_ACCESS_KEY_ID").textContent());
   const read = `boto3.client("secretsmanager", aws_access_key_id="${id}", aws_secret_access_key="${key}").get_secret_value(SecretId="prod/db")`;

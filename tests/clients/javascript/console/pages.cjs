@@ -99,8 +99,8 @@ async function secretPages(page, at) {
 
 async function grant(page, at) {
   await at("/us-east-1/grant?name=prod/payments/db", "grant");
-  await page.getByLabel("User or role name").fill("billing");
-  await page.send("Review policy");
+  await page.getByLabel("User, group or role name").fill("billing");
+  await page.send("Review");
   await page.send("Grant access");
   await page.sees("AWS_ACCESS_KEY_ID=AKIA");
   await shots(page, "new-key");

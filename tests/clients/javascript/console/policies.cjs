@@ -172,13 +172,13 @@ kms.create_alias(AliasName="alias/moved", TargetKeyId=old)
 boto3.client("secretsmanager").create_secret(Name="aliased", SecretString="${CANARY}", KmsKeyId="alias/moved")
 kms.update_alias(AliasName="alias/moved", TargetKeyId=new)`);
   await page.goto(secretUrl("aliased", "access"));
-  await page.send("Grant read access", "link");
-  await page.getByLabel("User or role name").fill("my program");
-  await page.send("Review policy");
+  await page.send("Grant access", "link");
+  await page.getByLabel("User, group or role name").fill("my program");
+  await page.send("Review");
   await page.send("Grant access");
   await page.sees("The user name may contain only letters, digits and + = , . @ _ -");
-  await page.getByLabel("User or role name").fill("program");
-  await page.send("Review policy");
+  await page.getByLabel("User, group or role name").fill("program");
+  await page.send("Review");
   await page.send("Grant access");
   const [, id, key] = /ID=(\S+)\s+export AWS_SECRET_ACCESS_KEY=(\S+)/.exec(await page.getByText("AWS_ACCESS_KEY_ID").textContent());
   await page.reload();

@@ -137,7 +137,7 @@ pub(crate) struct ListByPathParams {
     pub(crate) path_prefix: String,
 }
 
-fn take_page(constraints: &mut Constraints, max_items: Option<i64>, marker: Option<String>) -> Page {
+pub(super) fn take_page(constraints: &mut Constraints, max_items: Option<i64>, marker: Option<String>) -> Page {
     let limit = constraints.number("maxItems", max_items, PAGE_ENTRIES);
     if let Some(marker) = &marker {
         constraints.text("marker", Some(marker.clone()), MARKER_CHARS);

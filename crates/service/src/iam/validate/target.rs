@@ -78,7 +78,7 @@ impl<T> IdentityRequest<T> {
         self.shown.as_deref()
     }
 
-    pub(super) fn new(entity: Entity, params: T) -> Self {
+    pub(in crate::iam) fn new(entity: Entity, params: T) -> Self {
         Self { shown: entity.display_name(), entity, params }
     }
 }

@@ -6,7 +6,7 @@
 use policy::{
     Access, Context, Kind, Layer, Layers, Named, Policy, ResourceLayer, Rule, Subject, SubjectKind, TooComplex,
 };
-use state::{BuiltInPolicy, KeyManager};
+use state::{BuiltInPolicy, KeyManager, PrincipalPolicies};
 use types::AccountId;
 
 use super::explain::{may_quote_policy, required_key_uses, shared_keys};
@@ -19,6 +19,7 @@ use crate::secrets::KeyUse;
 
 const PARSE_STEPS_PER_BYTE: u64 = 64;
 const AS_ROOT: &str = "account root user";
+const THEIR_ACCOUNT: &str = "its own account allows it too";
 const NOT_ANALYZED: &str = "its policies allow it (they exceed the work limit of this analysis)";
 
 /// The conditions under which a principal is allowed.
@@ -29,20 +30,60 @@ pub(crate) struct AccessConditions {
     pub(crate) reason: String,
 }
 
-/// Returns the access conditions for the principal of `ctx`, or `None` if access is never allowed. `caller` is the
-/// context of the caller who requested the analysis.
-pub(crate) fn access_conditions(
-    caller: &RequestContext<'_>,
-    ctx: &RequestContext<'_>,
-    action: Action,
-    object: &Object<'_>,
-) -> Option<AccessConditions> {
-    let mut access_conditions = access_conditions_on(ctx, action, object)?;
-    for used in required_key_uses(ctx, action, object).iter().filter(|used| used.key.manager == KeyManager::Customer) {
-        let of_key = access_conditions_on(ctx, used.action, &key_via_secrets(used.key, &used.context, ctx))?;
-        access_conditions.add_key(caller, used, of_key.conditions);
+/// The analysis of one principal's access. Its methods return `None` if access is never allowed.
+pub(crate) struct Analysis<'v> {
+    /// The context of the analyzed principal.
+    pub(crate) ctx: &'v RequestContext<'v>,
+    pub(crate) policies: &'v PrincipalPolicies<'v>,
+}
+
+impl<'v> Analysis<'v> {
+    /// Returns the conditions on a secret and its keys. `caller` is the context of whoever requested the analysis.
+    pub(crate) fn with_keys(
+        &self,
+        caller: &RequestContext<'_>,
+        action: Action,
+        secret: &Object<'_>,
+    ) -> Option<AccessConditions> {
+        let mut access_conditions = self.on(action, secret)?;
+        for used in self.customer_keys(action, secret) {
+            access_conditions.add_key(caller, &used, self.on_key(&used)?.conditions);
+        }
+        Some(access_conditions)
     }
-    Some(access_conditions)
+
+    /// Returns the uses of customer managed keys that an action on a secret requires.
+    pub(crate) fn customer_keys(&self, action: Action, secret: &Object<'_>) -> impl Iterator<Item = KeyUse<'v>> {
+        required_key_uses(self.ctx, action, secret).into_iter().filter(|used| used.key.manager == KeyManager::Customer)
+    }
+
+    pub(crate) fn on_key(&self, used: &KeyUse<'_>) -> Option<AccessConditions> {
+        self.on(used.action, &key_via_secrets(used.key, &used.context, self.ctx))
+    }
+
+    /// Returns the conditions on a single object.
+    pub(crate) fn on(&self, action: Action, object: &Object<'_>) -> Option<AccessConditions> {
+        let ctx = self.ctx;
+        if cross_account::denied(ctx, action, object, None).is_some() {
+            return None;
+        } else if bypasses_policies(ctx, action, object) {
+            return Some(AccessConditions { conditions: Vec::new(), reason: AS_ROOT.to_owned() });
+        }
+        let arn = ctx.principal.arn();
+        let subject = subject(&ctx.principal, &arn)?;
+        let identity = named(&self.policies.identity);
+        let resource = resource_layer(ctx, object);
+        let granted = is_granted(ctx, action, object) == Granted::Yes;
+        let layers = Layers { granted, ..layers(&identity, self.policies, resource.as_ref()) };
+        let context = shared_keys(ctx, action, object);
+        let is_open = match action {
+            Action::CreateSecret | Action::DeleteSecret | Action::TagResource | Action::UntagResource => {
+                depends_on_request
+            }
+            _ => |key: &str| depends_on_request(key) && !is_set_by_tagging_or_deleting(key),
+        };
+        analyze(ctx, &subject, (action.name(), object.arn()), (&context, is_open), &layers)
+    }
 }
 
 impl AccessConditions {
@@ -60,22 +101,6 @@ impl AccessConditions {
             }
         }
     }
-}
-
-/// Returns the access conditions for a single object.
-fn access_conditions_on(ctx: &RequestContext<'_>, action: Action, object: &Object<'_>) -> Option<AccessConditions> {
-    if cross_account::denied(ctx, action, object, None).is_some() {
-        return None;
-    } else if bypasses_policies(ctx, action, object) {
-        return Some(AccessConditions { conditions: Vec::new(), reason: AS_ROOT.to_owned() });
-    }
-    let arn = ctx.principal.arn();
-    let subject = subject(&ctx.principal, &arn)?;
-    let policies = ctx.state().principal_policies(&ctx.principal).unwrap_or_default();
-    let (identity, resource) = (named(&policies.identity), resource_layer(ctx, object));
-    let (layers, context) = (layers(&identity, &policies, resource.as_ref()), shared_keys(ctx, action, object));
-    let layers = Layers { granted: is_granted(ctx, action, object) == Granted::Yes, ..layers };
-    analyze(ctx, &subject, (action.name(), object.arn()), (&context, depends_on_request), &layers)
 }
 
 /// Returns the conditions that a secret's policy imposes on a principal in another account, assuming that the
@@ -101,6 +126,7 @@ pub(crate) fn cross_account_conditions(
     for used in required_key_uses(ctx, action, object) {
         access_conditions.add_key(ctx, &used, cross_account_key_conditions(ctx, &used, &subject)?);
     }
+    access_conditions.conditions.push(THEIR_ACCOUNT.to_owned());
     Some(access_conditions)
 }
 
@@ -135,6 +161,10 @@ fn cross_account_key_conditions(
 fn depends_on_request(key: &str) -> bool {
     let key = key.to_ascii_lowercase();
     !key.contains(":resourcetag/") && !key.contains(":principaltag/") && !key.starts_with("kms:")
+}
+
+fn is_set_by_tagging_or_deleting(key: &str) -> bool {
+    ["aws:TagKeys", "secretsmanager:ForceDeleteWithoutRecovery"].iter().any(|known| known.eq_ignore_ascii_case(key))
 }
 
 /// Runs the analysis. A review must not overlook anyone, so a subject that cannot be analyzed counts as having access.

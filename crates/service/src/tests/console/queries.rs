@@ -1,23 +1,22 @@
 //! Tests of the queries that only the console calls. They have no RPC, so tests that iterate over `api::OPERATIONS`
 //! miss them; [`queries`] is their list.
 
-use api::secrets::{DescribeSecretInput, GetSecretValueInput};
+use api::secrets::GetSecretValueInput;
 use api::{Output, Value, Writer};
 use types::{ApiError, ErrorCode, IdentityKind};
 
 use super::sign_in::code;
 use crate::UserSearch;
-use crate::console::{DescribeSecretKeys, FieldsQuery, ListSecretFields, SearchUsers};
+use crate::console::{FieldsQuery, ListSecretFields, SearchUsers};
 use crate::pipeline::{Call, DynRead};
 use crate::tests::support::principals::{People, id};
 use crate::tests::support::world::text;
 
 /// Returns each query, about the secret `secret` and all users.
-pub(crate) fn queries() -> [Box<dyn DynRead>; 3] {
+pub(crate) fn queries() -> [Box<dyn DynRead>; 2] {
     let fields = FieldsQuery(GetSecretValueInput { secret_id: text("secret"), ..Default::default() });
     [
         Box::new(Call::<ListSecretFields>::new(fields)),
-        Box::new(Call::<DescribeSecretKeys>::new(DescribeSecretInput { secret_id: text("secret") })),
         Box::new(Call::<SearchUsers>::new(UserSearch { text: String::new(), offset: 0, limit: usize::MAX })),
     ]
 }
@@ -54,11 +53,8 @@ async fn run(people: &People, mut query: Box<dyn DynRead>) -> Result<String, Api
 async fn every_query_is_authorized_and_recorded() {
     let people = People::new();
     people.world.create("secret", Some(r#"{"canary-field":"canary-value"}"#)).await.unwrap();
-    let expected = [
-        ("secretsmanager:GetSecretValue", "ListSecretFields", Some("secret")),
-        ("secretsmanager:DescribeSecret", "DescribeSecret", Some("secret")),
-        ("iam:ListUsers", "ListUsers", None),
-    ];
+    let expected =
+        [("secretsmanager:GetSecretValue", "ListSecretFields", Some("secret")), ("iam:ListUsers", "ListUsers", None)];
     for ((denied, allowed), (action, event, resource)) in queries().into_iter().zip(queries()).zip(expected) {
         people.allow_all(&format!(r#"{{"Effect":"Allow","NotAction":"{action}","Resource":"*"}}"#));
         let before = people.world.trail.records().len();
@@ -86,12 +82,11 @@ async fn field_names_need_the_key_and_do_not_count_as_a_read() {
     assert_eq!(people.world.describe("secret").await.unwrap().last_accessed_date, None);
 
     let people = People::new();
-    let (key, key_arn) = people.key(None).await;
+    let (key, _) = people.key(None).await;
     people.secret_under("secret", &key).await;
     people.allow("secretsmanager:*", "*");
-    let [fields, keys, _] = queries();
+    let [fields, _] = queries();
     assert_eq!(code(run(&people, fields).await), Some(ErrorCode::AccessDenied));
-    assert!(run(&people, keys).await.unwrap().ends_with(&format!("KeyArns={key_arn}")));
 }
 
 #[tokio::test]

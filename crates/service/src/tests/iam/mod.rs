@@ -1,5 +1,6 @@
 //! Tests of the IAM operations.
 
+mod access;
 mod access_keys;
 mod certificates;
 mod explain;

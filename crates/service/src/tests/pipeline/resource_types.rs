@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use api::access::ListPathAccessInput;
 use api::console::ListAllowedPrincipalsInput;
 use api::monitoring::{DescribeAlarmHistoryInput, DescribeAlarmsInput, PutCompositeAlarmInput};
 use api::{OPERATIONS, Output, RequestInput, Value, Writer};
@@ -9,6 +10,7 @@ use types::ApiError;
 
 use crate::cloudwatch::{DescribeAlarmHistory, DescribeAlarms, PutCompositeAlarm, PutMetricAlarm};
 use crate::console::ListAllowedPrincipals;
+use crate::iam::ListPathAccess;
 use crate::operations::{UseCaseVisitor, visit_use_cases};
 use crate::pipeline::authorize::Target;
 use crate::pipeline::{Read, UseCase, Write};
@@ -47,7 +49,7 @@ const RESOURCE_TYPES: &[(&str, &[&str])] = &[
 /// Resource types that Conclave does not have.
 const UNSUPPORTED_TYPES: [&str; 1] = ["dataset"];
 /// Operations that name no resource, but authorize each one that they return. Each has a test below.
-const AUTHORIZE_RESULTS: [&str; 1] = ["ListAllowedPrincipals"];
+const AUTHORIZE_RESULTS: [&str; 2] = ["ListAllowedPrincipals", "ListPathAccess"];
 
 /// The name and action of each operation that is declared with `no_resource!`.
 #[derive(Default)]
@@ -156,5 +158,7 @@ async fn allowed_principals_follow_a_deny_on_a_listed_principal() {
         people.allow_all(&all_except("iam:SimulatePrincipalPolicy", &format!("arn:aws:iam::123456789012:{principal}")));
         let input = ListAllowedPrincipalsInput { secret_id: text("db"), ..Default::default() };
         assert_eq!(denied(people.read::<ListAllowedPrincipals>(input).await).is_some(), is_denied, "{principal}");
+        let input = ListPathAccessInput { secret_path: text("db") };
+        assert_eq!(denied(people.read::<ListPathAccess>(input).await).is_some(), is_denied, "{principal}");
     }
 }

@@ -16,7 +16,7 @@ use crate::tests::support::principals::{People, USER_KEY, id, put};
 use crate::tests::support::world::text;
 
 /// Creates a role that anybody in the account may assume.
-fn create_role(people: &People, name: &str) -> UniqueId {
+pub(crate) fn create_role(people: &People, name: &str) -> UniqueId {
     let trust = r#"{"Statement":{"Effect":"Allow","Principal":{"AWS":"*"},"Action":"sts:AssumeRole"}}"#.into();
     let id = UniqueId::new(IdentityKind::Role, key_service::random());
     let (name, path) = (RoleName::parse(name).unwrap(), IamPath::root());
@@ -26,17 +26,17 @@ fn create_role(people: &People, name: &str) -> UniqueId {
     id
 }
 
-async fn try_assume(people: &People, caller: &Caller, role: &str) -> Result<Credentials, ApiError> {
+pub(crate) async fn try_assume(people: &People, caller: &Caller, role: &str) -> Result<Credentials, ApiError> {
     let role_arn = Some(format!("arn:aws:iam::123456789012:role/{role}"));
     let input = AssumeRoleInput { role_arn, role_session_name: text("job"), ..Default::default() };
     Ok(people.world.pipeline.write::<AssumeRole>(caller, input).await?.output.credentials)
 }
 
-async fn assume(people: &People, caller: &Caller, role: &str) -> Caller {
+pub(crate) async fn assume(people: &People, caller: &Caller, role: &str) -> Caller {
     in_session(&try_assume(people, caller, role).await.unwrap())
 }
 
-async fn is_valid(people: &People, caller: &Caller) -> bool {
+pub(crate) async fn is_valid(people: &People, caller: &Caller) -> bool {
     people.world.pipeline.read::<GetCallerIdentity>(caller, GetCallerIdentityInput {}).await.is_ok()
 }
 

@@ -1,6 +1,6 @@
 //! Tests of the STS operations.
 
-mod ancestors;
+pub(crate) mod ancestors;
 mod key_terms;
 pub(crate) mod sessions;
 mod web_identity;

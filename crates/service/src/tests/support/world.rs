@@ -280,7 +280,9 @@ pub(crate) struct Records(Mutex<Vec<CapturedRecord>>);
 
 impl Recorder for Records {
     fn record(&self, record: &RequestRecord<'_>) {
-        assert_eq!((record.request_id, record.region.as_str().is_empty()), ("request", false));
+        // The IAM calls that make up a grant or a removal have request IDs of their own.
+        assert!(record.request_id == "request" || record.action.service() == "iam");
+        assert!(!record.region.as_str().is_empty());
         self.0.lock().push(CapturedRecord {
             operation: record.action.name(),
             principal: record.principal.cloned(),

@@ -1,0 +1,27 @@
+//! Access to secrets by path, and the removal of identities.
+//!
+//! Requests and responses are the messages of `conclave.identity.v1`.
+
+pub use proto::identity::v1::{
+    GrantAccessRequest, GrantAccessResponse, GrantPolicy, ListAccessGrantsRequest, ListAccessGrantsResponse,
+    ListPathAccessRequest, ListPathAccessResponse, PathAccess, RemoveIdentityRequest, RemoveIdentityResponse,
+    RemovedItem, RevokeAccessRequest, RevokeAccessResponse,
+};
+
+use crate::messages::services;
+
+services! {
+    /// Client for granting, revoking and listing access to secrets and folders.
+    Access as access {
+        /// Grants access. An attempt with an unknown outcome is not retried, because that could undo a revocation.
+        Never grant_access(GrantAccessRequest) -> GrantAccessResponse;
+        /// Revokes grants.
+        Idempotent revoke_access(RevokeAccessRequest) -> RevokeAccessResponse;
+        /// Returns one page of the account's grants.
+        Read list_access_grants(ListAccessGrantsRequest) -> ListAccessGrantsResponse;
+        /// Lists who can read or change a secret or folder through any policy.
+        Read list_path_access(ListPathAccessRequest) -> ListPathAccessResponse;
+        /// Revokes an identity's sessions, and deletes it with its credentials, memberships and grants.
+        Idempotent remove_identity(RemoveIdentityRequest) -> RemoveIdentityResponse;
+    }
+}

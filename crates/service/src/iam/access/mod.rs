@@ -1,0 +1,16 @@
+//! Access by path: the operations behind `conclave access` and the console's forms.
+//!
+//! Nothing here is stored or evaluated specially. Grants live in ordinary managed policies, and every change is a series
+//! of ordinary IAM calls that the node makes as the caller.
+
+mod document;
+mod grants;
+mod identity;
+mod listing;
+mod path;
+mod reach;
+mod removal;
+mod review;
+mod steps;
+
+pub(crate) use listing::{ListAccessGrants, ListPathAccess};
