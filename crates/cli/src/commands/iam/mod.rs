@@ -2,6 +2,7 @@
 //! rather than strings.
 
 pub(crate) mod args;
+mod deletion;
 pub(crate) mod json;
 mod passwords;
 mod policy_names;
@@ -13,20 +14,19 @@ use client::identity::{
     BindCertificateRequest, ContextEntry, CreateAccessKeyRequest, CreateGroupRequest, CreatePolicyRequest,
     CreatePolicyVersionRequest, CreateRoleRequest, CreateUserRequest, DeleteAccessKeyRequest, DeleteGroupPolicyRequest,
     DeleteGroupRequest, DeletePolicyRequest, DeletePolicyVersionRequest, DeleteRolePermissionsBoundaryRequest,
-    DeleteRolePolicyRequest, DeleteRoleRequest, DeleteUserPermissionsBoundaryRequest, DeleteUserPolicyRequest,
-    DeleteUserRequest, DetachGroupPolicyRequest, DetachRolePolicyRequest, DetachUserPolicyRequest,
-    GetAccessKeyLastUsedRequest, GetAccountSummaryRequest, GetGroupPolicyRequest, GetGroupRequest, GetGroupResponse,
-    GetPolicyRequest, GetPolicyVersionRequest, GetRolePolicyRequest, GetRoleRequest, GetUserPolicyRequest,
-    GetUserRequest, Identity, ListAccessKeysRequest, ListAttachedGroupPoliciesRequest, ListAttachedRolePoliciesRequest,
-    ListAttachedUserPoliciesRequest, ListCertificateBindingsRequest, ListEntitiesForPolicyRequest,
-    ListGroupPoliciesRequest, ListGroupsForUserRequest, ListGroupsRequest, ListPoliciesRequest, ListPolicyTagsRequest,
-    ListPolicyVersionsRequest, ListRolePoliciesRequest, ListRoleTagsRequest, ListRolesRequest, ListUserPoliciesRequest,
-    ListUserTagsRequest, ListUsersRequest, PutGroupPolicyRequest, PutRolePermissionsBoundaryRequest,
-    PutRolePolicyRequest, PutUserPermissionsBoundaryRequest, PutUserPolicyRequest, RemoveUserFromGroupRequest,
-    SetDefaultPolicyVersionRequest, SimulateCustomPolicyRequest, SimulatePrincipalPolicyRequest, Tag, TagPolicyRequest,
-    TagRoleRequest, TagUserRequest, UnbindCertificateRequest, UntagPolicyRequest, UntagRoleRequest, UntagUserRequest,
-    UpdateAccessKeyRequest, UpdateAssumeRolePolicyRequest, UpdateGroupRequest, UpdateRoleDescriptionRequest,
-    UpdateRoleRequest, UpdateUserRequest,
+    DeleteRolePolicyRequest, DeleteUserPermissionsBoundaryRequest, DeleteUserPolicyRequest, DetachGroupPolicyRequest,
+    DetachRolePolicyRequest, DetachUserPolicyRequest, GetAccessKeyLastUsedRequest, GetAccountSummaryRequest,
+    GetGroupPolicyRequest, GetGroupRequest, GetGroupResponse, GetPolicyRequest, GetPolicyVersionRequest,
+    GetRolePolicyRequest, GetRoleRequest, GetUserPolicyRequest, GetUserRequest, Identity, ListAccessKeysRequest,
+    ListAttachedGroupPoliciesRequest, ListAttachedRolePoliciesRequest, ListAttachedUserPoliciesRequest,
+    ListCertificateBindingsRequest, ListEntitiesForPolicyRequest, ListGroupPoliciesRequest, ListGroupsForUserRequest,
+    ListGroupsRequest, ListPoliciesRequest, ListPolicyTagsRequest, ListPolicyVersionsRequest, ListRolePoliciesRequest,
+    ListRoleTagsRequest, ListRolesRequest, ListUserPoliciesRequest, ListUserTagsRequest, ListUsersRequest,
+    PutGroupPolicyRequest, PutRolePermissionsBoundaryRequest, PutRolePolicyRequest, PutUserPermissionsBoundaryRequest,
+    PutUserPolicyRequest, RemoveUserFromGroupRequest, SetDefaultPolicyVersionRequest, SimulateCustomPolicyRequest,
+    SimulatePrincipalPolicyRequest, Tag, TagPolicyRequest, TagRoleRequest, TagUserRequest, UnbindCertificateRequest,
+    UntagPolicyRequest, UntagRoleRequest, UntagUserRequest, UpdateAccessKeyRequest, UpdateAssumeRolePolicyRequest,
+    UpdateGroupRequest, UpdateRoleDescriptionRequest, UpdateRoleRequest, UpdateUserRequest,
 };
 use client::{Client, Listing};
 use policy::Kind;
@@ -101,8 +101,7 @@ async fn users(command: UserCommand) -> anyhow::Result<Value> {
             identity(&connection)?.update_user(request).await?.json()
         }
         UserCommand::DeleteUser { user_name, connection } => {
-            let request = DeleteUserRequest { user_name };
-            identity(&connection)?.delete_user(request).await?.json()
+            deletion::delete_user(&connect(&connection)?, user_name).await?
         }
         UserCommand::TagUser { user_name, tags, connection } => {
             let request = TagUserRequest { user_name, tags: parsed_tags(&tags)? };
@@ -215,8 +214,7 @@ async fn roles(command: RoleCommand) -> anyhow::Result<Value> {
             identity(&connection)?.update_role_description(request).await?.json()
         }
         RoleCommand::DeleteRole { role_name, connection } => {
-            let request = DeleteRoleRequest { role_name };
-            identity(&connection)?.delete_role(request).await?.json()
+            deletion::delete_role(&connect(&connection)?, role_name).await?
         }
         RoleCommand::UpdateAssumeRolePolicy { role_name, policy_document, connection } => {
             let policy_document = load_and_lint_policy(&policy_document, Kind::Trust)?;

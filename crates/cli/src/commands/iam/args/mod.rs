@@ -94,7 +94,9 @@ pub(crate) enum UserCommand {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Delete a user.
+    /// Delete a user and revoke its sessions.
+    ///
+    /// The user must have no credentials or policies left. `conclave access remove` removes those too.
     DeleteUser {
         /// User name.
         #[arg(long)]
@@ -337,7 +339,9 @@ pub(crate) enum RoleCommand {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Delete a role.
+    /// Delete a role and revoke its sessions.
+    ///
+    /// The role must have no credentials or policies left. `conclave access remove` removes those too.
     DeleteRole {
         /// Role name.
         #[arg(long)]
