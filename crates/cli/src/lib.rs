@@ -113,6 +113,7 @@ pub fn run(binary: &Binary) -> ExitCode {
         Command::Alarm(command) => commands::alarm::run(*command, output),
         Command::Usage(command) => commands::usage::run(command, output),
         Command::Rotator(command) => commands::rotator::run(command, output),
+        Command::Access(command) => commands::access::run(*command, output),
         Command::Iam(command) => commands::iam::run(*command, output),
         Command::Policy(command) => commands::policy::run(command, output),
         Command::Sts(command) => commands::iam::sessions::run(*command, output),

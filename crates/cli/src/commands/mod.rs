@@ -1,5 +1,6 @@
 //! The CLI commands, including their arguments, implementations and shared client setup.
 
+pub(crate) mod access;
 pub(crate) mod account;
 pub(crate) mod agent;
 pub(crate) mod alarm;

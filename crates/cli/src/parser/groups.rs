@@ -24,7 +24,7 @@ const ROOT: Groups = &[
         "Everyday commands",
         &["secret", "run", "render", "agent", "import", "export", "key", "login", "logout", "whoami", "console"],
     ),
-    ("Access control", &["iam", "policy", "sts", "credential-process", "audit", "alarm"]),
+    ("Access control", &["access", "iam", "policy", "sts", "credential-process", "audit", "alarm"]),
     (
         "Cluster administration",
         &["cluster", "operator", "backup", "restore", "account", "rotator", "usage", "support-bundle"],

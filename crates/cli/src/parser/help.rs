@@ -29,6 +29,29 @@ const EXAMPLES: &[(&str, &[&str])] = &[
         ],
     ),
     (
+        "access",
+        &[
+            "conclave access add-person anna --group developers",
+            "conclave access grant dev/ --to developers --write",
+            "conclave access add-service shop --out shop-login",
+            "conclave access grant prod/shop --to shop",
+            "conclave access list prod/shop",
+            "conclave access remove anna",
+        ],
+    ),
+    (
+        "access add-service",
+        &[
+            "conclave access add-service shop --out shop-login --installed-at /etc/shop",
+            "conclave access add-service deploy --issuer https://gitlab.example.com \\\n    --subject 'project_path:acme/shop:ref_type:branch:ref:main'",
+            "conclave access add-service release --issuer https://token.actions.githubusercontent.com \\\n    --subject 'repo:acme/shop:ref:refs/tags/*'",
+        ],
+    ),
+    (
+        "access grant",
+        &["conclave access grant dev/ staging/ --to developers --write", "conclave access grant prod/shop --to shop"],
+    ),
+    (
         "support-bundle",
         &[
             "conclave support-bundle --out cluster.tar.gz",

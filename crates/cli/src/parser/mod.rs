@@ -21,6 +21,7 @@ use key_service::pkcs11::PKCS11_HELPER;
 use types::rotation::ROTATOR_HELPER;
 use version::VERSION;
 
+use crate::commands::access::args::AccessCommand;
 use crate::commands::account::args::AccountCommand;
 use crate::commands::agent::AgentArgs;
 use crate::commands::alarm::args::AlarmCommand;
@@ -155,6 +156,9 @@ pub(crate) enum Command {
     /// Manage rotators and their allowed hosts and users.
     #[command(subcommand)]
     Rotator(RotatorCommand),
+    /// Add and remove people and services, and grant them secrets and folders.
+    #[command(subcommand)]
+    Access(Box<AccessCommand>),
     /// Manage users, groups, roles and policies.
     #[command(subcommand)]
     Iam(Box<IamCommand>),

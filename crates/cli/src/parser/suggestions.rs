@@ -9,7 +9,7 @@ use types::edit_distance::edit_distance;
 use super::tree;
 
 /// Command groups to search, in order, when a subcommand is given without its group.
-const GROUPS: [&str; 5] = ["secret", "cluster", "operator", "key", "iam"];
+const GROUPS: [&str; 6] = ["secret", "cluster", "operator", "access", "key", "iam"];
 /// Commands that users guess: the parent command, the guessed names, and the command to suggest.
 const GUESSES: [(&str, &[&str], &str); 3] = [
     ("conclave", &["version"], "--version"),

@@ -9,7 +9,7 @@ mod authorities;
 pub mod env;
 mod external_keys;
 mod init;
-mod issue_client;
+pub(crate) mod issue_client;
 mod issue_node;
 pub(crate) mod members;
 mod rebuild;

@@ -116,6 +116,8 @@ fn reevaluate(policy: &Policy, event: &Event, record: &Value) -> Option<(bool, b
         // These operations are authorized under a different action name.
         ("kms", "ReEncrypt") => "kms:ReEncryptTo".to_owned(),
         ("cloudtrail", "SearchEvents") => "cloudtrail:LookupEvents".to_owned(),
+        ("iam", "ListAccessGrants") => "iam:ListPolicies".to_owned(),
+        ("iam", "ListPathAccess" | "ListAllowedPrincipals") => "iam:SimulatePrincipalPolicy".to_owned(),
         ("secretsmanager", "DescribeRotation") => "secretsmanager:DescribeSecret".to_owned(),
         ("secretsmanager", "RetryRotation" | "RollBackRotation") => "secretsmanager:RotateSecret".to_owned(),
         (service, name) => format!("{service}:{name}"),

@@ -276,7 +276,7 @@ pub(super) async fn oidc_provider(command: OidcProviderCommand) -> anyhow::Resul
 async fn execute_oidc_provider(command: OidcProviderCommand) -> anyhow::Result<Value> {
     Ok(match command {
         OidcProviderCommand::Create { url, token_issuer, client_ids, keys, connection } => {
-            let (keys, keys_url, authorities) = key_source(keys)?;
+            let (keys, keys_url, authorities) = key_source(&keys)?;
             let request = CreateOidcProviderRequest {
                 url,
                 client_id_list: client_ids,
@@ -301,7 +301,7 @@ async fn execute_oidc_provider(command: OidcProviderCommand) -> anyhow::Result<V
             connect(&connection)?.oidc_providers().delete_oidc_provider(request).await?.json()
         }
         OidcProviderCommand::SetKeys { arn, keys, connection } => {
-            let (keys, keys_url, authorities) = key_source(keys)?;
+            let (keys, keys_url, authorities) = key_source(&keys)?;
             let request =
                 UpdateOidcProviderKeysRequest { open_id_connect_provider_arn: arn, keys, keys_url, authorities };
             connect(&connection)?.oidc_providers().update_oidc_provider_keys(request).await?.json()
@@ -329,9 +329,9 @@ async fn execute_oidc_provider(command: OidcProviderCommand) -> anyhow::Result<V
 
 type KeySource = (Option<String>, Option<String>, Option<String>);
 
-fn key_source(args: KeyArgs) -> anyhow::Result<KeySource> {
+pub(crate) fn key_source(args: &KeyArgs) -> anyhow::Result<KeySource> {
     let keys = args.jwks.as_deref().map(read_jwks).transpose()?;
-    Ok((keys, args.jwks_url, args.authorities.as_deref().map(read_certificates).transpose()?))
+    Ok((keys, args.jwks_url.clone(), args.authorities.as_deref().map(read_certificates).transpose()?))
 }
 
 #[cfg(test)]

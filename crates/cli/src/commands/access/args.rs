@@ -1,0 +1,105 @@
+//! The arguments of `conclave access`.
+
+use std::path::PathBuf;
+
+use clap::{ArgGroup, Args, Subcommand};
+
+use crate::commands::iam::sessions::args::KeyArgs;
+use crate::connection::Connection;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum AccessCommand {
+    /// Create a user for a person, and print a one-time password and a login command.
+    AddPerson(PersonArgs),
+    /// Create an identity for a service or a CI job, and write or print its settings.
+    ///
+    /// With --out, the service gets an access key or a client certificate. With --issuer, it authenticates with OIDC
+    /// tokens and has no stored credential. It can read nothing until you run `conclave access grant`.
+    AddService(ServiceArgs),
+    /// Let a user, group or role read secrets or folders, in all regions.
+    Grant {
+        /// Secret name, or a folder with a trailing slash.
+        #[arg(required = true, value_name = "PATH")]
+        paths: Vec<String>,
+        /// User, group or role. If the name is ambiguous, write user/NAME, group/NAME or role/NAME.
+        #[arg(long, value_name = "NAME")]
+        to: String,
+        /// Also allow creating, changing, rolling back, recoverable deletion, restoring and setting the expiry date.
+        #[arg(long)]
+        write: bool,
+        #[command(flatten)]
+        connection: Connection,
+    },
+    /// Revoke grants, and warn if access remains through other policies.
+    Revoke {
+        /// Secret name or folder, as it was granted.
+        #[arg(required = true, value_name = "PATH")]
+        paths: Vec<String>,
+        /// User, group or role. If the name is ambiguous, write user/NAME, group/NAME or role/NAME.
+        #[arg(long, value_name = "NAME")]
+        from: String,
+        #[command(flatten)]
+        connection: Connection,
+    },
+    /// List all grants, or who can read or change a path through any policy.
+    List {
+        /// Secret name, or a folder with a trailing slash.
+        path: Option<String>,
+        #[command(flatten)]
+        connection: Connection,
+    },
+    /// Revoke all sessions of a person, service or group, delete it, and list the secrets to change.
+    ///
+    /// The list has the secrets that the identity has read and that have not changed since. The command can be
+    /// interrupted and repeated, also to see that list again.
+    Remove {
+        /// User, group or role. If the name is ambiguous, write user/NAME, group/NAME or role/NAME.
+        name: String,
+        /// Do not ask for confirmation. Required without a terminal.
+        #[arg(long)]
+        yes: bool,
+        #[command(flatten)]
+        connection: Connection,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct PersonArgs {
+    /// User name.
+    pub(super) name: String,
+    /// Group to join, which is created if necessary (repeatable).
+    #[arg(long = "group", value_name = "NAME")]
+    pub(super) groups: Vec<String>,
+    #[command(flatten)]
+    pub(super) connection: Connection,
+}
+
+#[derive(Debug, Args)]
+#[command(group(ArgGroup::new("credential").args(["out", "issuer"]).required(true).multiple(true)))]
+#[command(group(ArgGroup::new("token").args(["subject", "audience", "jwks", "jwks_url", "authorities"]).multiple(true).requires("issuer")))]
+pub(crate) struct ServiceArgs {
+    /// Name of the new user or, with --issuer, role.
+    pub(super) name: String,
+    /// New or empty directory for `env` and `ca.pem`.
+    #[arg(long, value_name = "DIR")]
+    pub(super) out: Option<PathBuf>,
+    /// Absolute path of that directory on the service's machine [default: where it is now].
+    #[arg(long, value_name = "PATH")]
+    pub(super) installed_at: Option<PathBuf>,
+    /// Issue a client certificate from this operator directory instead of an access key. AWS SDKs cannot use it.
+    #[arg(long, value_name = "DIR", conflicts_with = "issuer")]
+    pub(super) operator_dir: Option<PathBuf>,
+    /// Issuer URL of the job's OIDC tokens. It is registered as an identity provider if necessary.
+    #[arg(long, value_name = "URL", requires = "subject")]
+    pub(super) issuer: Option<String>,
+    /// The `sub` claim of the job's tokens, in which `*` matches any text (repeatable).
+    #[arg(long, value_name = "SUBJECT")]
+    pub(super) subject: Vec<String>,
+    /// The `aud` claim of the job's tokens [default: a client ID of the provider, or `conclave` for a new provider].
+    #[arg(long, value_name = "AUDIENCE")]
+    pub(super) audience: Option<String>,
+    #[command(flatten)]
+    pub(super) keys: KeyArgs,
+    #[command(flatten)]
+    pub(super) connection: Connection,
+}

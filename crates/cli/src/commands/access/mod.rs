@@ -1,0 +1,48 @@
+//! `conclave access`: people, services and their grants, without writing policies.
+
+pub(crate) mod args;
+mod created;
+mod grants;
+mod job;
+mod person;
+mod reads;
+mod remove;
+mod service;
+mod settings;
+
+use self::args::AccessCommand;
+use super::{block_on, connect};
+use crate::output::Output;
+
+pub(crate) fn run(command: AccessCommand, output: Output) -> anyhow::Result<()> {
+    block_on(Box::pin(execute(command, output))).map_err(explain_old_node)
+}
+
+async fn execute(command: AccessCommand, output: Output) -> anyhow::Result<()> {
+    match command {
+        AccessCommand::AddPerson(args) => Box::pin(person::add(&args, output)).await,
+        AccessCommand::AddService(args) => Box::pin(service::add(&args, output)).await,
+        AccessCommand::Grant { paths, to, write, connection } => {
+            grants::grant(&connect(&connection)?, paths, to, write, output).await
+        }
+        AccessCommand::Revoke { paths, from, connection } => {
+            grants::revoke(&connect(&connection)?, paths, from, output).await
+        }
+        AccessCommand::List { path: None, connection } => grants::list(&connect(&connection)?, output).await,
+        AccessCommand::List { path: Some(path), connection } => {
+            grants::list_path(&connect(&connection)?, path, output).await
+        }
+        AccessCommand::Remove { name, yes, connection } => {
+            Box::pin(remove::remove(&connect(&connection)?, name, yes, output)).await
+        }
+    }
+}
+
+fn explain_old_node(error: anyhow::Error) -> anyhow::Error {
+    match error.downcast_ref().and_then(client::Error::code) {
+        Some(types::ErrorCode::UnknownOperation) => {
+            error.context("this command needs a node of release 0.6.0 or later. Pass an upgraded one to --endpoints")
+        }
+        _ => error,
+    }
+}

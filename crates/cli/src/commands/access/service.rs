@@ -1,0 +1,200 @@
+//! `conclave access add-service`.
+
+use std::collections::BTreeMap;
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+
+use anyhow::Context;
+use client::Client;
+use client::identity::{BindCertificateRequest, CreateAccessKeyRequest};
+use client::sessions::GetCallerIdentityRequest;
+use files::Access;
+use serde_json::json;
+use types::report::Usage;
+use types::shell::{path_text, quoted};
+
+use super::args::ServiceArgs;
+use super::created::Created;
+use super::job;
+use super::settings::{CA_FILE, ClusterSettings, Variables, needs_quotes};
+use crate::commands::operator::issue_client::issue_client;
+use crate::commands::operator::{OperatorDir, discard, ensure_empty_dir};
+use crate::commands::{builder_for, connect};
+use crate::connection::web_identity;
+use crate::input::read_certificates;
+use crate::output::Output;
+
+const ENV_FILE: &str = "env";
+const TOKEN_FILE: &str = "oidc-token";
+const CERTIFICATE_FILE: &str = "client.pem";
+const KEY_FILE: &str = "client.key";
+
+pub(super) async fn add(args: &ServiceArgs, output: Output) -> anyhow::Result<()> {
+    let directory = installed_directory(args)?;
+    let client = connect(&args.connection)?;
+    let cluster = ClusterSettings::find(&client, &args.connection).await?;
+    let variables = cluster.variables(&directory)?;
+    let mut service = Service { args, client, cluster, directory, variables, created: Created::default() };
+    let existed = args.out.as_deref().is_some_and(Path::exists);
+    if let Some(out) = &args.out {
+        ensure_empty_dir(out)?;
+        files::private_dir(out)?;
+    }
+    match Box::pin(service.create()).await {
+        Ok(credential) => service.report(&credential, output),
+        Err(error) => {
+            if let Some(out) = &args.out {
+                discard(out, existed);
+            }
+            service.created.undo(&service.client).await;
+            Err(error)
+        }
+    }
+}
+
+/// Returns the directory that the settings refer to. By default, a job keeps its files in its working directory.
+fn installed_directory(args: &ServiceArgs) -> anyhow::Result<PathBuf> {
+    let directory = match (&args.installed_at, &args.out) {
+        (Some(path), _) if path.is_relative() => {
+            return Err(Usage("--installed-at must be an absolute path".to_owned()).into());
+        }
+        (Some(path), _) => path.clone(),
+        (None, Some(out)) => std::path::absolute(out)?,
+        (None, None) => PathBuf::new(),
+    };
+    if needs_quotes(&path_text(&directory)) {
+        let message = format!(
+            "the path {} would need quotes in `env`, which Docker does not read. Use --installed-at or --out with a \
+             path that has no spaces or special characters",
+            directory.display()
+        );
+        return Err(Usage(message).into());
+    }
+    Ok(directory)
+}
+
+enum Credential {
+    AccessKey { id: String },
+    Certificate { uri: String },
+    Token { audience: String },
+}
+
+struct Service<'a> {
+    args: &'a ServiceArgs,
+    client: Client,
+    cluster: ClusterSettings,
+    /// Where the files are on the service's machine.
+    directory: PathBuf,
+    variables: Variables,
+    created: Created,
+}
+
+impl Service<'_> {
+    async fn create(&mut self) -> anyhow::Result<Credential> {
+        let args = self.args;
+        let ca = read_certificates(&self.cluster.ca_file)?;
+        let credential = match (&args.issuer, &args.operator_dir, &args.out) {
+            (Some(issuer), ..) => self.create_role(issuer).await?,
+            (None, Some(operator_dir), Some(out)) => self.issue_certificate(operator_dir, out).await?,
+            (None, ..) => self.create_access_key().await?,
+        };
+        if let Some(out) = &args.out {
+            files::replace(&out.join(CA_FILE), Access::Public, ca.as_bytes())?;
+            files::create(&out.join(ENV_FILE), Access::Private, self.variables.text().as_bytes())?;
+        }
+        Ok(credential)
+    }
+
+    async fn create_access_key(&mut self) -> anyhow::Result<Credential> {
+        let user = self.created.create_user(&self.client, &self.args.name).await?;
+        let request = CreateAccessKeyRequest { user_name: Some(user.user_name) };
+        let response = self.client.identity().create_access_key(request).await?;
+        let key = response.access_key.as_ref().ok_or(client::Error::Incomplete("access_key"))?;
+        self.variables.set("AWS_ACCESS_KEY_ID", &key.access_key_id)?;
+        self.variables.set("AWS_SECRET_ACCESS_KEY", &response.secret_access_key)?;
+        Ok(Credential::AccessKey { id: key.access_key_id.clone() })
+    }
+
+    async fn issue_certificate(&mut self, operator_dir: &Path, out: &Path) -> anyhow::Result<Credential> {
+        let user = self.created.create_user(&self.client, &self.args.name).await?;
+        // With the name instead of the ID, a removed service's certificate would work for its successor.
+        let uri = format!("spiffe://conclave/{}/{}", self.cluster.account, user.user_id);
+        issue_client(&OperatorDir(operator_dir.to_owned()), out, &uri)?;
+        let request = BindCertificateRequest {
+            certificate_uri: uri.clone(),
+            user_name: Some(user.user_name),
+            ..Default::default()
+        };
+        self.client.identity().bind_certificate(request).await?;
+        let builder =
+            builder_for(&self.args.connection)?.identity_files(out.join(CERTIFICATE_FILE), out.join(KEY_FILE))?;
+        let accepted = builder.connect()?.sessions().get_caller_identity(GetCallerIdentityRequest {}).await;
+        accepted.context("the new certificate does not work. Check that --operator-dir belongs to this cluster")?;
+        self.variables.set("CONCLAVE_CERT", &self.installed(CERTIFICATE_FILE))?;
+        self.variables.set("CONCLAVE_KEY", &self.installed(KEY_FILE))?;
+        Ok(Credential::Certificate { uri })
+    }
+
+    async fn create_role(&mut self, issuer: &str) -> anyhow::Result<Credential> {
+        let role = job::create_role(&self.client, self.args, issuer, &self.cluster.account, &mut self.created).await?;
+        self.variables.set(web_identity::ROLE_ARN, &role.arn)?;
+        self.variables.set(web_identity::TOKEN_FILE, &self.installed(TOKEN_FILE))?;
+        Ok(Credential::Token { audience: role.audience })
+    }
+
+    fn installed(&self, file: &str) -> String {
+        path_text(&self.directory.join(file))
+    }
+
+    fn report(&self, credential: &Credential, output: Output) -> anyhow::Result<()> {
+        let identity = self.created.identity.as_deref().unwrap_or_default();
+        let mut json = json!({ "identity": identity, "directory": self.args.out.as_deref().map(path_text) });
+        let summary = match credential {
+            Credential::AccessKey { id } => {
+                json["access_key_id"] = json!(id);
+                format!("the access key {id}")
+            }
+            Credential::Certificate { uri } => {
+                json["certificate_uri"] = json!(uri);
+                format!("a client certificate for {uri}, which expires in a year")
+            }
+            Credential::Token { audience } => {
+                let variables = self.variables.text().lines().filter_map(|line| line.split_once('='));
+                json["environment"] = json!(variables.collect::<BTreeMap<_, _>>());
+                json["audience"] = json!(audience);
+                "no stored credential".to_owned()
+            }
+        };
+        output.print(&json, |out| {
+            if let Some(arn) = &self.created.provider_arn {
+                writeln!(out, "Registered the identity provider {arn}")?;
+            }
+            writeln!(out, "Created {identity} with {summary}\n")?;
+            if let Credential::Token { audience } = credential {
+                self.write_job_settings(out, audience)?;
+            }
+            if let Some(directory) = &self.args.out {
+                self.write_file_usage(out, directory)?;
+            }
+            writeln!(out, "Next: conclave access grant PATH --to {}", quoted(identity))
+        })
+    }
+
+    fn write_job_settings(&self, out: &mut dyn Write, audience: &str) -> io::Result<()> {
+        writeln!(out, "The job needs these variables, none of which is secret:\n\n{}", self.variables.text())?;
+        writeln!(out, "It also needs two files:")?;
+        writeln!(out, "  {}: its OIDC token, with the audience {audience}", self.installed(TOKEN_FILE))?;
+        writeln!(out, "  {}: a copy of {}\n", self.installed(CA_FILE), self.cluster.ca_file.display())
+    }
+
+    fn write_file_usage(&self, out: &mut dyn Write, directory: &Path) -> io::Result<()> {
+        let env = self.installed(ENV_FILE);
+        let installed = self.directory.display();
+        writeln!(out, "Wrote {}. The service's user must be able to read it as {installed}:", directory.display())?;
+        // The administrator's certificate would take precedence over the service's credential.
+        let unset = if self.args.connection.cert.is_some() { "unset CONCLAVE_CERT CONCLAVE_KEY; " } else { "" };
+        writeln!(out, "  shell:    {unset}set -a; . {env}; set +a")?;
+        writeln!(out, "  systemd:  EnvironmentFile={env}")?;
+        writeln!(out, "  Docker:   --env-file {env} --volume {installed}:{installed}:ro\n")
+    }
+}
