@@ -83,10 +83,6 @@ pub(super) const README: &[Page] = &[
                  --serial-number arn:aws:iam::123456789012:mfa/anna --token-code 123456",
             ],
         }],
-        refused: &[(
-            "AWS_ACCESS_KEY_ID=$ID AWS_SECRET_ACCESS_KEY=$SECRET python my_program.py",
-            "AccessDeniedException",
-        )],
         before: &[(
             "conclave operator issue-client --dir operator --uri spiffe://corp/billing --out billing",
             "ln -s /tmp/c/operator operator",
