@@ -234,7 +234,6 @@ def check_sidecar(release: Release) -> None:
     release.api.kubectl("create", "serviceaccount", "billing", "--namespace", "shop")
     for index in range(3):
         release.as_root(example(page, "Set up pod authentication", "console", index).replace("\n$ ", "\n")[2:])
-    release.as_root(example(page, "Use the agent as a sidecar", "sh"))
     release.as_root("printf %s 'from a pod' | conclave secret create shop/db")
     release.api.kubectl("apply", "--filename", "-", stdin=example(page, "Use the agent as a sidecar", "yaml"))
     release.api.kubectl("wait", "--namespace", "shop", "--for=condition=Ready", "pod/billing", "--timeout=120s")

@@ -41,8 +41,8 @@ impl Cache {
 
 /// A handle to a cached secret value that refreshes automatically.
 ///
-/// * Reading it sends no request. All cached values share one watch for change notifications. Watching requires
-///   `secretsmanager:DescribeSecret`. Without it, a warning is logged and the value is polled every minute.
+/// * Reading it sends no request. All cached values share one watch for change notifications. If the caller may
+///   neither read the current value nor describe the secret, a warning is logged and the value is polled every minute.
 /// * The value is dropped as soon as the cluster rejects access to it: the permission was revoked, the secret was
 ///   deleted, or its key was disabled. The watch reports this within seconds. The exception is a disabled key that
 ///   encrypts a version other than AWSCURRENT; the next poll detects this within six minutes.

@@ -22,8 +22,7 @@ const MAX_CACHE_ENTRIES: usize = 1_000;
 const WATCH_DEBOUNCE: Duration = Duration::from_millis(50);
 /// Delay before retrying a rejected watch.
 const WATCH_RETRY_DELAY: Duration = Duration::from_mins(5);
-const NOT_WATCHABLE: &str = "cannot watch a secret that is missing or not permitted; polling it every minute instead. \
-                             Watching requires secretsmanager:DescribeSecret";
+const NOT_WATCHABLE: &str = "cannot watch a secret that is missing or not permitted; polling it every minute instead";
 
 /// The secret ID, version ID and staging label, as requested.
 type CacheKey = (String, Option<String>, Option<String>);

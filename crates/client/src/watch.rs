@@ -117,7 +117,8 @@ pub enum WatchEvent {
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct WatchedSecret {
-    /// The secret's metadata.
+    /// The secret's metadata. A caller without `secretsmanager:DescribeSecret` gets only the ARN, the name and the
+    /// labels of the current version. The dates of creation and last change are then the Unix epoch.
     pub secret: SecretDescription,
     /// The ID of the AWSCURRENT version.
     pub current_version_id: String,
@@ -153,7 +154,7 @@ impl Watch {
 
     /// Returns the requested names and ARNs that the watch has not reported. Call it after [`WatchEvent::Synced`].
     ///
-    /// Each of these secrets either does not exist, or the caller lacks `secretsmanager:DescribeSecret` on it. The
+    /// Each of these secrets either does not exist, or the caller may neither read nor describe it. The
     /// cluster does not reveal which. The watch reports the secret as soon as that changes. A watch that was started
     /// with [`WatchSecrets::after`] lists none until a [`WatchEvent::Reset`], because it does not get the full state.
     pub fn missing(&self) -> &[String] {

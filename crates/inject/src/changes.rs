@@ -26,7 +26,7 @@ const PREFIXES_PER_WATCH: usize = 10;
 
 /// Follows a set of secrets across node failures and outages.
 ///
-/// Watching needs the `DescribeSecret` permission. If the caller lacks it for a secret, this type falls back to polling.
+/// Falls back to polling if the cluster rejects a watch, or does not report a secret.
 #[derive(Debug)]
 pub struct Changes {
     client: Client,

@@ -15,8 +15,8 @@ const defaultMaxStale = 24 * time.Hour
 
 // Cached is a secret that stays current in the background. It is safe for concurrent use.
 //
-// It learns of changes through a watch, which requires secretsmanager:DescribeSecret. Without that permission, it logs a
-// warning and reads the secret every minute.
+// It learns of changes through a watch. If the watch does not report the secret, it logs a warning and reads the secret
+// every minute.
 type Cached struct {
 	client   *Client
 	name     string
@@ -299,8 +299,7 @@ func (c *Cached) onSynced() {
 	c.warned = !c.watched
 	c.mutex.Unlock()
 	if isNews {
-		log.Printf("conclave: cannot watch %s, which is missing or not permitted; polling it every minute instead. "+
-			"Watching requires secretsmanager:DescribeSecret", c.name)
+		log.Printf("conclave: cannot watch %s, which is missing or not permitted; polling it every minute instead", c.name)
 		c.requestRead()
 	}
 }

@@ -175,12 +175,12 @@ fn on_change_follows_secrets_through_an_outage() {
         Background::service(&cluster, name, &format!("--secret app/db --on-change {action}"), variables)
     };
     let mut watching = start("watching", "restart", &[]);
-    let mut polling = start("polling", "restart", &reader(&cluster));
+    let mut narrow = start("narrow", "restart", &reader(&cluster));
     let (hup, mut exit) = (start("hup", "HUP", &[]), start("exit", "exit", &[]));
     fs::write(cluster.dir().join("t.j2"), "{{ secret('app/db').password }}\n").unwrap();
     let render = conclave(&cluster, "render t.j2 --out out --on-change").args(["cat out >> render"]);
     let render = Background::start(&cluster, "render", &render);
-    let first = [&watching, &polling, &exit, &hup, &render].map(|service| wait_for_line(&service.log, "one"));
+    let first = [&watching, &narrow, &exit, &hup, &render].map(|service| wait_for_line(&service.log, "one"));
 
     cluster.kill_9(&[1]).unwrap();
     watching.wait_for_warning("keeps running");
@@ -188,16 +188,17 @@ fn on_change_follows_secrets_through_an_outage() {
     cluster.restart(1).unwrap();
     write(&cluster, "secret put app/db", r#"{"password":"two"}"#);
     write(&cluster, "secret put app/db", r#"{"password":"three"}"#);
-    let [watched, polled, _] = [&watching, &polling, &render].map(|service| wait_for_line(&service.log, "three"));
+    let [watched, narrow_pids, _] = [&watching, &narrow, &render].map(|service| wait_for_line(&service.log, "three"));
     wait_for_line(&hup.log, "hup");
     assert_eq!(exit.child.wait().unwrap().code(), Some(7));
     assert!(!first[..3].concat().into_iter().any(is_alive));
 
     assert_eq!(watching.terminate(), Some(7));
     assert!(!watched.into_iter().any(is_alive));
-    polling.child.kill().unwrap();
-    until("the program to die with its supervisor", WAIT_TIMEOUT, || Ok((!is_alive(polled[0])).then_some(()))).unwrap();
-    signal(polled[1], Signal::KILL);
+    narrow.child.kill().unwrap();
+    until("the program to die with its supervisor", WAIT_TIMEOUT, || Ok((!is_alive(narrow_pids[0])).then_some(())))
+        .unwrap();
+    signal(narrow_pids[1], Signal::KILL);
 }
 
 #[ignore = "needs `cargo xtask test`"]

@@ -42,7 +42,7 @@ enum Coverage {
         was_watched: bool,
     },
     Watched,
-    /// The watch does not report the secret, usually for lack of the DescribeSecret permission.
+    /// The watch does not report the secret, for example because the agent may read only an older version.
     Unwatched,
 }
 
@@ -282,7 +282,7 @@ impl Store {
         }
     }
 
-    /// Handles a secret that was deleted or can no longer be described.
+    /// Handles a secret that was deleted or is no longer visible.
     pub(super) fn gone(&mut self, shard: usize, arn: &str, now: Instant) {
         // A resumed watch repeats this event for the secrets that it has never reported.
         let is_news = |group: &&mut Group| group.shard == shard && group.coverage != Coverage::Unwatched;
@@ -308,7 +308,7 @@ impl Store {
         for arn in self.arns_where(shard, |coverage| coverage == Coverage::Syncing { was_watched: true }) {
             self.gone(shard, &arn, now);
         }
-        // Either the agent may not describe these, or it lost access just after reading them. A fetch shows which.
+        // Either the agent may not watch these, or it lost access just after reading them. A fetch shows which.
         self.unwatch(shard, |coverage| coverage == Coverage::Syncing { was_watched: false }, now);
         self.confirm(shard, now);
     }

@@ -27,7 +27,7 @@ impl WatchSource for Fake {
             value: input.include_values.then_some(value),
             is_refused: !input.include_values,
         };
-        let gone = UnseenSecret { arn: None, name: Some("gone".to_owned()) };
+        let gone = UnseenSecret { arn: arn(), name: "gone".to_owned() };
         let events = [
             WatchEvent::Reset,
             WatchEvent::Changed(Box::new(changed)),
@@ -84,7 +84,7 @@ async fn watch_stream_ends_with_its_error() {
     assert_eq!(changed.current_version_id, TOKEN);
     assert_eq!(changed.value.as_ref().unwrap().secret_string.as_deref(), Some("hunter2"));
     assert!(!changed.value_refused);
-    assert_eq!((gone.arn.as_str(), gone.name.as_str()), ("", "gone"));
+    assert_eq!((gone.arn.as_str(), gone.name.as_str()), (arn().as_str(), "gone"));
     let seen = fake.only_call();
     assert_eq!(seen.request_id, id);
     assert!(seen.input.contains("after_index: Some(7)") && seen.input.contains("include_values: true"));

@@ -126,8 +126,7 @@ class Entry:
         if not self._has_warned:
             self._has_warned = True
             _log.warning(
-                "cannot watch %s: it is missing, or the caller lacks secretsmanager:DescribeSecret. "
-                "Polling it every %.0f seconds instead",
+                "cannot watch %s: it is missing or not permitted. Polling it every %.0f seconds instead",
                 self.secret_id,
                 POLL_INTERVAL,
             )

@@ -263,7 +263,7 @@ class Cache(Fixture):
         self.set("_entry.POLL_INTERVAL", 0.05)
         cached = self.client().cached("db")
         self.node.next_watch().send("synced")
-        until(lambda: any("cannot watch db" in line and "DescribeSecret" in line for line in self.logs))
+        until(lambda: any("cannot watch db" in line and "not permitted" in line for line in self.logs))
         for self.node.version in "23":
             until(lambda: outcome(cached) == self.node.version)
 

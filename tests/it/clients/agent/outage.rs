@@ -59,18 +59,18 @@ async fn denied_values_stay_dropped_during_an_outage() {
     let agent = Agent::start(as_new_user(&cluster, "app", READ_AND_WATCH).0, WATCH_ONLY);
     let (revoked, key_id) = as_new_user(&cluster, "revoked", READ_AND_WATCH);
     let revoked = Agent::start(revoked, WATCH_ONLY);
-    // Without DescribeSecret, the watch reports nothing.
-    let polling = Agent::start(as_new_user(&cluster, "polling", &READ_AND_WATCH[..1]).0, "poll_interval = '1s'");
+    // GetSecretValue alone authorizes a watch.
+    let reader = Agent::start(as_new_user(&cluster, "reader", &READ_AND_WATCH[..1]).0, WATCH_ONLY);
     names.iter().chain(&["disabled"]).for_each(|name| agent.wait_for_value(name, "value"));
     revoked.wait_for_value("kept", "value");
-    polling.wait_for_value("kept", "value");
+    reader.wait_for_value("kept", "value");
     put(&cluster, "kept", "new");
-    [&agent, &revoked, &polling].iter().for_each(|agent| agent.wait_for_value("kept", "new"));
+    [&agent, &revoked, &reader].iter().for_each(|agent| agent.wait_for_value("kept", "new"));
 
     let deny = |actions, name| policy("Deny", actions, &format!("arn:aws:secretsmanager:*:*:secret:{name}-*"));
     put_user_policy(&cluster, "app", "unreadable", &deny(&READ_AND_WATCH[..1], "unreadable"));
     put_user_policy(&cluster, "app", "hidden", &deny(READ_AND_WATCH, "hidden"));
-    put_user_policy(&cluster, "polling", "kept", &deny(READ_AND_WATCH, "kept"));
+    put_user_policy(&cluster, "reader", "kept", &deny(READ_AND_WATCH, "kept"));
     run(&cluster, &["key", "disable", &key]);
     run(&cluster, &["secret", "delete", "deleted"]);
     run(&cluster, &["iam", "delete-access-key", "--user-name", "revoked", "--access-key-id", &key_id]);
@@ -80,7 +80,7 @@ async fn denied_values_stay_dropped_during_an_outage() {
         (&agent, "disabled", "DecryptionFailure"),
         (&agent, "deleted", "InvalidRequestException"),
         (&revoked, "kept", "AccessDeniedException"),
-        (&polling, "kept", "AccessDeniedException"),
+        (&reader, "kept", "AccessDeniedException"),
     ];
     denials.iter().for_each(|(agent, name, code)| agent.wait_for_error(name, code));
 

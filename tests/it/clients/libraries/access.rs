@@ -13,16 +13,16 @@ use crate::support::token_signer::TokenSigner;
 
 /// The name of the user, the role and their policies.
 const APP: &str = "app";
-/// A secret that the services may read and watch.
+/// A secret that the services may read and describe.
 const WATCHED: &str = "watched";
-/// A secret that the services may read, but not watch.
-const POLLED: &str = "polled";
+/// A secret that the services may read, but not describe.
+const VALUE_ONLY: &str = "value-only";
 /// Not the cluster's first region, which has a secret of the same name.
 const REGION: &str = "eu-west-1";
 const ISSUER: &str = "https://kubernetes.example";
 const DENIED: &str = "AccessDeniedException";
 const READ: &[&str] = &["secretsmanager:GetSecretValue"];
-const WATCH: &[&str] = &["secretsmanager:DescribeSecret"];
+const DESCRIBE: &[&str] = &["secretsmanager:DescribeSecret"];
 
 #[ignore = "needs `cargo xtask test`"]
 #[test]
@@ -30,11 +30,11 @@ fn cached_values_follow_access_sessions_and_restores() {
     let cluster = Cluster::start_with(1, &[("CONCLAVE_CLUSTER_REGIONS", r#"["us-east-1", "eu-west-1"]"#)]).unwrap();
     let mut restored = Restored::new(&cluster);
     cluster.conclave(["secret", "create", WATCHED]).stdin("wrong region").run().unwrap().success().unwrap();
-    for name in [WATCHED, POLLED] {
+    for name in [WATCHED, VALUE_ONLY] {
         write(cluster.conclave(["secret", "create", name]), "first");
     }
     let credentials = [certificate(&cluster), access_key(&cluster), web_identity(&cluster)];
-    allow(&cluster, READ, WATCH);
+    allow(&cluster, READ, DESCRIBE);
     let common = [
         ("CONCLAVE_ENDPOINTS", format!("{},{}", cluster.variable("CONCLAVE_ENDPOINTS").unwrap(), restored.address())),
         ("CONCLAVE_CA", cluster.variable("CONCLAVE_CA").unwrap().to_owned()),
@@ -49,13 +49,13 @@ fn cached_values_follow_access_sessions_and_restores() {
 
     each(&mut drivers, |driver| {
         expect_rejections(driver);
-        for name in [WATCHED, POLLED] {
+        for name in [WATCHED, VALUE_ONLY] {
             assert_eq!(driver.value("cache", name), "first", "{}", driver.name);
         }
     });
     change(&mut drivers, cluster.conclave(["secret", "put", WATCHED]), "second");
-    write(cluster.conclave(["secret", "put", POLLED]), "refreshed");
-    each(&mut drivers, |driver| assert_eq!(driver.value("refresh", POLLED), "refreshed", "{}", driver.name));
+    write(cluster.conclave(["secret", "put", VALUE_ONLY]), "refreshed");
+    each(&mut drivers, |driver| assert_eq!(driver.value("refresh", VALUE_ONLY), "refreshed", "{}", driver.name));
 
     revoke_and_restore_permissions(&cluster, &mut drivers);
     run(&cluster, &["iam", "revoke-sessions", "--role-name", APP]);
@@ -71,9 +71,8 @@ fn cached_values_follow_access_sessions_and_restores() {
     each(&mut drivers, |driver| driver.wait_for_value(WATCHED, "backed up"));
     change(&mut drivers, restored.conclave(["secret", "put", WATCHED]), "after the restore");
 
-    // Nothing but the poll, once a minute, can deliver this.
-    write(restored.conclave(["secret", "put", POLLED]), "polled");
-    each(&mut drivers, |driver| driver.wait_for_value(POLLED, "polled"));
+    write(restored.conclave(["secret", "put", VALUE_ONLY]), "delivered");
+    each(&mut drivers, |driver| driver.wait_for_value(VALUE_ONLY, "delivered"));
     revoke_credentials(&restored, &mut drivers);
 }
 
@@ -92,13 +91,13 @@ fn expect_rejections(driver: &mut Driver) {
 /// Without `GetSecretValue`, the watch refuses the value. Without `DescribeSecret` too, it reports the secret as gone.
 fn revoke_and_restore_permissions(cluster: &Cluster, drivers: &mut [Driver]) {
     let nothing: &[&str] = &["secretsmanager:GetRandomPassword"];
-    for (watch, value) in [(WATCH, "readable again"), (nothing, "visible again")] {
+    for (describe, value) in [(DESCRIBE, "readable again"), (nothing, "visible again")] {
         let start = Instant::now();
-        allow(cluster, nothing, watch);
+        allow(cluster, nothing, describe);
         each(drivers, |driver| driver.wait_for_error(WATCHED, DENIED));
         println!("a revoked permission stopped all clients within {:.1?}", start.elapsed());
         write(cluster.conclave(["secret", "put", WATCHED]), value);
-        allow(cluster, READ, WATCH);
+        allow(cluster, READ, DESCRIBE);
         each(drivers, |driver| driver.wait_for_value(WATCHED, value));
     }
 }
@@ -133,12 +132,12 @@ fn run(cluster: &Cluster, arguments: &[&str]) -> Value {
     serde_json::from_str(&output).unwrap_or_default()
 }
 
-/// Sets the policy of the user and the role: `read` applies to both secrets, and `watch` only to [`WATCHED`].
-fn allow(cluster: &Cluster, read: &[&str], watch: &[&str]) {
-    let [watched, polled] = [WATCHED, POLLED].map(|name| format!("arn:aws:secretsmanager:*:*:secret:{name}*"));
+/// Sets the policy of the user and the role: `read` applies to both secrets, and `describe` only to [`WATCHED`].
+fn allow(cluster: &Cluster, read: &[&str], describe: &[&str]) {
+    let [watched, value_only] = [WATCHED, VALUE_ONLY].map(|name| format!("arn:aws:secretsmanager:*:*:secret:{name}*"));
     let statements = json!([
-        { "Effect": "Allow", "Action": read, "Resource": [watched, polled] },
-        { "Effect": "Allow", "Action": watch, "Resource": watched },
+        { "Effect": "Allow", "Action": read, "Resource": [watched, value_only] },
+        { "Effect": "Allow", "Action": describe, "Resource": watched },
     ]);
     let policy = json!({ "Version": "2012-10-17", "Statement": statements }).to_string();
     for (command, owner) in [("put-user-policy", "--user-name"), ("put-role-policy", "--role-name")] {

@@ -11,6 +11,7 @@ use state::{Secret, SecretUid};
 use types::{ApiError, Principal};
 
 use super::capability::is_capable_on_example;
+use super::object::secret_arn;
 use super::{Action, Object, SecretObject, condition_keys, decide};
 use crate::pipeline::RequestContext;
 use crate::pipeline::budget::budget_exceeded;
@@ -37,19 +38,39 @@ pub struct AllowedNames {
     pub is_describable: bool,
 }
 
+/// A cheap upper bound on the secrets that the caller may describe.
+pub(crate) struct Candidates {
+    prefixes: Vec<String>,
+}
+
+impl Candidates {
+    pub(crate) async fn of(ctx: &RequestContext<'_>) -> Result<Self, ApiError> {
+        Ok(Self { prefixes: candidate_prefixes(ctx).await? })
+    }
+
+    /// Only an identity policy or the secret's own policy can allow a request.
+    pub(crate) fn contains(&self, secret: &Arc<Secret>, ctx: &RequestContext<'_>) -> bool {
+        has_prefix(secret.arn.as_str(), &self.prefixes) || ctx.state().resource_policy(secret).is_some()
+    }
+
+    /// Returns whether the caller's identity policies can cover a name with this prefix, whichever secrets exist.
+    pub(crate) fn overlaps(&self, name_prefix: &str, ctx: &RequestContext<'_>) -> bool {
+        let arn = secret_arn(&ctx.namespace, name_prefix);
+        has_prefix(&arn, &self.prefixes) || self.prefixes.iter().any(|prefix| prefix.starts_with(&arn))
+    }
+}
+
 /// Returns the secrets in the request's account and region that the caller may describe, in creation order.
 ///
 /// # Errors
 /// Any error from [`RequestBudget::yield_if_needed`](crate::pipeline::budget::RequestBudget::yield_if_needed).
 pub(crate) async fn accessible_secrets(ctx: &RequestContext<'_>) -> Result<Vec<SecretUid>, ApiError> {
     let (state, mut accessible) = (ctx.state(), Vec::new());
-    let prefixes = candidate_prefixes(ctx).await?;
+    let candidates = Candidates::of(ctx).await?;
     let Some(index) = state.namespace(&ctx.namespace) else { return Ok(accessible) };
     for secret in index.by_creation.iter().filter_map(|uid| state.secret(*uid)) {
         ctx.work.steps.take(STEPS_PER_SECRET);
-        // Only an identity policy or the secret's own policy can allow a request.
-        let is_candidate = has_prefix(secret.arn.as_str(), &prefixes) || state.resource_policy(secret).is_some();
-        if is_candidate && may_describe(ctx, secret) {
+        if candidates.contains(secret, ctx) && may_describe(ctx, secret) {
             accessible.push(secret.uid);
         }
         ctx.work.yield_if_needed().await?;

@@ -47,7 +47,7 @@ pub enum WatchEvent {
 /// The current state of a secret.
 #[derive(Debug)]
 pub struct ChangedSecret {
-    /// The metadata, without replication status.
+    /// The metadata, without replication status. Mostly empty if the watcher may not describe the secret.
     pub secret: SecretDescription,
     /// The version labelled AWSCURRENT.
     pub current_version_id: Option<VersionId>,
@@ -60,10 +60,8 @@ pub struct ChangedSecret {
 /// A secret that was deleted or is no longer visible to the watcher.
 #[derive(Debug)]
 pub struct UnseenSecret {
-    /// `None` if the watcher has never seen the secret.
-    pub arn: Option<SecretArn>,
-    /// `None` if the watcher specified an ARN and has never seen the secret.
-    pub name: Option<String>,
+    pub arn: SecretArn,
+    pub name: String,
 }
 
 impl Output for WatchMessage {

@@ -20,6 +20,8 @@
 //! * Messages arrive in index order, and everything up to a message's index has been reported. If several changes share
 //!   an index, only the last message carries that index, and the others carry the preceding one. A Reset restarts the
 //!   index sequence.
+//! * Only a watcher that may describe every named secret, and list those under its prefixes, resumes. Any other gets a
+//!   Reset, which reveals no history and shows it what it has lost.
 
 mod audit;
 mod capacity;
@@ -37,13 +39,14 @@ use consensus::{Proposal, Published};
 use futures_util::stream::{BoxStream, StreamExt, unfold};
 use state::{BeginHistory, Command, History, Secret, SecretUid};
 use tokio::time::{Instant, sleep, sleep_until};
-use types::{ApiError, ErrorCode, Principal, ProposalId, SecretArn, SecretId, StagingLabel};
+use types::{ApiError, ErrorCode, Principal, ProposalId, SecretArn, StagingLabel};
 
 use self::registry::{MarkedState, WatcherRegistration};
 use self::request::WatchRequest;
 use self::stable_hash::stable_hash;
 use self::visibility::{
-    SecretVisibility, has_same_access, may_describe, may_have_grant, require_list_permission, view_of, visibility_of,
+    Access, PrefixScope, SecretVisibility, authorize_prefixes, describe_current_value, has_same_access, may_have_grant,
+    may_resume, prefix_scope, view_of, visibility_of,
 };
 use super::messages::{
     ChangedSecret, GetSecretValueInput, GetSecretValueOutput, UnseenSecret, WatchEvent, WatchMessage, WatchSecretsInput,
@@ -75,7 +78,7 @@ impl Service {
     /// Starts a watch.
     ///
     /// # Errors
-    /// Validation for invalid input. AccessDenied if the request has prefixes and the caller may not list secrets.
+    /// Validation for invalid input. AccessDenied for a prefix under which the caller may not find secrets.
     /// ServiceUnavailable without a quorum. ServiceUnavailable or Throttling if there are too many watches.
     pub async fn watch(&self, caller: Caller, input: WatchSecretsInput) -> Result<WatchStream, ApiError> {
         Ok(Watch::begin(self.pipeline.clone(), caller, input).await?.into_stream())
@@ -100,12 +103,10 @@ pub(crate) struct Watch<R: Replicated + 'static> {
     known_through: Option<u64>,
     /// Log index of the state used the last time all secrets were authorized.
     decided_at: u64,
-    /// Secrets that the watcher knows of, and whether it may read their values.
-    reported: BTreeMap<SecretUid, bool>,
+    /// Secrets that the watcher knows of, and its access to them.
+    reported: BTreeMap<SecretUid, Access>,
     /// Secrets to report, in index order.
     due: VecDeque<PendingEvent>,
-    /// Names and ARNs that a resuming watcher may no longer describe.
-    denied: Vec<UnseenSecret>,
     has_progress: bool,
     last_index: u64,
     last_look: Instant,
@@ -174,7 +175,6 @@ impl<R: Replicated + 'static> Watch<R> {
             decided_at: 0,
             reported: BTreeMap::new(),
             due: VecDeque::new(),
-            denied: Vec::new(),
             has_progress: false,
             last_index: 0,
             last_look: Instant::now(),
@@ -196,7 +196,7 @@ impl<R: Replicated + 'static> Watch<R> {
     /// Waits for the next message.
     ///
     /// # Errors
-    /// An error ends the watch: the caller no longer authenticates or may no longer list secrets, or the node cannot
+    /// An error ends the watch: the caller no longer authenticates or has lost access to a prefix, or the node cannot
     /// serve the watch.
     pub(crate) async fn next(&mut self) -> Result<WatchMessage, ApiError> {
         loop {
@@ -207,9 +207,6 @@ impl<R: Replicated + 'static> Watch<R> {
                 continue;
             }
             let now = self.known_through.unwrap_or_default();
-            if let Some(denied) = self.denied.pop() {
-                return Ok(self.message(now, WatchEvent::Gone(denied)));
-            }
             match self.stage {
                 Stage::Resetting => {
                     self.stage = Stage::Starting;
@@ -220,7 +217,6 @@ impl<R: Replicated + 'static> Watch<R> {
                         sleep(CATCH_UP_INTERVAL).await;
                     }
                     self.scan_marks().await?;
-                    self.stage = Stage::Syncing;
                 }
                 Stage::Syncing => {
                     self.stage = Stage::Waiting;
@@ -248,13 +244,17 @@ impl<R: Replicated + 'static> Watch<R> {
         let MarkedState { state, marks, is_confirmed } = self.registration.take();
         self.caller.arrived = std::time::Instant::now();
         let ctx = view_of(&self.pipeline, &self.caller, state)?;
-        require_list_permission(&self.request, &ctx)?;
         let earlier = self.known_through;
         let (is_first, now) = (self.stage == Stage::Starting, ctx.index());
+        if is_first && earlier.is_some() && !may_resume(&self.request, &ctx).await? {
+            self.reset();
+            return Ok(());
+        }
         let is_all = is_first || marks.all;
         let secrets: BTreeSet<SecretUid> = match is_all {
             true => {
-                let found = self.request.find(&ctx, &mut self.registration.reservation).await?;
+                let candidates = authorize_prefixes(&self.request, &ctx).await?;
+                let found = self.request.find(&ctx, candidates.as_ref(), &mut self.registration.reservation).await?;
                 found.into_iter().chain(self.reported.keys().copied()).collect()
             }
             false => marks.secrets,
@@ -275,7 +275,8 @@ impl<R: Replicated + 'static> Watch<R> {
             };
             let changed = changed_at(secret, &self.request, ctx.state().history());
             let is_new = earlier.is_none_or(|earlier| changed > earlier);
-            let may_gain = self.reported.get(&uid) == Some(&false) && may_have_grant(secret, &ctx);
+            let is_readable = self.reported.get(&uid).is_some_and(|access| access.is_readable());
+            let may_gain = !is_readable && may_have_grant(secret, &ctx);
             let is_same = !is_new && earlier.is_some() && !may_gain && has_same_access(secret, &ctx, since);
             if is_same && !is_first {
                 continue;
@@ -285,9 +286,10 @@ impl<R: Replicated + 'static> Watch<R> {
             due.push(PendingEvent { index, uid, is_there: true, is_news, may_be_known: is_first && earlier.is_some() });
         }
         if let Some(earlier) = earlier.filter(|_| is_first) {
-            let (allowed, denied) = authorize_targets(&self.request, &ctx).await?;
-            self.denied = denied;
-            due.extend(gone_since(earlier, &self.request, &allowed, &ctx).await?);
+            due.extend(gone_since(earlier, &self.request, &ctx).await?);
+        }
+        if is_first {
+            self.stage = Stage::Syncing;
         }
         if is_all {
             self.decided_at = now;
@@ -308,12 +310,17 @@ impl<R: Replicated + 'static> Watch<R> {
         self.caller.arrived = std::time::Instant::now();
         let state = self.registration.followed();
         let ctx = view_of(&self.pipeline, &self.caller, state.clone())?;
-        require_list_permission(&self.request, &ctx)?;
-        let visibility = visibility_of(&self.request, due.uid, &ctx);
+        let scope = prefix_scope(&self.request, &ctx)?;
+        if scope == PrefixScope::Accessible && self.stage == Stage::Syncing && due.may_be_known {
+            // The caller has lost the permission to list secrets since it resumed.
+            self.reset();
+            return Ok(None);
+        }
+        let visibility = visibility_of(&self.request, scope, due.uid, &ctx).await?;
         // With large policies, a few authorizations can use up a whole time slice.
         ctx.work.yield_if_needed().await?;
-        let (secret, is_readable) = match visibility {
-            SecretVisibility::Shown { secret, is_readable } => (secret, is_readable),
+        let (secret, access) = match visibility {
+            SecretVisibility::Shown(secret, access) => (secret, access),
             SecretVisibility::Missing => {
                 let was_known = self.reported.remove(&due.uid).is_some() || due.may_be_known;
                 let gone = ctx.state().gone(due.uid).map(|gone| gone_event(&gone.arn, gone.name.as_str()));
@@ -339,12 +346,25 @@ impl<R: Replicated + 'static> Watch<R> {
                 return Ok((was_reported || may_know).then(|| gone_event(&secret.arn, secret.name.as_str())));
             }
         };
-        let had = self.reported.insert(due.uid, is_readable);
-        let is_other = had.map_or(!due.may_be_known, |had| had != is_readable);
-        if !due.is_news && !is_other {
+        let is_value_only = matches!(access, Access::ValueOnly(_));
+        let is_listable =
+            scope == PrefixScope::All && secret.namespace == ctx.namespace && self.request.has_prefix_of(&secret.name);
+        let hides_history = is_value_only && !is_listable;
+        let now = self.known_through.unwrap_or_default();
+        if hides_history && self.stage == Stage::Syncing && due.index < now {
+            // The index of the last change is metadata. This watcher cannot resume, so the order does not matter.
+            self.due.push_back(PendingEvent { index: now, ..due });
             return Ok(None);
         }
-        let described = describe(&secret, ctx.state());
+        let is_reportable = match self.reported.insert(due.uid, access) {
+            Some(had) => had != access || due.is_news && !is_value_only,
+            None => due.is_news || !due.may_be_known,
+        };
+        if !is_reportable {
+            return Ok(None);
+        }
+        let is_readable = access.is_readable();
+        let described = if is_value_only { describe_current_value(&secret) } else { describe(&secret, ctx.state()) };
         let current_version_id = secret.version_with_label(&StagingLabel::Current).cloned();
         // Request the value even if the watcher may not read it, so that the denial is audited.
         let with_value = self.request.with_values && (is_readable || current_version_id.is_some());
@@ -366,7 +386,6 @@ impl<R: Replicated + 'static> Watch<R> {
         self.last_index = 0;
         self.reported.clear();
         self.due.clear();
-        self.denied.clear();
     }
 }
 
@@ -382,7 +401,7 @@ async fn prepare<R: Replicated + 'static>(
     pipeline.throttle.charge(&ctx.principal, caller.arrived)?;
     let mut request = WatchRequest::parse(input, &ctx.namespace)?;
     audit::describe(&request, &ctx, record);
-    require_list_permission(&request, &ctx)?;
+    authorize_prefixes(&request, &ctx).await?;
     if ctx.state().history().is_none() {
         begin_history(pipeline, &ctx).await?;
         ctx = pipeline.linearizable_view(caller, record).await?;
@@ -433,41 +452,17 @@ fn changed_at(secret: &Secret, request: &WatchRequest, history: Option<&History>
     changed.max(history.map_or(0, |history| history.since))
 }
 
-/// Splits a request's names and ARNs into allowed and denied, by whether the caller may describe them. A resuming
-/// watcher may still know about the denied secrets, so they are reported as gone whether or not they exist. This
-/// reveals nothing.
-async fn authorize_targets<'r>(
-    request: &'r WatchRequest,
-    ctx: &RequestContext<'_>,
-) -> Result<(BTreeSet<&'r str>, Vec<UnseenSecret>), ApiError> {
-    let (mut allowed, mut denied) = (BTreeSet::new(), Vec::new());
-    for target in &request.targets {
-        ctx.work.yield_if_needed().await?;
-        match (&target.secret.id, may_describe(target, ctx)) {
-            (SecretId::Name(name), true) => _ = allowed.insert(name.as_str()),
-            (SecretId::Arn(arn), true) => _ = allowed.insert(arn.as_str()),
-            (SecretId::Name(name), false) => denied.push(UnseenSecret { arn: None, name: Some(name.to_string()) }),
-            (SecretId::Arn(arn), false) => denied.push(UnseenSecret { arn: Some(arn.clone()), name: None }),
-            (SecretId::Unresolvable, _) => {}
-        }
-    }
-    Ok((allowed, denied))
-}
-
-/// Returns the watched secrets deleted after `index` that the caller may know about. `allowed` holds the names and ARNs
-/// that the caller may describe.
+/// Returns the watched secrets deleted after `index`, for a caller that [may resume](may_resume).
 async fn gone_since(
     index: u64,
     request: &WatchRequest,
-    allowed: &BTreeSet<&str>,
     ctx: &RequestContext<'_>,
 ) -> Result<Vec<PendingEvent>, ApiError> {
     let mut due = Vec::new();
     for gone in ctx.state().tombstones_after(index) {
         ctx.work.steps.take(STEPS_PER_GONE_SECRET);
         ctx.work.yield_if_needed().await?;
-        let is_allowed = || allowed.contains(gone.name.as_str()) || allowed.contains(gone.arn.as_str());
-        if request.matches_deleted(gone, &ctx.namespace) && (request.has_prefix_of(&gone.name) || is_allowed()) {
+        if request.matches_deleted(gone, &ctx.namespace) {
             due.push(PendingEvent {
                 index: gone.index,
                 uid: gone.uid,
@@ -495,7 +490,7 @@ fn in_order(mut due: Vec<PendingEvent>) -> VecDeque<PendingEvent> {
 }
 
 fn gone_event(arn: &SecretArn, name: &str) -> WatchEvent {
-    WatchEvent::Gone(UnseenSecret { arn: Some(arn.clone()), name: Some(name.to_owned()) })
+    WatchEvent::Gone(UnseenSecret { arn: arn.clone(), name: name.to_owned() })
 }
 
 /// Reads a secret's current value from the given state, authorized and audited as GetSecretValue. Returns `None` if the

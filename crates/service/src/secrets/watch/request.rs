@@ -9,6 +9,7 @@ use types::{ApiError, ErrorCode, NameError, Namespace, SecretArn, SecretId, Secr
 use super::capacity::Reservation;
 use super::registry::Topic;
 use crate::pipeline::RequestContext;
+use crate::pipeline::authorize::discovery::Candidates;
 use crate::pipeline::validate::Constraints;
 use crate::secrets::messages::WatchSecretsInput;
 use crate::secrets::name_bounds;
@@ -93,6 +94,11 @@ impl WatchRequest {
         self.names.contains(&secret.name) || self.arns.contains(&secret.arn)
     }
 
+    /// Returns whether the request spells out the secret's whole name, if only as a prefix.
+    pub(super) fn spells_out(&self, secret: &Secret) -> bool {
+        self.names(secret) || self.prefixes.iter().any(|prefix| prefix == secret.name.as_str())
+    }
+
     /// Returns topics that match the watched secrets, and possibly others.
     pub(super) fn topics(&self, namespace: &Namespace) -> Vec<(Namespace, Topic)> {
         let names = self.names.iter().map(|name| (namespace.clone(), Topic::Name(name.clone())));
@@ -121,12 +127,14 @@ impl WatchRequest {
     }
 
     /// Returns all watched secrets that exist in the request's state, charging them to `reservation` as they are found.
+    /// If `candidates` are given, a prefix finds only those.
     ///
     /// # Errors
     /// See [`Reservation::track`].
     pub(super) async fn find(
         &self,
         ctx: &RequestContext<'_>,
+        candidates: Option<&Candidates>,
         reservation: &mut Reservation,
     ) -> Result<BTreeSet<SecretUid>, ApiError> {
         let (state, home) = (ctx.state(), &ctx.namespace);
@@ -140,7 +148,12 @@ impl WatchRequest {
                     reservation.track_at_least(found.len())?;
                     tokio::task::yield_now().await;
                 }
-                found.insert(*uid);
+                let is_among = |candidates: &Candidates| {
+                    state.secret(*uid).is_some_and(|secret| candidates.contains(secret, ctx) || self.spells_out(secret))
+                };
+                if candidates.is_none_or(is_among) {
+                    found.insert(*uid);
+                }
             }
         }
         Ok(found)

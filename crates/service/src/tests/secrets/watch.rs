@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use state::IdentityChange;
 use tokio::time::timeout;
-use types::{AccessKeyId, ApiError, ErrorCode};
+use types::{AccessKeyId, ApiError, ErrorCode, StagingLabel, Timestamp};
 
 use crate::kms::messages::{CreateGrantInput, DisableKeyInput, EnableKeyInput};
 use crate::kms::{CreateGrant, DisableKey, EnableKey};
@@ -61,7 +61,7 @@ async fn watch(world: &World, caller: Caller, input: WatchSecretsInput) -> Watch
 fn short(message: &WatchMessage) -> String {
     match &message.event {
         WatchEvent::Changed(changed) => changed.secret.name.to_string(),
-        WatchEvent::Gone(gone) => format!("-{}", gone.name.as_deref().unwrap_or_default()),
+        WatchEvent::Gone(gone) => format!("-{}", gone.name),
         WatchEvent::Reset => "reset".to_owned(),
         WatchEvent::Synced => "synced".to_owned(),
         WatchEvent::Progress => "progress".to_owned(),
@@ -199,7 +199,7 @@ async fn revoked_access_looks_like_deletion() {
     let mut watch = watch(&people.world, ann(), named(&["a", "b", "never"])).await;
     let (events, after) = synced(&mut watch).await;
     assert_eq!(events, ["a", "b", "synced"]);
-    people.allow_all(GET);
+    people.allow_all(LIST);
     people.world.put("a", &token("second"), "w", &[]).await.unwrap();
     let mut gone = [next(&mut watch).await, next(&mut watch).await];
     gone.sort_unstable();
@@ -210,25 +210,23 @@ async fn revoked_access_looks_like_deletion() {
     assert_eq!(back, ["a", "b"]);
 
     // A watcher that resumes without the permission cannot distinguish existing secrets from missing ones.
-    people.allow_all(GET);
+    people.allow_all(LIST);
     let again = WatchSecretsInput { secret_ids: named(&["a", "never"]).secret_ids, ..after };
-    let (mut events, _) = synced(&mut self::watch(&people.world, ann(), again).await).await;
-    events.sort_unstable();
-    assert_eq!(events, ["-a", "-never", "synced"]);
+    assert_eq!(synced(&mut self::watch(&people.world, ann(), again).await).await.0, ["reset", "synced"]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn watch_closes_when_permission_or_credential_is_revoked() {
     let people = People::new();
     people.world.create("a", Some("v")).await.unwrap();
-    people.allow_all(DESCRIBE);
+    people.allow_all(GET);
     let begin = async || Watch::begin(node(&people.world), ann(), everything()).await;
     let code = |result: Result<WatchMessage, ApiError>| result.unwrap_err().code;
     assert_eq!(begin().await.err().unwrap().code, ErrorCode::AccessDenied);
     people.allow_all(&format!("{DESCRIBE},{LIST}"));
     let mut watch = begin().await.unwrap();
     assert_eq!(synced(&mut watch).await.0, ["a", "synced"]);
-    people.allow_all(DESCRIBE);
+    people.allow_all(&format!("{DESCRIBE},{}", LIST.replace("Allow", "Deny")));
     assert_eq!(code(watch.next().await), ErrorCode::AccessDenied);
 
     let mut watch = self::watch(&people.world, ann(), named(&["a"])).await;
@@ -429,4 +427,118 @@ async fn watched_names_count_toward_memory_budget() {
     assert!(Watch::begin(pipeline.clone(), root(), input.clone()).await.is_ok());
     watches.pop();
     assert!(Watch::begin(pipeline, ann(), input).await.is_ok());
+}
+
+/// Returns the events before the next progress message.
+async fn pending(watch: &mut Watched) -> Vec<String> {
+    let mut events = Vec::new();
+    loop {
+        match next(watch).await {
+            event if event == "progress" => return events,
+            event => events.push(event),
+        }
+    }
+}
+
+fn limited_to(statement: &str, names: &str) -> String {
+    statement.replace('*', &format!("arn:aws:secretsmanager:*:*:secret:{names}"))
+}
+
+fn get_stage(label: &str) -> String {
+    GET.replace('}', &format!(r#","Condition":{{"StringEquals":{{"secretsmanager:VersionStage":"{label}"}}}}}}"#))
+}
+
+#[tokio::test(start_paused = true)]
+async fn reader_sees_no_metadata_or_history() {
+    let people = People::new();
+    let world = &people.world;
+    world.create("a", Some("v")).await.unwrap();
+    world.create("empty", None).await.unwrap();
+    let _starts_the_history = watch(world, root(), everything()).await;
+    world.put("a", &token("second"), "w", &[]).await.unwrap();
+    tag(world, "a").await;
+    people.allow_all(GET);
+    let input = WatchSecretsInput { include_metadata_changes: true, include_values: true, ..named(&["a", "empty"]) };
+    let mut watch = watch(world, ann(), input.clone()).await;
+    let first = watch.next().await.unwrap();
+    let WatchEvent::Changed(changed) = first.event else { panic!("{first:?}") };
+    let secret = changed.secret;
+    assert_eq!(secret.version_ids_to_stages, [(changed.value.unwrap().version_id, vec![StagingLabel::Current])]);
+    assert!(secret.tags.is_none());
+    assert_eq!([secret.created_date, secret.last_changed_date], [Timestamp::default(); 2]);
+    let (events, after) = synced(&mut watch).await;
+    assert_eq!(events, ["synced"]);
+    assert_eq!(Some(first.index), after.after_index, "the index must not date the tag");
+
+    world.force_delete("empty").await.unwrap();
+    let again = WatchSecretsInput { after_index: after.after_index, history: first.history.unwrap(), ..input };
+    assert_eq!(synced(&mut self::watch(world, ann(), again).await).await.0, ["reset", "a", "synced"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn reader_learns_only_of_changes_that_it_can_read() {
+    for (statement, sees_pending) in [(GET.to_owned(), true), (get_stage("AWSCURRENT"), false)] {
+        let people = People::new();
+        let world = &people.world;
+        world.create("a", Some("v")).await.unwrap();
+        people.allow_all(&statement);
+        let input = WatchSecretsInput { include_metadata_changes: true, ..named(&["a"]) };
+        let mut watch = watch(world, ann(), input).await;
+        assert_eq!(pending(&mut watch).await, ["a", "synced"]);
+        tag(world, "a").await;
+        assert!(pending(&mut watch).await.is_empty());
+        world.put("a", &token("pending"), "w", &["AWSPENDING"]).await.unwrap();
+        assert_eq!(pending(&mut watch).await.len(), usize::from(sees_pending));
+        world.put("a", &token("third"), "x", &[]).await.unwrap();
+        assert_eq!(pending(&mut watch).await, ["a"]);
+        world.delete("a", Some(7)).await.unwrap();
+        assert_eq!(pending(&mut watch).await, ["-a"]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn reader_sees_nothing_while_the_value_is_unreadable() {
+    let allowed = format!("{GET},{DECRYPT}");
+    let denied = format!("{allowed},{}", GET.replace("Allow", "Deny"));
+    for revoked in [GET, DECRYPT, &denied, &format!("{},{DECRYPT}", get_stage("AWSPREVIOUS"))] {
+        let people = People::new();
+        people.secret_under("a", &people.key(None).await.1).await;
+        people.allow_all(&allowed);
+        let mut watch = watch(&people.world, ann(), named(&["a"])).await;
+        assert_eq!(pending(&mut watch).await, ["a", "synced"]);
+        people.allow_all(revoked);
+        assert_eq!(pending(&mut watch).await, ["-a"], "{revoked}");
+        people.world.put("a", &token("second"), "w", &[]).await.unwrap();
+        assert!(pending(&mut watch).await.is_empty(), "{revoked}");
+        people.allow_all(&allowed);
+        assert_eq!(pending(&mut watch).await, ["a"], "{revoked}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn prefix_without_list_permission_reveals_no_other_names() {
+    let people = People::new();
+    let world = &people.world;
+    for name in ["dev/a", "dev2/a", "dev2/b"] {
+        world.create(name, Some("v")).await.unwrap();
+    }
+    people.allow_all(&format!("{GET},{}", limited_to(DESCRIBE, "dev/*")));
+    let under = |prefix: &str| WatchSecretsInput { name_prefixes: vec![prefix.to_owned()], ..Default::default() };
+    assert_eq!(Watch::begin(node(world), ann(), under("dev2/")).await.err().unwrap().code, ErrorCode::AccessDenied);
+    assert_eq!(synced(&mut watch(world, ann(), under("dev2/a")).await).await.0, ["dev2/a", "synced"]);
+
+    let mut watch = watch(world, ann(), under("dev")).await;
+    let (events, after) = synced(&mut watch).await;
+    assert_eq!(events, ["dev/a", "synced"]);
+    world.put("dev2/a", &token("second"), "w", &[]).await.unwrap();
+    world.force_delete("dev2/b").await.unwrap();
+    world.create("dev/b", Some("v")).await.unwrap();
+    assert_eq!(pending(&mut watch).await, ["dev/b"]);
+    let again = WatchSecretsInput { name_prefixes: under("dev").name_prefixes, ..after };
+    assert_eq!(synced(&mut self::watch(world, ann(), again).await).await.0, ["reset", "dev/a", "dev/b", "synced"]);
+
+    people.allow_all(&format!("{GET},{LIST}"));
+    assert!(pending(&mut watch).await.contains(&"dev2/a".to_owned()));
+    people.allow_all(GET);
+    assert_eq!(watch.next().await.unwrap_err().code, ErrorCode::AccessDenied);
 }
