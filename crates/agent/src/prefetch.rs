@@ -1,12 +1,11 @@
 //! Loads the configured secrets into the cache, so that they are available if an outage precedes their first use.
 
-use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::ListSecrets;
-use futures_util::{StreamExt, TryStreamExt, stream};
-use inject::fetch::has_value;
+use client::ErrorCode;
+use futures_util::{StreamExt, stream};
+use inject::listing::{Filter, Listing};
 use tokio::time::sleep;
 
 use crate::cache::{Cache, Failure, FailureKind, Key, with_jitter};
@@ -56,7 +55,8 @@ async fn load_all(cache: &Arc<Cache>, targets: &[String]) -> Option<Vec<String>>
 
 /// Returns one of the refusals, if some secrets cannot be read.
 async fn load(cache: &Arc<Cache>, target: &str) -> Result<Option<Failure>, Failure> {
-    let names = if target.ends_with('/') { list(cache, target).await? } else { vec![target.to_owned()] };
+    let is_prefix = target.ends_with('/');
+    let names = if is_prefix { list(cache, target).await? } else { vec![target.to_owned()] };
     let read = |name| {
         let cache = cache.clone();
         async move { cache.read(Key::current(name)).await }
@@ -66,6 +66,8 @@ async fn load(cache: &Arc<Cache>, target: &str) -> Result<Option<Failure>, Failu
     while let Some(result) = reads.next().await {
         match result {
             Ok(_) => {}
+            // A limited listing includes secrets that have no value yet.
+            Err(failure) if is_prefix && failure.error.code == ErrorCode::ResourceNotFound => {}
             Err(failure) if failure.kind != FailureKind::Refused => return Err(failure),
             Err(failure) => refusal = Some(failure),
         }
@@ -74,8 +76,15 @@ async fn load(cache: &Arc<Cache>, target: &str) -> Result<Option<Failure>, Failu
 }
 
 async fn list(cache: &Cache, prefix: &str) -> Result<Vec<String>, Failure> {
-    let secrets = cache.client().list(ListSecrets::default().filter("name", [prefix]));
-    let secrets = secrets.try_filter(|secret| ready(secret.name.starts_with(prefix) && has_value(secret)));
-    let names = secrets.map_ok(|secret| secret.name);
-    Ok(names.take(cache.limits().max_entries).try_collect().await?)
+    let max_entries = cache.limits().max_entries;
+    let mut listing = Listing::open(cache.client(), Filter::prefix(prefix)).await?;
+    let mut names = Vec::new();
+    while names.len() < max_entries
+        && let Some(page) = listing.next_page().await?
+    {
+        let secrets = page.iter().filter(|secret| secret.name().starts_with(prefix) && secret.may_have_value());
+        names.extend(secrets.map(|secret| secret.name().to_owned()));
+    }
+    names.truncate(max_entries);
+    Ok(names)
 }

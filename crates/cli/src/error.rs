@@ -9,6 +9,8 @@
 //! | 5 | the node is sealed |
 //! | 6 | `audit verify` or a `chaos` command is inconclusive |
 
+pub(crate) mod grant;
+
 use std::fmt;
 use std::io;
 use std::process::ExitCode;
@@ -18,7 +20,8 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 use types::report::Usage;
 
-use crate::output::{Output, stdio};
+use self::grant::Need;
+use crate::output::{Output, note, stdio};
 use crate::tls_failure::TlsFailure;
 
 const REFUSED: u8 = 1;
@@ -27,8 +30,9 @@ const NOT_FOUND: u8 = 4;
 const SEALED: u8 = 5;
 const INCONCLUSIVE: u8 = 6;
 
-const DENIAL_HINT: &str = "`conclave policy explain` shows why a request is denied. If a policy requires MFA, log in \
-                           with a code: `conclave login --mfa-serial ARN`, or `conclave login --user NAME`";
+const DENIAL_HINT: &str = "forward this error to an administrator, who can find the cause with `conclave policy \
+                           explain`. If a policy requires MFA, log in with a code: `conclave login --mfa-serial ARN`, \
+                           or `conclave login --user NAME`";
 
 /// The credential that this process used most recently.
 static CREDENTIAL: Mutex<Credential> = Mutex::new(Credential::Certificate);
@@ -90,11 +94,28 @@ pub(crate) fn with_hint(error: anyhow::Error, hint: String) -> anyhow::Error {
 
 /// Adds advice to a denial that has none yet. The cluster uses AWS's message, which never names the failed condition.
 pub(crate) fn with_denial_hint(error: anyhow::Error) -> anyhow::Error {
+    with_denial_hint_for(error, Need::DeniedAction)
+}
+
+/// Like [`with_denial_hint`], for a command that may need more than the denied action.
+pub(crate) fn with_denial_hint_for(error: anyhow::Error, need: Need) -> anyhow::Error {
     let is_general = |error: &client::Error| {
         error.code() == Some(ErrorCode::AccessDenied) && error.reason() != Some(Reason::MfaRequired)
     };
-    let is_denial = error.downcast_ref::<client::Error>().is_some_and(is_general);
-    if is_denial && !error.is::<Hint>() { with_hint(error, DENIAL_HINT.to_owned()) } else { error }
+    match error.downcast_ref::<client::Error>() {
+        Some(denial) if is_general(denial) && !error.is::<Hint>() => {
+            let hint = grant::for_error(denial, need).unwrap_or_else(|| DENIAL_HINT.to_owned());
+            with_hint(error, hint)
+        }
+        _ => error,
+    }
+}
+
+/// Prints the grant that would lift a denial, for a command that keeps running.
+pub(crate) fn suggest_grant(error: &anyhow::Error) {
+    if let Some(hint) = error.downcast_ref().and_then(|error| grant::for_error(error, Need::DeniedAction)) {
+        note(&format!("hint: {hint}"));
+    }
 }
 
 /// Converts a failure to assume a role. A caller who sent an MFA code needs no advice to send one.
@@ -208,7 +229,8 @@ impl ErrorReport {
             _ => None,
         };
         let reason = client.and_then(client::Error::reason);
-        let hint = own.or_else(|| match reason {
+        let grant = || grant::for_error(client?, Need::DeniedAction);
+        let hint = own.or_else(grant).or_else(|| match reason {
             Some(reason) => hint(reason, &CREDENTIAL.lock()),
             None if refusal.is_some() => None,
             None => TlsFailure::from_description(&text)?.hint().map(str::to_owned),

@@ -108,6 +108,7 @@ impl Plan {
 impl Item {
     async fn new(client: &Client, name: String, entry: Entry, on_conflict: OnConflict) -> Result<Self, Error> {
         let Entry { source, content, mut warnings } = entry;
+        let mut error = None;
         let (secret, arn, mut decision) = match content {
             Content::Skipped(reason) => (Box::default(), None, Decision::leave(Action::Skip, reason)),
             Content::Failed(reason) => (Box::default(), None, Decision::leave(Action::Fail, reason)),
@@ -118,6 +119,7 @@ impl Item {
                     Err(error) if is_fatal(error) => return Err(error.clone()),
                     Err(error) => Decision::leave(Action::Fail, format!("cannot compare with the cluster: {error}")),
                 };
+                error = inspected.as_ref().err().cloned();
                 (secret, inspected.ok().flatten().map(|existing| existing.arn), decision)
             }
         };
@@ -129,7 +131,7 @@ impl Item {
         let Decision { action, steps, reason, warnings: more } = decision;
         warnings.extend(more);
         let versions = steps.iter().filter(|step| step.adds_version()).count();
-        let outcome = Outcome { source, name, action, versions, reason, warnings };
+        let outcome = Outcome { source, name, action, versions, reason, warnings, error };
         Ok(Self { outcome, secret, arn: arn.unwrap_or_default(), steps })
     }
 
@@ -180,6 +182,7 @@ impl Item {
                 }
             }
             (outcome.action, outcome.reason) = (Action::Fail, Some(error.to_string()));
+            outcome.error = Some(error.clone());
             return if is_fatal(&error) { Err(error) } else { Ok(()) };
         }
         Ok(())

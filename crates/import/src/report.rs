@@ -48,6 +48,9 @@ pub struct Outcome {
     /// The parts that were not imported.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
+    /// The error behind `reason`, if a request to the cluster failed.
+    #[serde(skip)]
+    pub error: Option<client::Error>,
 }
 
 /// The outcome for every secret in the source.

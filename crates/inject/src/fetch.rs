@@ -4,14 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Context;
 use client::console::{DescribeSecretHistoryRequest, NumberedVersion};
-use client::{Client, ErrorCode, GetSecretValue, ListSecrets, Refusal, Secret, SecretDescription};
+use client::{Client, ErrorCode, GetSecretValue, Reason, Refusal, Secret};
 use futures_util::{StreamExt, TryStreamExt, stream};
+use types::SecretName;
 use types::shell::quoted;
 
+use crate::listing::{Filter, Listed, Listing, ensure_access, predict_denial};
 use crate::{Source, Version};
 
 /// Maximum number of concurrent reads.
-const MAX_IN_FLIGHT: usize = 16;
+pub(crate) const MAX_IN_FLIGHT: usize = 16;
 
 /// Reads a secret. Only a version number needs a permission other than `GetSecretValue`.
 pub async fn read(client: &Client, source: &Source) -> anyhow::Result<Secret> {
@@ -42,43 +44,89 @@ pub async fn read_all(client: &Client, sources: BTreeSet<Source>) -> anyhow::Res
 
 /// The secrets in a path, in order of their names.
 #[derive(Debug, Default)]
-pub struct Listing {
+pub struct PathContents {
     /// The secrets that have a current value.
-    pub names: Vec<String>,
+    pub secrets: Vec<Secret>,
     /// A warning for each secret that does not, such as a placeholder that Terraform created.
     pub warnings: Vec<String>,
+    /// Whether the path may also hold secrets that the caller cannot find.
+    pub is_limited: bool,
 }
 
-impl Listing {
+impl PathContents {
     /// Fails if no secret has a value, which usually means that the path is mistyped.
     pub fn ensure_not_empty(&self, path: &str) -> anyhow::Result<()> {
         let what = if self.warnings.is_empty() { "secrets" } else { "secrets with a value" };
-        anyhow::ensure!(!self.names.is_empty(), "there are no {what} in the path {path:?}; see `conclave secret list`");
+        anyhow::ensure!(
+            !self.secrets.is_empty(),
+            "there are no {what} in the path {path:?}; see `conclave secret list`"
+        );
         Ok(())
     }
 }
 
-/// Lists the secrets in a path.
-pub async fn list_path(client: &Client, path: &str) -> anyhow::Result<Listing> {
-    let mut request = ListSecrets::default().sort_by("name");
-    if !path.is_empty() {
-        request = request.filter("name", [path]);
-    }
-    let secrets = client.list(request).all().await.with_context(|| format!("cannot list the secrets in {path:?}"))?;
-    let mut listing = Listing::default();
-    for secret in secrets.into_iter().filter(|secret| relative_name(path, &secret.name).is_some()) {
-        if has_value(&secret) {
-            listing.names.push(secret.name);
-        } else {
-            listing.warnings.push(format!("skipping {}, which has no value yet", secret.name));
+/// Reads the current values in a path. Fails if a listed secret is unreadable, or the caller has no access to the path.
+pub async fn read_path(client: &Client, path: &str) -> anyhow::Result<PathContents> {
+    let cannot_list = || format!("cannot list the secrets in {path:?}");
+    let may_be_name = !path.ends_with('/') && SecretName::parse(path).is_ok();
+    let (listed, is_limited) = match Box::pin(list_path(client, path)).await {
+        Err(error) if may_be_name && error.reason() == Some(Reason::ListingDenied) => {
+            let secret = read_unlisted(client, path).await?.ok_or(error).with_context(cannot_list)?;
+            return Ok(PathContents { secrets: vec![secret], warnings: Vec::new(), is_limited: true });
+        }
+        result => result.with_context(cannot_list)?,
+    };
+    let mut contents = PathContents { is_limited, ..PathContents::default() };
+    // The secret that the path itself names needs only GetSecretValue.
+    if is_limited && may_be_name && listed.iter().all(|secret| secret.name() != path) {
+        let should_read =
+            listed.is_empty() || predict_denial(client, "secretsmanager:GetSecretValue", path).await?.is_none();
+        if should_read && let Some(secret) = read_unlisted(client, path).await? {
+            contents.secrets.push(secret);
         }
     }
-    Ok(listing)
+    if is_limited && listed.is_empty() && contents.secrets.is_empty() {
+        ensure_access(client, path).await.with_context(cannot_list)?;
+    }
+    let reads = stream::iter(listed).map(|secret| async move { (read_listed(client, &secret).await, secret) });
+    let mut reads = reads.buffered(MAX_IN_FLIGHT);
+    while let Some((result, listed)) = reads.next().await {
+        match result.with_context(|| format!("cannot read {}", listed.name()))? {
+            Some(secret) => contents.secrets.push(secret),
+            None => contents.warnings.push(format!("skipping {}, which has no value yet", listed.name())),
+        }
+    }
+    Ok(contents)
 }
 
-/// Returns whether a secret has a current version.
-pub fn has_value(secret: &SecretDescription) -> bool {
-    secret.version_ids_to_stages.values().flatten().any(|stage| stage == "AWSCURRENT")
+/// Returns the secrets in a path, and whether the listing is limited.
+async fn list_path(client: &Client, path: &str) -> Result<(Vec<Listed>, bool), client::Error> {
+    let mut listing = Listing::open_unchecked(client, Filter::prefix(path)).await?;
+    let mut listed = Vec::new();
+    while let Some(page) = listing.next_page().await? {
+        listed.extend(page.into_iter().filter(|secret| relative_name(path, secret.name()).is_some()));
+    }
+    Ok((listed, listing.is_limited()))
+}
+
+/// Returns `None` if the secret has no value.
+async fn read_listed(client: &Client, secret: &Listed) -> Result<Option<Secret>, client::Error> {
+    if !secret.may_have_value() {
+        return Ok(None);
+    }
+    match client.get_secret_value(secret.name()).await {
+        Err(error) if error.reason() == Some(Reason::VersionNotFound) => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+/// Returns `None` if the secret does not exist, is scheduled for deletion or has no value.
+async fn read_unlisted(client: &Client, name: &str) -> anyhow::Result<Option<Secret>> {
+    match client.get_secret_value(name).await {
+        Err(error) if error.code() == Some(ErrorCode::ResourceNotFound) => Ok(None),
+        Err(error) if error.reason() == Some(Reason::SecretPendingDeletion) => Ok(None),
+        result => result.map(Some).with_context(|| format!("cannot read {name}")),
+    }
 }
 
 /// Returns the part of `name` below `path`. The path `prod/app` contains `prod/app` and `prod/app/db`, but not

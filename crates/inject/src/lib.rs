@@ -9,6 +9,7 @@ pub mod file;
 pub mod follow;
 pub mod group;
 pub mod json;
+pub mod listing;
 mod reference;
 mod reload;
 mod template;

@@ -80,6 +80,8 @@ reasons! {
     ListingDenied,
     /// The policies would allow the request if the caller had just presented an MFA code.
     MfaRequired,
+    /// No policy allows listing all secrets, but the caller may search for the accessible ones.
+    ListingNotAllowed,
 }
 
 /// The start of the message for [`Reason::AuditCopyPending`].
@@ -145,6 +147,7 @@ const PATTERNS: &[(Reason, &str)] = &[
     (Reason::TooManyStagingLabels, "You exceeded the maximum number of staging labels allowed on a secret."),
     (Reason::NotAReplica, "Operation not permitted on a primary/standalone secret."),
     (Reason::ListingDenied, "User: {} is not authorized to perform: secretsmanager:ListSecrets with an explicit deny"),
+    (Reason::ListingNotAllowed, "User: {} is not authorized to perform: secretsmanager:ListSecrets because no "),
     // Only releases before 0.3.0 send these.
     (Reason::NoQuorum, "This node finds no leader that a quorum follows."),
     (Reason::UnknownQuota, "1 validation error detected: There is no quota of that name."),
@@ -167,6 +170,27 @@ impl Reason {
                 .is_some_and(|rest| rest.trim_start_matches(|c| c != ' ').starts_with(after)),
         };
         SENTENCES.iter().chain(PATTERNS).find(|(_, pattern)| matches(pattern)).map(|(reason, _)| *reason)
+    }
+}
+
+/// A denial whose cause is that none of the caller's identity policies allows the request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MissingAllow<'m> {
+    /// The caller's ARN.
+    pub principal: &'m str,
+    pub action: &'m str,
+    /// The resource as the request named it.
+    pub resource: Option<&'m str>,
+}
+
+impl<'m> MissingAllow<'m> {
+    /// Recognizes AWS's message. Returns `None` for other causes, such as an explicit Deny, a boundary or a lack of MFA.
+    pub fn from_message(message: &'m str) -> Option<Self> {
+        let (principal, rest) = message.strip_prefix("User: ")?.split_once(" is not authorized to perform: ")?;
+        let (action, _) = rest.split_once(' ')?;
+        let request = rest.strip_suffix(&format!(" because no identity-based policy allows the {action} action"))?;
+        let resource = request.strip_prefix(action)?.strip_prefix(" on resource: ");
+        Some(Self { principal, action, resource })
     }
 }
 

@@ -45,16 +45,15 @@ fn every_template_does_what_its_title_says() {
 
 fn read_prefix(cluster: &Cluster, template: &str) {
     let ann = Actor::user(cluster, "ann", &[template]);
-    ann.can(&[READ, "secret describe my-app/db", "run --secret my-app/db -- true"]);
-    ann.cannot(&["secret get other", "secret put my-app/db", "secret list"]);
+    ann.can(&[READ, "secret describe my-app/db", "run --secret my-app/db -- true", "run --path my-app/ -- true"]);
+    ann.cannot(&["secret get other", "secret put my-app/db", "secret list other"]);
 
     write(cluster, "secret create other", "x");
-    assert!(ann.command("secret list").run().unwrap().stderr.contains("--accessible"));
-    assert!(ann.command("secret get my-app/typo").run().unwrap().stderr.contains("secret list --accessible"));
+    assert!(ann.command("secret list").run().unwrap().stderr.contains("limited"));
+    assert!(ann.command("secret get my-app/bd").run().unwrap().stderr.contains("similar names: my-app/db"));
     let found = ann.command("secret list --accessible").run().unwrap();
     assert!(found.stdout == "my-app/db\n" && found.stderr.is_empty(), "{found:?}");
     let hidden = ann.command("secret list other --accessible").run().unwrap();
-    assert!(hidden.stderr.contains("DescribeSecret"), "{hidden:?}");
     assert_eq!(hidden.success().unwrap(), "");
     let listed = ann.command("secret list --accessible -o json").run().unwrap().json().unwrap();
     assert_eq!(listed, conclave(cluster, "secret list my-app/ -o json").run().unwrap().json().unwrap());

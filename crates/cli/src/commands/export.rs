@@ -9,7 +9,7 @@ use client::Secret;
 use env_file::{Format, name};
 use inject::file::{FileOptions, Written};
 use inject::variables::{self, Naming, Variable};
-use inject::{Source, fetch};
+use inject::{fetch, listing};
 use serde_json::json;
 use types::report::Usage;
 use zeroize::Zeroizing;
@@ -18,7 +18,7 @@ use super::run::NamingArgs;
 use super::{block_on, connect};
 use crate::connection::Connection;
 use crate::error::with_hint;
-use crate::output::{Output, stdio, warn};
+use crate::output::{Output, note, stdio, warn};
 
 #[derive(Debug, Args)]
 pub(crate) struct ExportArgs {
@@ -80,14 +80,13 @@ pub(crate) fn run(args: &ExportArgs, output: Output) -> anyhow::Result<()> {
     if is_terminal && !args.reveal {
         return Err(Usage("this would show secrets on the terminal: pass --out FILE or --reveal".to_owned()).into());
     }
-    let secrets = block_on(async {
-        let client = connect(&args.connection)?;
-        let listing = fetch::list_path(&client, &args.path).await?;
-        listing.ensure_not_empty(&args.path)?;
-        listing.warnings.iter().for_each(|message| warn(message));
-        fetch::read_all(&client, listing.names.into_iter().map(Source::current).collect()).await
-    })?;
-    let secrets: Vec<Secret> = secrets.into_values().collect();
+    let contents = block_on(async { fetch::read_path(&connect(&args.connection)?, &args.path).await })?;
+    contents.ensure_not_empty(&args.path)?;
+    if contents.is_limited {
+        note(listing::LIMITED);
+    }
+    contents.warnings.iter().for_each(|message| warn(message));
+    let secrets = contents.secrets;
     let naming = Naming::from(&args.naming);
     let text = match args.format {
         ExportFormat::Json if !naming.upper && naming.prefix.is_empty() => as_json(&secrets),

@@ -15,6 +15,7 @@ use types::report::Usage;
 use super::export::print_document;
 use super::{block_on, connect};
 use crate::connection::Connection;
+use crate::error::suggest_grant;
 use crate::output::{Output, note, stdio, warn};
 
 #[derive(Debug, Args)]
@@ -91,7 +92,10 @@ async fn keep_current(client: Client, group: FileGroup, path: &Path) -> anyhow::
             note(&format!("{}: written", path.display()));
             written.warning.as_deref().into_iter().for_each(warn);
         }
-        Event::Failed(_, error) => warn(&stdio::escape(&format!("{error:#}; retrying"))),
+        Event::Failed(_, error) => {
+            warn(&stdio::escape(&format!("{error:#}; retrying")));
+            suggest_grant(&error);
+        }
         Event::TemplateRead(Err(error)) => {
             warn(&stdio::escape(&format!("{error:#}; the previous template stays in use")));
         }

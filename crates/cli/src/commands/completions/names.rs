@@ -5,7 +5,7 @@ use std::ffi::OsStr;
 use std::time::Duration;
 
 use clap_complete::CompletionCandidate;
-use client::ListSecrets;
+use inject::listing;
 
 use crate::commands::login::session::Session;
 use crate::commands::{block_on, connect_in};
@@ -13,8 +13,6 @@ use crate::connection::{Connection, ConnectionOptions, Environment, saved_cluste
 
 /// Request timeout, kept short because the user is waiting at the prompt.
 const COMPLETION_TIMEOUT: Duration = Duration::from_secs(1);
-/// Maximum number of names to offer.
-const MAX_CANDIDATES: i32 = 100;
 
 /// Returns the secret names that start with `word`, or none if the request fails or times out.
 pub(crate) fn complete_secrets(word: &OsStr) -> Vec<CompletionCandidate> {
@@ -35,13 +33,9 @@ fn list(prefix: &str) -> anyhow::Result<Vec<String>> {
     };
     let connection = Connection::find(options, Environment::from_process());
     let session = Session::of(&connection)?;
-    let mut request = ListSecrets::default().sort_by("name").max_results(MAX_CANDIDATES);
-    if !prefix.is_empty() {
-        request = request.filter("name", [prefix]);
-    }
     block_on(async {
         let client = connect_in(session.as_ref(), &connection, |builder| builder.deadline(COMPLETION_TIMEOUT))?;
-        Ok(client.list_secrets(request).await?.secrets.into_iter().map(|secret| secret.name).collect())
+        Ok(listing::suggestions(&client, prefix).await?)
     })
 }
 

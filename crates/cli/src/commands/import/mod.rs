@@ -10,7 +10,7 @@ use std::path::Path;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use anyhow::{Context, anyhow, bail};
+use anyhow::{Context, anyhow};
 use client::Client;
 use import::source::Server;
 use import::source::file::Document;
@@ -21,6 +21,7 @@ use zeroize::Zeroizing;
 
 use self::args::{CommonArgs, FileArgs, ImportCommand, ScopeArgs};
 use super::{block_on, connect};
+use crate::error::grant::{self, Need};
 use crate::error::with_hint;
 use crate::input::diagnose_json;
 use crate::output::progress::Progress;
@@ -125,9 +126,14 @@ fn finish(mut report: Report, is_dry_run: bool, output: Output) -> anyhow::Resul
     }
     if failed > 0 {
         let verb = if is_dry_run { "would fail" } else { "failed" };
-        bail!(
+        let error = anyhow!(
             "{failed} of {total} entries {verb}. The report gives each cause: correct them, and run the import again"
         );
+        let grant = report.secrets.iter().find_map(|secret| grant::for_error(secret.error.as_ref()?, Need::Write));
+        return Err(match grant {
+            Some(hint) => with_hint(error, hint),
+            None => error,
+        });
     }
     printed
 }

@@ -32,6 +32,8 @@ enum Assignment {
 pub(super) struct Environment {
     pub(super) variables: BTreeMap<String, Zeroizing<String>>,
     pub(super) warnings: Vec<String>,
+    /// Whether a path may also hold secrets that the caller cannot find.
+    pub(super) is_limited: bool,
     /// The variables of each path and then of each secret, before later ones override earlier ones.
     derived: Vec<Vec<Variable>>,
 }
@@ -63,16 +65,20 @@ impl Plan {
     /// A variable of `previous` whose secret or key has disappeared from a path or a secret keeps its value.
     pub(super) async fn resolve(&self, client: &Client, previous: Option<&Environment>) -> anyhow::Result<Environment> {
         let (mut listed, mut warnings) = (Vec::new(), Vec::new());
+        let mut secrets = BTreeMap::new();
+        let mut is_limited = false;
         for path in &self.paths {
-            let listing = fetch::list_path(client, path).await?;
+            let contents = fetch::read_path(client, path).await?;
             if previous.is_none() {
-                listing.ensure_not_empty(path)?;
+                contents.ensure_not_empty(path)?;
             }
-            warnings.extend(listing.warnings);
-            listed.push(listing.names);
+            is_limited |= contents.is_limited;
+            warnings.extend(contents.warnings);
+            listed.push(contents.secrets.iter().map(|secret| secret.name.clone()).collect::<Vec<_>>());
+            secrets.extend(contents.secrets.into_iter().map(|secret| (Source::current(&secret.name), secret)));
         }
-        let sources = listed.iter().flatten().map(Source::current).chain(self.named_sources().cloned());
-        let secrets = fetch::read_all(client, sources.collect()).await?;
+        let unread = self.named_sources().filter(|source| !secrets.contains_key(*source)).cloned().collect();
+        secrets.extend(fetch::read_all(client, unread).await?);
 
         let mut derived = Vec::new();
         for (path, names) in self.paths.iter().zip(&listed) {
@@ -93,6 +99,7 @@ impl Plan {
         });
         let mut environment = merge(&self.naming, derived, named.collect::<anyhow::Result<_>>()?)?;
         environment.warnings.extend(warnings);
+        environment.is_limited = is_limited;
         Ok(environment)
     }
 

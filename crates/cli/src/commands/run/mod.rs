@@ -13,15 +13,15 @@ use std::time::Duration;
 
 use anyhow::Context;
 use clap::{ArgGroup, Args, ValueEnum};
-use inject::Reference;
 use inject::variables::Naming;
+use inject::{Reference, listing};
 
 use self::environment::Plan;
 pub(crate) use self::launch::exec_if_supervised;
 use super::{block_on, connect};
 use crate::connection::Connection;
 use crate::error;
-use crate::output::{Output, warn};
+use crate::output::{Output, note, warn};
 use crate::parser::values::parse_duration;
 
 /// Exit codes for failures before the program starts, as used by `env` and `docker run`.
@@ -114,6 +114,9 @@ fn start(args: &RunArgs, output: Output) -> anyhow::Result<ExitCode> {
     block_on(async {
         let client = connect(&args.connection)?;
         let environment = plan.resolve(&client, None).await?;
+        if environment.is_limited {
+            note(listing::LIMITED);
+        }
         environment.warnings.iter().for_each(|message| warn(message));
         let Some(action) = args.on_change else {
             return Ok(launch::exec(args, &environment, output));

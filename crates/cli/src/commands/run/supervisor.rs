@@ -14,6 +14,7 @@ use super::children::{Children, send};
 use super::environment::{Environment, Plan};
 use super::signals::Signals;
 use super::{OnChange, RunArgs};
+use crate::error::suggest_grant;
 use crate::output::{note, stdio, warn};
 
 /// Default time between SIGTERM and SIGKILL.
@@ -80,6 +81,7 @@ async fn follow(
                 changes.retry();
                 if last_failure.replace(error.to_string()) != last_failure {
                     warn(&stdio::escape(&format!("{error:#}; the program keeps running with its current values")));
+                    suggest_grant(&error);
                 }
             }
         }

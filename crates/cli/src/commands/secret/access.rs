@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
+use client::Client;
 use client::audit::Event;
-use client::{Client, ListSecrets};
+use inject::listing::{Filter, describe_all};
 use serde_json::{Value, json};
 
 use crate::commands::audit::args::EventArgs;
@@ -112,10 +113,12 @@ pub(crate) async fn unused(client: &Client, days: u32, output: Output) -> anyhow
     let age = Duration::from_secs(u64::from(days) * 86_400);
     let limit = SystemTime::now().checked_sub(age).unwrap_or(SystemTime::UNIX_EPOCH);
     let mut found = Vec::new();
-    let mut secrets = client.list(ListSecrets::default().sort_by("name"));
-    while let Some(secret) = secrets.next().await.transpose()? {
-        if !secret.has_dependents && secret.last_read_date.unwrap_or(secret.created_date) < limit {
-            found.push(secret);
+    let mut listing = super::list::open(client, Filter::default()).await?;
+    while let Some(page) = listing.next_page().await? {
+        for secret in describe_all(client, page).await? {
+            if !secret.has_dependents && secret.last_read_date.unwrap_or(secret.created_date) < limit {
+                found.push(secret);
+            }
         }
     }
     let json = found.iter().map(|secret| {

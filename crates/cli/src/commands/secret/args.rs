@@ -126,7 +126,7 @@ pub(crate) enum SecretCommand {
         /// Include secrets that are scheduled for deletion.
         #[arg(long)]
         include_planned_deletion: bool,
-        /// List only the secrets that you may describe, which needs no permission to list all secrets.
+        /// List only the secrets that you may describe, even if you may list all secrets.
         #[arg(long)]
         accessible: bool,
         #[command(flatten)]

@@ -11,7 +11,8 @@ use super::set::ensure_not_rotated;
 use super::{create, put};
 use crate::commands::connect;
 use crate::connection::{Connection, ConnectionOptions, Environment};
-use crate::error::with_hint;
+use crate::error::grant::Need;
+use crate::error::{with_denial_hint_for, with_hint};
 use crate::output::Output;
 
 #[derive(Debug, Args)]
@@ -73,7 +74,7 @@ pub(super) async fn copy(args: CopyArgs, output: Output) -> anyhow::Result<()> {
     written.with_context(|| format!("cannot copy to {name}")).map_err(|error| {
         match error.downcast_ref::<client::Error>().and_then(client::Error::code) {
             Some(ErrorCode::ResourceExists) => with_hint(error, "pass --overwrite to add a version to it".to_owned()),
-            _ => error,
+            _ => with_denial_hint_for(error, Need::Write),
         }
     })
 }

@@ -4,18 +4,17 @@
 
 use std::time::SystemTime;
 
-use client::{Client, ErrorCode, ListSecrets, Reason};
+use client::{Client, ErrorCode, Reason};
+use inject::listing;
 use types::edit_distance;
 
 use super::args::SecretCommand;
-use super::list::may_search_instead;
 use crate::commands::connect;
 use crate::connection::Connection;
+use crate::error::grant::Need;
 use crate::error::with_hint;
 use crate::output::format::day;
 
-/// Maximum number of secret names to compare with the requested name.
-const MAX_CANDIDATES: i32 = 100;
 /// Maximum number of names to suggest.
 const MAX_SUGGESTIONS: usize = 3;
 
@@ -43,6 +42,37 @@ impl Target {
             _ => (command.secret()?, Intent::Other),
         };
         Some(Self { secret_id: secret_id.clone(), connection: connection.clone(), intent })
+    }
+}
+
+/// Returns what a grant would have to allow for the whole command to succeed.
+pub(super) fn need_of(command: &SecretCommand) -> Need {
+    use SecretCommand as Command;
+    let only_expiry = |tags: &[String]| tags.iter().all(|tag| tag.split('=').next() == Some(expiry::TAG));
+    match command {
+        Command::Create { tags, .. } | Command::Tag { tags, .. } | Command::Untag { tag_keys: tags, .. }
+            if !only_expiry(tags) =>
+        {
+            Need::MoreThanGrant
+        }
+        Command::Create { replica_regions, .. } if !replica_regions.is_empty() => Need::MoreThanGrant,
+        Command::Create { .. }
+        | Command::Put { .. }
+        | Command::Update { .. }
+        | Command::Tag { .. }
+        | Command::Untag { .. } => Need::WriteWithExpiry,
+        Command::Set(_)
+        | Command::Edit(_)
+        | Command::Rollback { .. }
+        | Command::Stage { .. }
+        | Command::Delete { force: false, .. } => Need::Write,
+        Command::Delete { force: true, .. }
+        | Command::Access { .. }
+        | Command::Recover { .. }
+        | Command::Rotate { .. }
+        | Command::Replicate { .. }
+        | Command::Policy(_) => Need::MoreThanGrant,
+        _ => Need::DeniedAction,
     }
 }
 
@@ -88,7 +118,6 @@ async fn not_found(secret_id: &str, connection: &Connection) -> String {
     };
     let advice = match near {
         Ok(near) if !near.is_empty() => format!("similar names: {}", near.join(", ")),
-        Err(error) if may_search_instead(&error) => "see `conclave secret list --accessible`".into(),
         Err(error) if error.code() == Some(ErrorCode::AccessDenied) => "check the name and the region".into(),
         _ => "see `conclave secret list`".into(),
     };
@@ -98,9 +127,7 @@ async fn not_found(secret_id: &str, connection: &Connection) -> String {
 /// Returns secret names similar to `typed`, closest first.
 async fn similar_names(typed: &str, client: &Client) -> Result<Vec<String>, client::Error> {
     for prefix in prefixes(typed) {
-        let request = ListSecrets::default().sort_by("name").max_results(MAX_CANDIDATES).filter("name", [prefix]);
-        let page = client.list_secrets(request).await?;
-        let near = nearest(typed, page.secrets.into_iter().map(|secret| secret.name));
+        let near = nearest(typed, listing::suggestions(client, prefix).await?.into_iter());
         if !near.is_empty() {
             return Ok(near);
         }

@@ -1,5 +1,7 @@
 //! The JSON output of `conclave secret`.
 
+use std::time::UNIX_EPOCH;
+
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use client::{Secret, SecretDescription, VersionDescription};
@@ -47,8 +49,11 @@ pub(super) fn description_json(secret: &SecretDescription) -> Value {
         Some(Expiry::Unreadable) => member("ExpiryUnreadable", Some(json!(true))),
         None => {}
     }
-    member("CreatedDate", Some(json!(date(secret.created_date))));
-    member("LastChangedDate", Some(json!(date(secret.last_changed_date))));
+    // A watch withholds the dates from a caller that may not describe the secret.
+    if secret.created_date != UNIX_EPOCH {
+        member("CreatedDate", Some(json!(date(secret.created_date))));
+        member("LastChangedDate", Some(json!(date(secret.last_changed_date))));
+    }
     member("Dependents", secret.dependents.first().map(|_| json!(secret.dependents)));
     member("LastAccessedDate", secret.last_accessed_date.map(|at| json!(date(at))));
     member("DeletedDate", secret.deleted_date.map(|at| json!(date(at))));

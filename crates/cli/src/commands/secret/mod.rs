@@ -25,6 +25,7 @@ use client::{
     ChangedSecret, Client, CreateSecret, GetRandomPassword, GetSecretValue, ListSecretVersionIds, PutSecretValue,
     Secret, SecretDescription, SecretValue, SecretVersion, UpdateSecret, UpdateSecretVersionStage,
 };
+use inject::listing::Filter;
 use inject::{Source, fetch};
 use serde_json::{Value, json};
 use types::report::Usage;
@@ -35,7 +36,7 @@ use self::expires::Change;
 use self::json::{description_json, secret_json, version_json};
 use super::cluster::resume;
 use super::{block_on, connect, connect_for};
-use crate::error::with_denial_hint;
+use crate::error::with_denial_hint_for;
 use crate::input::{json_field, value};
 use crate::output::format::{day, format_seconds, format_timestamp};
 use crate::output::value::print_value;
@@ -50,13 +51,14 @@ const EXPIRY_OF_OTHER_VERSION: &str = "--expires describes the current value, bu
 /// Runs a secret command. JSON output uses the field names of the AWS API, with RFC 3339 dates.
 pub(crate) fn run(command: SecretCommand, output: Output) -> anyhow::Result<()> {
     let target = hints::Target::of(&command);
+    let need = hints::need_of(&command);
     block_on(async move {
         match (execute(command, output).await, target) {
             (Err(error), Some(target)) => Err(hints::add_secret_hint(error, &target).await),
             (done, _) => done,
         }
     })
-    .map_err(with_denial_hint)
+    .map_err(|error| with_denial_hint_for(error, need))
 }
 
 fn execute(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output = anyhow::Result<()>>>> {
@@ -165,8 +167,10 @@ fn execute(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output 
                 freshness,
                 connection,
             } => {
-                let filters = list::Filters { name, tags, search, expiring, include_planned_deletion, accessible };
-                list::list(&connect_for(&connection, freshness)?, filters, long, output).await
+                let prefix = name.unwrap_or_default();
+                let filter =
+                    Filter { prefix, words: search, tags, include_planned_deletion, accessible_only: accessible };
+                list::list(&connect_for(&connection, freshness)?, filter, expiring, long, output).await
             }
             SecretCommand::Access { secret_id, since, connection } => {
                 access::access(&connect(&connection)?, &secret_id, since, output).await

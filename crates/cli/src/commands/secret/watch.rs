@@ -3,15 +3,19 @@
 use std::io::{self, Write};
 
 use client::{Client, Watch, WatchEvent, WatchSecrets, WatchedSecret};
+use inject::listing::predict_denial;
 use serde_json::{Map, Value, json};
 use tokio::signal::ctrl_c;
 use types::report::Usage;
 
 use super::json::{description_json, secret_json};
+use crate::error::grant::{self, Need};
 use crate::output::{Output, note, stdio, warn};
 
 const NOTHING_TO_WATCH: &str = "nothing to watch: specify secret names or --prefix; --prefix \"\" matches all secrets";
 const VALUES_REQUIRE_JSON: &str = "--values requires --output json";
+/// Maximum number of missing secrets that get a hint, which costs a request.
+const MAX_HINTS: usize = 10;
 
 pub(crate) struct WatchOptions {
     pub(crate) secret_ids: Vec<String>,
@@ -42,7 +46,7 @@ async fn print(client: &Client, wanted: WatchOptions, output: Output) -> anyhow:
     while let Some(event) = next(&mut watch).await? {
         match event {
             WatchEvent::Reset => is_syncing = true,
-            WatchEvent::Synced if std::mem::take(&mut is_syncing) => report_missing(&watch),
+            WatchEvent::Synced if std::mem::take(&mut is_syncing) => report_missing(client, watch.missing()).await,
             _ => {}
         }
         let index = watch.position().index;
@@ -61,12 +65,16 @@ async fn print(client: &Client, wanted: WatchOptions, output: Output) -> anyhow:
     Ok(())
 }
 
-fn report_missing(watch: &Watch) {
-    for secret_id in watch.missing() {
-        warn(&format!(
-            "{secret_id} is missing or not permitted; check the name, and that you have \
-             secretsmanager:DescribeSecret on it. It will be reported if it appears"
-        ));
+async fn report_missing(client: &Client, missing: &[String]) {
+    for secret_id in missing {
+        warn(&format!("{secret_id} is missing or not permitted. It will be reported if it appears"));
+    }
+    for secret_id in missing.iter().take(MAX_HINTS) {
+        // The watch reports an outage itself.
+        let Ok(denial) = predict_denial(client, "secretsmanager:GetSecretValue", secret_id).await else { return };
+        if let Some(hint) = denial.and_then(|message| grant::for_message(&message, Need::DeniedAction)) {
+            note(&format!("hint: {hint}"));
+        }
     }
 }
 
@@ -101,7 +109,7 @@ async fn begin(client: &Client, wanted: &WatchOptions) -> anyhow::Result<Watch> 
                 break;
             }
         }
-        report_missing(&first);
+        report_missing(client, first.missing()).await;
         let mut position = first.position().clone();
         position.index = index;
         request = request.after(position);
