@@ -1,6 +1,7 @@
 //! Privilege tiers: what the built-in policies grant, and what no policy can grant.
 
 mod key_access;
+mod read_only_access;
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -74,6 +75,10 @@ fn built_in_policies_match_golden_file() {
     let mut all = String::new();
     for policy in BuiltInPolicy::ALL {
         writeln!(all, "# {}: {}\n{}", policy.name(), policy.description(), policy.text()).unwrap();
+        let first = policy.first_version();
+        if first.text != policy.text() {
+            writeln!(all, "# {} v1: {}\n{}", policy.name(), first.description, first.text).unwrap();
+        }
     }
     assert_golden("built-in.txt", &all);
 }
