@@ -7,6 +7,7 @@ mod failover;
 mod operations;
 mod pki;
 mod readme;
+mod released_api;
 mod replication;
 mod resource_policies;
 mod rotation;
