@@ -37,6 +37,8 @@ tokens = conclave("cluster", "join-token", "list")["tokens"]
 if "--restored" in sys.argv:
     # A restore discards all tokens, because they may have been used or revoked after the backup.
     assert not tokens, tokens
-elif tokens or age < TOKEN_RETENTION:
-    listed = [(token["hosts"], token["status"]) for token in tokens]
+elif age < TOKEN_RETENTION:
+    listed = [(token["hosts"], token["status"]) for token in tokens if not token["standby"]]
     assert listed == [([expected["join_token_host"]], "expired")], tokens
+    standbys = [token["status"] for token in tokens if token["standby"]]
+    assert standbys == (["expired"] if "level5" in contents else []), tokens

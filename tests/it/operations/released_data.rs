@@ -11,6 +11,7 @@ use testkit::provision::source_root;
 use testkit::{Cluster, Program};
 
 use crate::operations::restore::backup;
+use crate::support::health::Health;
 use crate::support::python::script;
 use crate::support::restored_node::Restored;
 
@@ -41,6 +42,12 @@ async fn release_0_4_data_loads_intact() {
     check_release_data(&Release::new("9b80ecf")).await;
 }
 
+#[ignore = "needs `cargo xtask test`"]
+#[tokio::test]
+async fn release_0_5_data_loads_intact() {
+    check_release_data(&Release::new("514b62e")).await;
+}
+
 /// A directory under `golden/released`. It holds a `conclave dev` cluster as written by the build of one commit.
 struct Release {
     directory: PathBuf,
@@ -67,7 +74,8 @@ impl Release {
             python("read_released_level3.py").args([cluster.provision().binary()]).args(restored.map(|_| "--restored"))
         });
         let level_4 = (self.level >= 4).then(|| python("read_released_level4.py").args([cluster.provision().binary()]));
-        for program in [level_2, level_3, level_4, Some(python("read_released.py"))].into_iter().flatten() {
+        let level_5 = (self.level >= 5).then(|| python("read_released_level5.py").args([cluster.provision().binary()]));
+        for program in [level_2, level_3, level_4, level_5, Some(python("read_released.py"))].into_iter().flatten() {
             let program = match restored {
                 Some(node) => node.redirect(program),
                 None => program,
@@ -110,6 +118,9 @@ async fn check_release_data(release: &Release) {
         unpack(&release.directory.join("backups.tar.xz"), released.path()).unwrap();
         backups.push((released.path().to_owned(), released.path().join("root.keyfile")));
     }
+    if release.level == 5 {
+        switch_read_only_access_and_back(&cluster);
+    }
     if release.level >= 3 {
         // A downgrade keeps everything that its target level can store.
         for _ in release.level..Level::NEWEST.0 {
@@ -124,6 +135,16 @@ async fn check_release_data(release: &Release) {
         node.start();
         release.verify(&cluster, Some(&node));
     }
+}
+
+fn switch_read_only_access_and_back(cluster: &Cluster) {
+    let finding = Health::of(cluster).expect("read-only-access", "is used by user/");
+    finding.printed("read_only_access", "conclave cluster config unset iam.legacy_read_only_access").run();
+    finding.clears();
+    let refusal = cluster.conclave(["cluster", "upgrade", "revert"]).run().unwrap();
+    let consent = "iam.legacy_read_only_access=everywhere";
+    assert!(refusal.code == Some(1) && refusal.stderr.contains(consent), "{refusal:?}");
+    cluster.conclave(["cluster", "config", "set", consent]).run().unwrap().success().unwrap();
 }
 
 /// Unpacks an archive to `directory`, and substitutes that path in its text files.

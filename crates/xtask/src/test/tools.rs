@@ -159,6 +159,7 @@ pub(super) const TOOLS: &[Tool] = &[
             "clients::console::browser_sso::",
             "docs::readme_",
             "encryption::signing_keys::",
+            "operations::released_data::release_0_5_",
             "operations::server_ca::",
         ],
     ),
