@@ -117,7 +117,8 @@ fn request(
     until: Option<Timestamp>,
 ) -> Result<EventsRequest, ApiError> {
     let unknown = |at: usize| {
-        let text = format!("Lookup attribute {} has an invalid key or value.", at + 1);
+        let text =
+            format!("Lookup attribute {} has an invalid key or value. A value has 1 to 2,000 characters.", at + 1);
         ApiError::new(ErrorCode::InvalidLookupAttributes, text)
     };
     let attribute = |given: LookupAttributeInput| {

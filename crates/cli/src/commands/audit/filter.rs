@@ -4,7 +4,6 @@ use std::time::SystemTime;
 
 use client::audit::{LookupAttribute, SearchEventsRequest};
 use proto::to_wire_time;
-use types::ErrorCode;
 
 use super::args::EventArgs;
 use super::{before, to_timestamp};
@@ -34,18 +33,6 @@ pub(super) fn search_request(args: &EventArgs, now: SystemTime) -> SearchEventsR
         all_accounts: args.all_accounts,
         ..SearchEventsRequest::default()
     }
-}
-
-/// Adds advice to the error with which an older node rejects a filter.
-pub(super) fn explain_rejection(error: client::Error, request: &SearchEventsRequest) -> anyhow::Error {
-    let is_new = |attribute: &LookupAttribute| ["Caller", "Subject"].contains(&attribute.attribute_key.as_str());
-    if error.code() != Some(ErrorCode::InvalidLookupAttributes) || !request.lookup_attributes.iter().any(is_new) {
-        return error.into();
-    }
-    anyhow::Error::from(error).context(
-        "nodes older than 0.5.0 cannot search by subject, role or qualified name. Connect to an upgraded node, or pass \
-         a plain user or session name to --user",
-    )
 }
 
 fn event_source(service: &str) -> String {

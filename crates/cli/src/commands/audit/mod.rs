@@ -18,7 +18,7 @@ use types::format::counted;
 use types::report::Usage;
 
 use self::args::{AuditCommand, EventArgs};
-use self::filter::{explain_rejection, search_request};
+use self::filter::search_request;
 use super::{block_on, connect};
 use crate::OpenBarrier;
 use crate::output::format::format_timestamp;
@@ -186,8 +186,7 @@ async fn visit_events(
     let mut reported = Instant::now();
     while extent.is_truncated && count < max {
         request.max_results = Some(i32::try_from(max - count).unwrap_or(PAGE_SIZE).min(PAGE_SIZE));
-        let page = client.audit().search_events(request.clone()).await;
-        let page = page.map_err(|error| explain_rejection(error, &request))?;
+        let page = client.audit().search_events(request.clone()).await?;
         count += page.events.len();
         page.events.into_iter().for_each(&mut take);
         extent.covered_days = extent.covered_days.min(page.covered_days.unwrap_or(OLD_NODE_DAYS));

@@ -11,6 +11,7 @@ use expiry::jwt::{self, JwtError};
 use expiry::{Expiry, ExpiryDate, InvalidDate, TAG};
 use files::validity::seconds;
 use types::Timestamp;
+use types::limits::SECRET_VALUE_BYTES;
 use types::pem::{self, PemError};
 use types::report::Usage;
 use types::shell::quoted;
@@ -46,6 +47,10 @@ impl ExpiresArgs {
             Some(When::On(date)) => date,
             Some(When::FromValue) => {
                 let value = value.ok_or_else(|| Usage("--expires from-value needs a value".to_owned()))?;
+                // Only the start of an oversized input has been read.
+                if value.expose_bytes().len() > SECRET_VALUE_BYTES {
+                    return Err(Usage(format!("the value exceeds {SECRET_VALUE_BYTES} bytes. Nothing was changed")));
+                }
                 date_in(value.expose_bytes()).map_err(|error| {
                     Usage(format!("cannot take the expiry date from the value: {error}. Nothing was changed"))
                 })?
