@@ -49,7 +49,7 @@ const ADD_TIMEOUT: Duration = Duration::from_secs(40);
 const FORWARDED_ADD_TIMEOUT: Duration = Duration::from_secs(50);
 /// Timeout for removing a node, including any leadership transfer.
 const REMOVE_TIMEOUT: Duration = Duration::from_secs(30);
-/// Maximum number of removed node IDs recorded in the membership.
+/// Number of removed node IDs from which the membership records no more IDs that the cluster has never seen.
 const MAX_REMOVED_NODES: usize = 4_096;
 
 type ChangeResult = Result<ClientWriteResponse<Config>, RaftError<Config, ClientWriteError<Config>>>;
@@ -439,7 +439,9 @@ impl MembershipChanges {
         }
         let removed = async {
             let turn = self.changing.lock().await;
-            if self.view.removed().len() >= MAX_REMOVED_NODES {
+            // Anyone who may remove nodes can fill the list, which must not keep a compromised member in the cluster.
+            let is_known = self.view.node(id).is_some() || self.publisher.current().state.join(id).is_some();
+            if !is_known && self.view.removed().len() >= MAX_REMOVED_NODES {
                 return Err(MembershipError::NotAllowed(format!(
                     "the limit of {MAX_REMOVED_NODES} removed nodes has been reached"
                 )));
