@@ -25,6 +25,7 @@ use crate::parser::{Command, aliases};
 pub use crate::commands::backup::rescue::ReadDataDir;
 pub use crate::commands::backup::{keyring, store};
 pub use crate::commands::chaos;
+pub use crate::commands::cluster::client_ca;
 pub use crate::commands::cluster::recover::{Recover, RecoverArgs};
 pub use crate::commands::dev::{
     DEV_SECRET_ACCESS_KEY, DevArgs, DevCommand, FaultCalls, FaultCommand, FaultGroup, FaultTarget,

@@ -44,7 +44,7 @@ impl TlsFailure {
             }
             Self::ClientExpired => {
                 "the client certificate has expired: issue a new one with `conclave operator \
-                issue-client`, or `issue-root` for a root user"
+                issue-client`, `renew-root` for root, or `issue-root` for a tenant's root"
             }
             Self::ServerExpired | Self::Other => return None,
         })

@@ -58,14 +58,37 @@ pub struct EndingClient {
     pub ends_ms: u64,
 }
 
+/// A CA whose client certificates at least one member accepts.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ClientAuthority {
+    /// The PEM-encoded CA certificate.
+    pub certificate: String,
+    /// `initial` or `added` for a CA in the cluster's list, which all members trust, or else `file`.
+    pub origin: String,
+    /// The members whose own file contains the certificate.
+    pub nodes: Vec<u64>,
+}
+
 impl Client {
+    /// Returns every client CA that any member trusts. Nodes before release 0.6.0 return none.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the request fails. It is rejected while the cluster version is 1.
+    pub async fn client_authorities(&self) -> Result<Vec<ClientAuthority>, Error> {
+        let response = self.cluster.call_admin(RetryPolicy::Read, pb::ListCertificatesRequest {}).await?;
+        let authority =
+            |pb::ClientAuthority { certificate, origin, nodes }| ClientAuthority { certificate, origin, nodes };
+        Ok(response.client_authorities.into_iter().map(authority).collect())
+    }
+
     /// Returns the certificates of all members and the CAs that issue them.
     ///
     /// # Errors
     /// Returns an [`Error`] if the request fails. It is rejected while the cluster version is 1.
     pub async fn certificates(&self) -> Result<ClusterCertificates, Error> {
         let response = self.cluster.call_admin(RetryPolicy::Read, pb::ListCertificatesRequest {}).await?;
-        let pb::ListCertificatesResponse { certificates, authorities, clients, applied_index: _ } = response;
+        let pb::ListCertificatesResponse { certificates, authorities, clients, .. } = response;
         let certificate = |pb::NodeCertificate { node, kind, ends_ms, renews_ms, path }| NodeCertificate {
             node,
             kind,

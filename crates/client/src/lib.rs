@@ -106,7 +106,7 @@ mod watch;
 pub use batch::{BatchGetSecretValue, SecretBatch, UnreadSecret};
 pub use builder::{Builder, ConfigError};
 pub use cache::{Cache, Cached};
-pub use certificates::{AuthorityStatus, ClusterCertificates, EndingClient, NodeCertificate};
+pub use certificates::{AuthorityStatus, ClientAuthority, ClusterCertificates, EndingClient, NodeCertificate};
 pub use client::Client;
 pub use cluster::{
     BackupHealth, ClusterHealth, ClusterStatus, KeyRemains, KnownLevels, NodeCheckpoint, NodeDigest, NodeFacts,

@@ -51,6 +51,8 @@ pub struct RotationTrial {
     pub rejected: Vec<String>,
     /// The ARNs of the rotating secrets that cannot be tested, because they have no value or no built-in rotator.
     pub skipped: Vec<String>,
+    /// The number of other accounts' rotating secrets that were neither tested nor named, because the caller is not root.
+    pub withheld: u64,
 }
 
 impl Client {
@@ -72,6 +74,7 @@ impl Client {
         loop {
             let response = self.cluster.call_admin(RetryPolicy::Read, pb::TryRotationsRequest { from }).await?;
             trial.tried += response.tried;
+            trial.withheld += response.withheld;
             trial.skipped.extend(response.skipped);
             let rejected = response.failures.iter().filter(|failed| failed.password_rejected);
             trial.rejected.extend(rejected.map(|failed| failed.secret.clone()));
@@ -84,8 +87,8 @@ impl Client {
     }
 
     /// Resumes rotations and scheduled deletions after a restore. The secrets whose ARNs are in `rotate` (at most 100)
-    /// are rotated immediately, and the call waits up to 45 seconds for them. A secret with a built-in rotator is
-    /// rotated only if its database rejects the password. This operation is idempotent.
+    /// are rotated immediately, and the call waits up to 45 seconds for them. A secret is rotated only if
+    /// [`Self::try_rotations`] would list it as rejected. This operation is idempotent.
     ///
     /// # Errors
     /// Returns an [`Error`] if the request fails. It is rejected if `epoch` is not the current epoch, or while a node

@@ -5,6 +5,7 @@
 //! own I/O, in the `storage` crate.
 
 mod atomic;
+mod ca_file;
 mod certificates;
 pub mod confusables;
 pub mod ownership;
@@ -15,6 +16,7 @@ pub mod validity;
 pub use crate::atomic::{
     Access, create, ensure_private, is_out_of_space, private_dir, remove, remove_leftovers, replace,
 };
+pub use crate::ca_file::{CA_FILE, write_ca_file};
 pub use crate::certificates::read_certificates;
 pub use crate::text::{read_bytes, read_text, read_text_from};
 pub use crate::toml_file::parse_toml;

@@ -35,11 +35,23 @@ pub struct ClusterFacts {
     /// The first account's credentials for Kubernetes token review: the API server and the expiry time.
     pub review_credentials: Vec<(String, Timestamp)>,
     pub settings: SettingsFacts,
+    pub client_cas: ClientCaFacts,
+    /// The size of the replicated keyring.
+    pub keyring_bytes: usize,
     /// `None` unless the policy `ReadOnlyAccess` allows reading secret values.
     pub legacy_read_only: Option<ReadOnlyFacts>,
     /// The highest timestamp in the log, or zero if it is unknown.
     pub log_time: Timestamp,
     pub storage: Option<StorageFacts>,
+}
+
+/// Client CAs that may be trusted by mistake.
+#[derive(Clone, Debug, Default)]
+pub struct ClientCaFacts {
+    /// For each node, the fingerprints of the CAs that it trusts only because of its own file.
+    pub unlisted: BTreeMap<NodeId, Vec<String>>,
+    /// True if `client-ca rotate` or `operator rebuild` has added a CA, and another generated one is still trusted.
+    pub has_predecessor: bool,
 }
 
 /// Where the policy `ReadOnlyAccess` allows reading secret values.

@@ -56,6 +56,7 @@ checks! {
     HostName = "host-name",
     RootCertificate = "root-certificate",
     ClientCertificate = "client-certificate",
+    ClientCa = "client-ca",
     ReviewCredential = "review-credential",
     SecretExpiry = "secret-expiry",
     ReadOnlyAccess = "read-only-access",

@@ -244,7 +244,7 @@ async fn serve(
         unsealed_by,
     } = opened;
     let certificates = renewer.lock().await.unseal(&replica, SystemTime::now());
-    critical.spawn("client trust", renewal::watch_client_trust(renewer, replica.access_changes()));
+    critical.spawn("client trust", renewal::watch_client_trust(renewer.clone(), replica.access_changes()));
     let (counts, clock) = (Arc::new(RequestMetrics::begin()?), Arc::new(NodeClock));
     let (regions, limits) = (config.cluster.regions.clone(), config.limits.service());
     let reads = config.reads.relaxed();
@@ -277,6 +277,7 @@ async fn serve(
         shared,
     );
     service.record_unseal(&unsealed_by);
+    renewer.lock().await.start_auditing(&service);
     isolated.spawn("unfence audit", unfence::record(service.clone(), config.node.data_dir.clone()));
     trail.set_load_gauge(service.in_flight());
     service.record_membership_changes();

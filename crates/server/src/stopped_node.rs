@@ -118,6 +118,16 @@ impl StoppedNode {
         pending_client_cas::store(self.data_dir(), barrier, bundle)
     }
 
+    /// Undoes [`Self::queue_client_cas`].
+    pub fn discard_queued_client_cas(&self) -> anyhow::Result<()> {
+        pending_client_cas::discard(self.data_dir())
+    }
+
+    /// Returns the client CAs in the node's own file, including any that the cluster has removed.
+    pub fn client_cas(&self) -> anyhow::Result<Vec<Arc<str>>> {
+        Ok(TlsFiles::read(&self.config)?.client_ca().iter().cloned().collect())
+    }
+
     /// Lets a fenced node start again, and makes it audit that. Returns the epoch that had fenced it, if any.
     pub fn unfence(&self) -> anyhow::Result<Option<NextEpoch>> {
         match consensus::check_data_dir(self.data_dir(), self.cluster(), self.id(), Levels::SUPPORTED) {

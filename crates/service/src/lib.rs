@@ -54,6 +54,7 @@ pub use admin::backups::{
 };
 pub use admin::barrier_terms::{ChangedTerms, KeyringEditor, Terms, TermsHealth, resealed_for};
 pub use admin::certificates::{AuthorityStatus, ExpiringClient, ListCertificatesOutput, NodeCertificate};
+pub use admin::client_cas;
 pub use admin::cluster::{
     CheckpointOutput, ClusterStatus, DigestOutput, NodeCheckpoint, NodeDigest, NodeFacts, NodeStatus, StateDigest,
     TransferLeaderOutput, VotersOutput,

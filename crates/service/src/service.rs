@@ -69,6 +69,17 @@ impl Service {
         }
     }
 
+    /// Returns a callback that writes an audit record when a CA is added to this node's file (`true`) or deleted from it.
+    /// The callback does not keep the service alive.
+    pub fn client_ca_file_recorder(&self) -> impl Fn(&str, bool) + Send + Sync + use<> {
+        let pipeline = Arc::downgrade(&self.pipeline);
+        move |ca, is_added| {
+            if let Some(pipeline) = pipeline.upgrade() {
+                drop(pipeline.recording.client_ca_file_changed(ca, is_added));
+            }
+        }
+    }
+
     /// Commits the queued last-accessed dates of secrets and last-used times of access keys, before the node stops.
     /// Gives up quickly if there is no quorum.
     pub async fn flush_usage_dates(&self) {

@@ -255,7 +255,7 @@ commands! {
         /// Reports a member's certificates.
         NoteCertificates from level: |state, _, command| state.note_certificates(command);
         /// Adds or removes a client CA.
-        ChangeClientAuthority from 2: |state, _, command| state.change_client_authority(command);
+        ChangeClientAuthority from level: |state, _, command| state.change_client_authority(command);
         /// Creates a join token.
         CreateJoin from level: |state, _, command| state.create_join(command);
         RedeemJoin from 3: |state, _, command| state.redeem_join(command);

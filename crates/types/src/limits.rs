@@ -158,6 +158,10 @@ pub const RESEALS_PER_COMMAND: usize = 256;
 pub const RESEAL_BYTES_PER_COMMAND: usize = 64 << 10;
 /// Size of a keyring that is replicated through the Raft log.
 pub const KEYRING_BYTES: usize = 128 << 10;
+/// Keyring size at which routine barrier key rotations stop.
+pub const KEYRING_ROUTINE_BYTES: usize = 112 << 10;
+/// Keyring size up to which root can rotate the barrier key to revoke all sessions. The rest is for new providers.
+pub const KEYRING_REVOCATION_BYTES: usize = 120 << 10;
 
 /// Size of a JSON or gRPC request body on the client port.
 pub const REQUEST_BODY_BYTES: usize = 1 << 20;
@@ -279,9 +283,11 @@ pub const TOUCH_WAIT: Duration = Duration::from_millis(500);
 /// Audit trail anchors that the state retains per node: the last one of each day.
 pub const TRAIL_ANCHORS: usize = 400;
 
-/// Size of each of the two replicated lists, trusted CAs and distrusted CAs, that override the nodes' client CA files.
-/// Affects the results of `apply`.
+/// Number of removed client CAs that the cluster remembers although no node's file contains them. Below level 6, this
+/// instead limits the added and the removed CAs, and affects the results of `apply`.
 pub const CLIENT_CAS: usize = 16;
+/// Total size of the client CAs in a node's file, and of those in the cluster's list, in PEM.
+pub const CLIENT_CA_BYTES: usize = 256 << 10;
 /// Size of a PEM-encoded CA certificate.
 pub const CA_CERTIFICATE_BYTES: usize = 16 << 10;
 /// Number of join tokens that the cluster stores. Finished joins and expired tokens are dropped to make room.

@@ -262,12 +262,8 @@ async fn expiring_certificates() {
     write(&operator, "root", &authority(5).issue_client(root.uri(), "root", now).unwrap());
     problem(&all, "root-certificate", None);
     let expiring = Health::of(&cluster).expect("root-certificate", "expires");
-    let issue = expiring
-        .printed("certificates", "conclave operator issue-root --dir OPERATOR_DIR --account-id {} --out renewed");
+    let issue = expiring.printed("certificates", "conclave operator renew-root --dir OPERATOR_DIR");
     issue.with("OPERATOR_DIR", &operator).run();
-    for name in ["root.pem", "root.key"] {
-        fs::copy(cluster.dir().join("renewed").join(name), operator.join(name)).unwrap();
-    }
     expiring.clears();
 
     // Another client's certificate, as the client itself and as root see it.

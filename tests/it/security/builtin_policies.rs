@@ -36,8 +36,8 @@ impl<'a> User<'a> {
 }
 
 #[ignore = "needs `cargo xtask test`"]
-#[test]
-fn built_in_policies_prevent_privilege_escalation() {
+#[tokio::test]
+async fn built_in_policies_prevent_privilege_escalation() {
     let cluster = Cluster::start(1).unwrap();
     let add_ca = ["cluster", "client-ca", "add", cluster.variable("CONCLAVE_CA").unwrap()];
     let all_trails = ["audit", "lookup", "--all-accounts"];
@@ -48,9 +48,36 @@ fn built_in_policies_prevent_privilege_escalation() {
     operator.assert_denied(&["account", "create", "payments"], "conclave:CreateAccount");
 
     let administrator = User::with_policy(&cluster, "administrator", "AdministratorAccess");
-    administrator.run(&["account", "create", "payments"]).success().unwrap();
+    let account = administrator.run(&["account", "create", "payments", "--output", "json"]).json().unwrap();
+    resume_leaves_tenants_alone(&operator, &account).await;
     administrator.assert_denied(&add_ca, "conclave:SetClientAuthority");
 
     User::with_policy(&cluster, "reader", "ReadOnlyAccess").assert_denied(&all_trails, "conclave:DescribeEvents");
     User::with_policy(&cluster, "auditor", "ConclaveAuditor").run(&all_trails).success().unwrap();
+}
+
+async fn resume_leaves_tenants_alone(operator: &User<'_>, account: &serde_json::Value) {
+    let cluster = operator.cluster;
+    let field = |name: &str| account[name].as_str().unwrap().to_owned();
+    let tenant = User { cluster, key: ["access_key_id", "secret_access_key"].map(field) };
+    let json = |user: &User<'_>, line: &str| {
+        user.run(&line.split(' ').chain(["-o", "json"]).collect::<Vec<_>>()).json().unwrap()
+    };
+    let url = format!("http://127.0.0.1:{}", testkit::free_port().unwrap());
+    let create =
+        cluster.conclave(["rotator", "create", "own", "--lambda-url", &url, "--account", &field("account_id")]);
+    let rotator = create.run().unwrap().success().unwrap();
+    let secret = serde_json::json!({"Name": "private", "SecretString": "v", "ClientRequestToken": "0".repeat(32)});
+    let signed = cluster.signed(1).unwrap().with_key(&tenant.key[0], &tenant.key[1]);
+    signed.call("CreateSecret", &secret).await.unwrap().success().unwrap();
+    json(&tenant, &format!("secret rotate private --rotator {} --automatically-after-days 30", rotator.trim()));
+    let resumed = json(operator, "cluster resume");
+    assert!(resumed["withheld"] == 1 && !resumed.to_string().contains("private"), "{resumed}");
+
+    let root = cluster.client().unwrap();
+    let skipped = root.try_rotations().await.unwrap().skipped;
+    assert_eq!(skipped.len(), 1);
+    json(&tenant, "secret cancel-rotate private");
+    root.resume_cluster(1, skipped).await.unwrap();
+    assert_eq!(json(&tenant, "secret describe private")["RotationEnabled"], false);
 }

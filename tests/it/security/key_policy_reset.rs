@@ -38,8 +38,6 @@ async fn reset_needs_a_provider_and_is_audited() {
 
     let added = conclave(&cluster, &["operator", "provider", "add", "shamir", "--shares", "2", "--threshold", "2"]);
     let shares: Vec<_> = added["shares"].as_array().unwrap().iter().map(|share| share.as_str().unwrap()).collect();
-    let refused = reset().args(["--with-shares"]).stdin(shares.join("\n")).run().unwrap();
-    assert!(refused.code == Some(1) && refused.stderr.contains("newer than the key"), "{refused:?}");
     let read = json!({ "SecretId": "db" });
     assert_eq!(tenant.call("GetSecretValue", &read).await.unwrap().error_code(), "AccessDeniedException");
 
@@ -47,6 +45,8 @@ async fn reset_needs_a_provider_and_is_audited() {
     let done = conclave(&cluster, &["key", "policy", "reset", key, "--keyfile", keyfile.to_str().unwrap()]);
     assert!(done["KeyId"] == key && done["PreviousPolicy"] == locked, "{done}");
     assert_eq!(call_ok(&tenant, "GetSecretValue", read).await["SecretString"], "value");
+
+    reset().args(["--with-shares"]).stdin(shares.join("\n")).run().unwrap().success().unwrap();
 
     let as_tenant =
         [("AWS_ACCESS_KEY_ID", id), ("AWS_SECRET_ACCESS_KEY", secret), ("CONCLAVE_CERT", ""), ("CONCLAVE_KEY", "")];

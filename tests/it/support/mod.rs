@@ -2,6 +2,7 @@
 
 pub(crate) mod agent;
 pub(crate) mod bulk;
+pub(crate) mod client_ca;
 pub(crate) mod frontends;
 pub(crate) mod health;
 pub(crate) mod joined_cluster;

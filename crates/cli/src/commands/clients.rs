@@ -126,8 +126,8 @@ pub(super) fn warn_certificate_validity(connection: &Connection) {
         // Continue anyway: validity is decided by the node's clock.
         WARNED.call_once(|| {
             warn(&format!(
-                "{reason}: issue a new certificate with `conclave operator issue-client`, or `issue-root` for a \
-                 root user"
+                "{reason}: issue a new certificate with `conclave operator issue-client`, `renew-root` for root, \
+                 or `issue-root` for a tenant's root"
             ));
         });
     }

@@ -92,6 +92,10 @@ pub struct RestoreArgs {
     /// account's oldest root certificate binding].
     #[arg(long = "keep-root-certificate", value_name = "URI", requires = "revoke_credentials")]
     pub kept_root_certificates: Vec<String>,
+    /// Client CA that --revoke-credentials keeps (repeatable): the first one in a file, or a fingerprint. All others are
+    /// removed [default: that of --client-ca or of the operator directory that holds the keyfile, or else the only one].
+    #[arg(long = "keep-client-ca", value_name = "CA", requires = "revoke_credentials")]
+    pub kept_client_cas: Vec<PathBuf>,
     /// Restore the backup exactly as it was taken, including credentials, policies and keys that have since been
     /// revoked or deleted.
     #[arg(long, conflicts_with = "revoke_credentials")]

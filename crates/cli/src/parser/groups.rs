@@ -192,7 +192,7 @@ const CLUSTER: Groups = &[
 ];
 
 const OPERATOR: Groups = &[
-    ("Setup and certificates", &["init", "issue-node", "issue-client", "issue-root", "rebuild"]),
+    ("Setup and certificates", &["init", "issue-node", "issue-client", "issue-root", "renew-root", "rebuild"]),
     ("Sealing", &["seal-status", "seal", "unseal"]),
     ("Root and barrier keys", &["provider", "rekey", "rotate-root", "rotate-barrier"]),
 ];

@@ -255,11 +255,11 @@ const EXAMPLES: &[(&str, &[&str])] = &[
     (
         "login",
         &[
-            "conclave login --cluster prod --endpoints node-1:7400,node-2:7400 \\\n      --ca client-ca.pem --cert anna.pem \
+            "conclave login --cluster prod --endpoints node-1:7400,node-2:7400 \\\n      --ca ca.pem --cert anna.pem \
              --key anna.key",
             "conclave login --cluster prod                       # uses the `aws` access key or the `env` settings",
-            "conclave login --cluster prod --endpoints node-1:7400 --ca client-ca.pem --user anna",
-            "conclave login --cluster prod --endpoints node-1:7400 --ca client-ca.pem --sso",
+            "conclave login --cluster prod --endpoints node-1:7400 --ca ca.pem --user anna",
+            "conclave login --cluster prod --endpoints node-1:7400 --ca ca.pem --sso",
             "conclave login --role-arn arn:aws:iam::123456789012:role/admin \\\n      --mfa-serial \
              arn:aws:iam::123456789012:mfa/anna",
         ],
@@ -308,6 +308,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
         "operator issue-client",
         &["conclave operator issue-client --dir operator --uri spiffe://corp/billing --out billing"],
     ),
+    ("operator renew-root", &["conclave operator renew-root --dir operator"]),
     ("operator issue-root", &["conclave operator issue-root --dir operator --account-id 210987654321 --out payments"]),
     ("operator rebuild", &["conclave operator rebuild --config /etc/conclave/conclave.toml --out operator"]),
     ("operator seal-status", &["conclave operator seal-status", "conclave operator seal-status --exit-code"]),
@@ -337,7 +338,15 @@ const EXAMPLES: &[(&str, &[&str])] = &[
             "conclave cluster authority rotate server --drop",
         ],
     ),
-    ("cluster client-ca", &["conclave cluster client-ca add next-ca.pem", "conclave cluster client-ca rotate"]),
+    (
+        "cluster client-ca",
+        &[
+            "conclave cluster client-ca list",
+            "conclave cluster client-ca add next-ca.pem",
+            "conclave cluster client-ca remove --all-except operator/ca.pem",
+            "conclave cluster client-ca rotate",
+        ],
+    ),
     ("cluster remove-node", &["conclave cluster remove-node 3"]),
     ("cluster set-voters", &["conclave cluster set-voters b1.example.com b2.example.com b3.example.com"]),
     ("cluster transfer-leader", &["conclave cluster transfer-leader", "conclave cluster transfer-leader 2"]),

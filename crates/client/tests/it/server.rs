@@ -767,7 +767,7 @@ impl Cluster for Script {
             password_rejected: from > 0,
         }];
         let next = (from == 0).then_some(17);
-        Ok(Response::new(cluster_pb::TryRotationsResponse { tried: 2, failures, next, skipped: Vec::new() }))
+        Ok(Response::new(cluster_pb::TryRotationsResponse { tried: 2, failures, next, ..Default::default() }))
     }
 
     async fn resume(
@@ -804,6 +804,7 @@ impl Cluster for Script {
             certificates: vec![certificate],
             authorities: vec![authority],
             clients: vec![client],
+            client_authorities: Vec::new(),
             applied_index: 5,
         }))
     }

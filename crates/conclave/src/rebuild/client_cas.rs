@@ -2,35 +2,22 @@
 
 use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::Path;
-use std::sync::Arc;
 
 use consensus::trusted_authorities;
 use files::Access;
 use net::pki;
 use server::StoppedNode;
+use service::client_cas::{self, Keys};
 use state::{AuthorityRole, State};
 
-/// Returns the client CAs that the node trusts, one certificate for each key.
-pub(super) fn trusted_by(node: &StoppedNode, state: &State) -> anyhow::Result<Vec<String>> {
-    let of_file = pki::certificates(&files::read_text(node.client_ca_file())?)?;
-    let own = [AuthorityRole::Node, AuthorityRole::Server].map(|role| trusted_authorities(state, role)).concat();
-    let mut excluded: Vec<Arc<str>> = pki::certificates(&own).unwrap_or_default().into_iter().map(Into::into).collect();
-    excluded.extend_from_slice(state.removed_client_authorities());
-    let mut trusted = Vec::new();
-    for ca in state.client_authorities(of_file.into_iter().map(Into::into)) {
-        if pki::may_sign_clients(&ca) && !contains(&excluded, &ca) {
-            trusted.push(ca.to_string());
-            excluded.push(ca);
-        }
+/// Returns the cluster's client CAs. The node's file counts only in an older cluster in which no node has reported.
+pub(super) fn former(node: &StoppedNode, state: &State) -> anyhow::Result<Vec<String>> {
+    let mut cas = client_cas::inherited(state, |_| true);
+    if !state.client_authorities().filled && state.node_certificates().next().is_none() {
+        let excluded = Keys::excluded(state);
+        cas.extend(node.client_cas()?.into_iter().filter(|ca| !excluded.contains(ca)));
     }
-    Ok(trusted)
-}
-
-/// Returns the CAs that are in every member's file. They must move into the state, because nodes that are issued from
-/// the rebuilt directory will not have them in theirs.
-pub(super) fn shared(former: &[String], state: &State) -> String {
-    let is_shared = |ca: &&str| state.node_certificates().all(|report| contains(&report.client_authorities, ca));
-    former.iter().map(String::as_str).filter(is_shared).collect()
+    Ok(cas.iter().map(ToString::to_string).collect())
 }
 
 /// Returns the CAs that verify the client ports. The lost client CA is among them only if it has signed this node's
@@ -53,8 +40,4 @@ pub(super) fn append(file: &Path, ca: &str) -> anyhow::Result<()> {
         lchown(file, Some(before.uid()), Some(before.gid()))?;
     }
     Ok(())
-}
-
-fn contains(cas: &[Arc<str>], ca: &str) -> bool {
-    cas.iter().any(|known| pki::have_same_key(known, ca))
 }

@@ -46,7 +46,7 @@ async fn rebuild(args: &RebuildArgs, output: Output) -> anyhow::Result<()> {
     let barrier = Arc::new(unseal(args, &node, &keyring, &out)?);
     let stored = data.read(&barrier, scratch()?.path())?;
     let account = stored.state.cluster().context("the cluster was never bootstrapped")?.account;
-    let former_cas = client_cas::trusted_by(&node, &stored.state)?;
+    let former_cas = client_cas::former(&node, &stored.state)?;
     let source = Source { node, keyring, barrier, stored, account, former_cas };
 
     let client_ca = RebuiltFiles::generate_client_ca()?;
@@ -158,7 +158,11 @@ impl Source {
     }
 
     fn trust(&self, client_ca: &str) -> anyhow::Result<()> {
-        let bundle = client_ca.to_owned() + &client_cas::shared(&self.former_cas, &self.stored.state);
+        let mut bundle = client_ca.to_owned();
+        // Nodes that are issued from the rebuilt directory will not have the former CAs in their files.
+        if !self.stored.state.client_authorities().filled {
+            bundle += &self.former_cas.concat();
+        }
         let queued = self.node.queue_client_cas(&self.startup_barrier()?, &bundle)?;
         Owner::of(self.node.data_dir()).take_recursively(&queued)?;
         // The file may be on a read-only mount, and only a sealed node depends on it.

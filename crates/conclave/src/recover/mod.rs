@@ -67,8 +67,7 @@ pub(crate) async fn run(args: RecoverArgs, output: Output) -> anyhow::Result<()>
     let surveyor = Surveyor::new(keys.barrier.clone(), node.dialer()?, &stored.state);
     let plan = RecoveryPlan::survey(&stored, &surveyor, node.dial()).await;
     let mut state = next_epoch(&stored, &keys, plan.code(), options)?;
-    let revoked =
-        args.revoke_credentials.then(|| Revoked::apply(&mut state, &args.kept_root_certificates)).transpose()?;
+    let revoked = args.revoke_credentials.then(|| revoke(&args, &node, &stored, &mut state)).transpose()?;
     let Some(code) = args.apply else {
         drop(progress);
         report::print_plan(&stored, &plan, plan.code() ^ options, revoked.as_ref(), output)?;
@@ -85,6 +84,12 @@ pub(crate) async fn run(args: RecoverArgs, output: Output) -> anyhow::Result<()>
     complete(&node, dir, barrier, &state, &note).await?;
     drop(progress);
     report::print_result(&args, &node, &state, &note.layout, revoked.as_ref(), output)
+}
+
+fn revoke(args: &RecoverArgs, node: &StoppedNode, stored: &StoredNode, state: &mut State) -> anyhow::Result<Revoked> {
+    let mut known = node.client_cas()?;
+    known.extend(service::client_cas::trusted(&stored.state).into_iter().map(|ca| ca.certificate));
+    Revoked::apply(state, &args.kept_root_certificates, known, &args.kept_client_cas)
 }
 
 /// Implements [`cli::ReadDataDir`].
@@ -151,6 +156,7 @@ pub(crate) fn scratch() -> anyhow::Result<ScratchDir> {
 /// that the options cannot be forgotten when the plan is applied.
 fn options_code(args: &RecoverArgs) -> u32 {
     let mut kept = args.kept_root_certificates.clone();
+    kept.extend(args.kept_client_cas.iter().map(|name| name.display().to_string()));
     kept.sort();
     if args.revoke_credentials { crc32c::crc32c(format!("revoke {}", kept.join(" ")).as_bytes()) } else { 0 }
 }
@@ -190,7 +196,7 @@ fn ensure_unchanged(plan: &RecoveryPlan, code: u32, options: u32) -> anyhow::Res
     ensure!(
         code == plan.code() || code == plan.code() ^ options,
         "nothing was changed: the code does not match the current plan. It is mistyped, a log has grown, other \
-         members respond now, or the plan's --revoke-credentials or --keep-root-certificate is missing. \
+         members respond now, or the plan's --revoke-credentials or a --keep option is missing. \
          Run the command without --apply to see the plan"
     );
     Ok(())
@@ -229,6 +235,9 @@ async fn complete(
 ) -> anyhow::Result<()> {
     let steps = async move {
         dir.install()?;
+        if note.revoked_credentials.is_some() {
+            node.discard_queued_client_cas()?;
+        }
         server::record_epoch(node.data_dir(), node.id(), state)?;
         audit_trail::record(node, barrier, state, note.revoked_credentials).await?;
         let owner = Owner::of(node.data_dir());

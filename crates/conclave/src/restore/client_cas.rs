@@ -4,15 +4,15 @@
 //! its client CAs or its own CAs yet. In that case, the restore uses the files next to the keyfile, in either an
 //! operator directory or a node directory.
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::Context;
 use cli::RestoreArgs;
 use files::read_text;
-use net::pki::{CertificateAuthority, PrivateKeyPem, certificates};
-use state::{AuthorityRole, State};
+use net::pki::{CertificateAuthority, PrivateKeyPem, certificates, may_sign_clients};
+use service::client_cas::{self, Keys};
+use state::{AuthorityRole, ClientAuthorities, State};
 
 /// Locations of the client CA file relative to a keyfile: in an operator directory, a `conclave dev` node and any other
 /// node.
@@ -39,11 +39,9 @@ impl ClientCas {
     /// Fails if a file is unusable or no CA is found.
     pub(super) fn find(args: &RestoreArgs, state: &State) -> anyhow::Result<Self> {
         let file = args.client_ca.clone().or_else(|| find_client_ca_file(args.keyfile.as_deref()?));
-        let reported: BTreeSet<Arc<str>> =
-            state.node_certificates().flat_map(|node| node.client_authorities.iter().cloned()).collect();
-        let of_state: Vec<Arc<str>> = state.client_authorities(reported).into_iter().collect();
+        let of_state = client_cas::inherited(state, |_| true);
         let trusted = match &file {
-            Some(file) if args.client_ca.is_some() || of_state.is_empty() => {
+            Some(file) if replaces_initial_cas(args) || of_state.is_empty() => {
                 certificates(&read_text(file)?).with_context(|| file.display().to_string())?.concat()
             }
             _ => of_state.concat(),
@@ -61,6 +59,33 @@ impl ClientCas {
         let is_known = own.is_some_and(|own| own.is_ok_and(|own| own.len() > 1));
         self.authority.as_ref().filter(|_| !is_known && !has_rotated_server_ca(state))
     }
+}
+
+/// Makes the restored node fill the list again from `--client-ca`. CAs that were added to it stay.
+pub(super) fn apply_override(args: &RestoreArgs, state: &mut State) {
+    if replaces_initial_cas(args) {
+        let list = state.client_authorities().clone();
+        state.set_client_authorities(ClientAuthorities { adopted: Vec::new(), filled: false, ..list });
+    }
+}
+
+const fn replaces_initial_cas(args: &RestoreArgs) -> bool {
+    args.client_ca.is_some() && !args.revoke_credentials
+}
+
+/// Returns the CAs that `--revoke-credentials` chooses from, and the names of those that it keeps.
+pub(super) fn candidates(args: &RestoreArgs, state: &State) -> anyhow::Result<(Vec<Arc<str>>, Vec<PathBuf>)> {
+    let mut kept: Vec<_> = args.kept_client_cas.iter().chain(&args.client_ca).cloned().collect();
+    let mut known: Vec<_> = client_cas::trusted(state).into_iter().map(|ca| ca.certificate).collect();
+    if kept.is_empty() {
+        let found = ClientCas::find(args, state)?;
+        known.extend(certificates(&found.trusted)?.into_iter().filter(|ca| may_sign_clients(ca)).map(Into::into));
+        // Holding its key identifies the operator's own CA.
+        if found.authority.is_some_and(|own| Keys::of(&known).contains(own.to_pem().0)) {
+            kept.extend(args.keyfile.as_deref().and_then(find_client_ca_file));
+        }
+    }
+    Ok((known, kept))
 }
 
 /// Returns whether the server CA was rotated. If so, clients may no longer trust the client CA to sign server

@@ -63,8 +63,10 @@ async fn restore(args: &RestoreArgs, output: Output) -> anyhow::Result<()> {
     }
     let mut summary = Summary::of(&states, &state, first_node::configured_regions(&state, args)?, args, now);
     if args.revoke_credentials {
-        summary.revoked = Some(Revoked::apply(&mut state, &args.kept_root_certificates)?);
+        let (known, kept) = client_cas::candidates(args, &state)?;
+        summary.revoked = Some(Revoked::apply(&mut state, &args.kept_root_certificates, known, &kept)?);
     }
+    client_cas::apply_override(args, &mut state);
     if args.rehearse {
         // The rehearsal uses its own CA, but must still fail if a real restore would.
         ClientCas::find(args, &state)?;

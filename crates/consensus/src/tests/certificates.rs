@@ -31,7 +31,7 @@ async fn report(cluster: &Cluster, id: u64, authority: u32, keys: Vec<KeyDigest>
         client_authorities: Vec::new(),
         clients: Vec::new(),
     };
-    let report = Command::NoteCertificates(NoteCertificates { certificates });
+    let report = Command::NoteCertificates(NoteCertificates::new(certificates));
     cluster.node(id).propose_as_system(report, LIMIT).await.unwrap().outcome.unwrap();
 }
 

@@ -78,7 +78,12 @@ pub(super) fn output(input: &dyn Any) -> Option<Box<dyn Output>> {
         let waits_for = vec![NodeId(3)];
         let authority = AuthorityStatus { role: "node", number: 2, certificate: certificate_text, former, waits_for };
         let clients = vec![ExpiringClient { name: "spiffe://corp/billing".to_owned(), ends }];
-        Box::new(ListCertificatesOutput { certificates: vec![certificate], authorities: vec![authority], clients })
+        Box::new(ListCertificatesOutput {
+            certificates: vec![certificate],
+            authorities: vec![authority],
+            clients,
+            client_cas: Vec::new(),
+        })
     } else if input.is::<SetAuthorityInput>()
         || input.is::<DropAuthorityInput>()
         || input.is::<SetClientAuthorityInput>()
@@ -93,6 +98,7 @@ pub(super) fn output(input: &dyn Any) -> Option<Box<dyn Output>> {
             FailedTrial { secret: SecretArn::from_stored("arn"), why: "no".to_owned(), password_rejected: true };
         Box::new(TryRotationsOutput {
             tried: 3,
+            withheld: 0,
             failures: vec![failed],
             skipped: vec![SecretArn::from_stored("other")],
             next: Some(4),

@@ -27,6 +27,7 @@ pub(super) fn output(input: &dyn Any) -> Option<Box<dyn Output>> {
         let (kept_backups, need_old_providers) = (0, Vec::new());
         let providers = vec![shamir()];
         Box::new(ChangeKeyringOutput {
+            uncompacted_members: Vec::new(),
             revision: 2,
             barrier_term: 5,
             providers,

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use types::format::counted;
-use types::shell::quoted;
 use types::{NodeId, Timestamp};
 
 use crate::facts::{Certificate, CertificateKind, ClientCertificate, ClusterFacts};
@@ -102,9 +101,9 @@ fn certificate(id: NodeId, certificate: &Certificate, failures: &[String], now: 
 /// retired, or may belong to a tenant.
 pub(super) fn clients(facts: &ClusterFacts) -> Vec<Finding> {
     let roots = facts.reports().filter_map(|(_, report)| report.expiring_root.as_ref());
-    let root = roots.min_by_key(|(_, expires_ms)| *expires_ms).map(|(account, expires_ms)| {
+    let root = roots.min_by_key(|(_, expires_ms)| *expires_ms).map(|(_, expires_ms)| {
         let expiry = expiry(Timestamp::from_millis(*expires_ms), facts.now);
-        renew_root(Severity::Warning, &format!("a recently used client certificate of root {expiry}"), account)
+        renew_root(Severity::Warning, &format!("a recently used client certificate of root {expiry}"))
     });
     let max = facts.reports().map(|(_, report)| report.expiring_clients).max().filter(|max| *max > 0);
     let others = max.map(|max| {
@@ -120,9 +119,9 @@ pub(super) fn clients(facts: &ClusterFacts) -> Vec<Finding> {
 pub fn client_certificate(certificate: &ClientCertificate, now: Timestamp) -> Option<Finding> {
     let ClientCertificate { path, expires, lifetime, root_of } = certificate;
     let expiry = expiry(*expires, now);
-    if let Some(account) = root_of {
+    if root_of.is_some() {
         let severity = urgency(*expires, WARNING_PERIOD, now)?;
-        return Some(renew_root(severity, &format!("root's client certificate {path} {expiry}"), account));
+        return Some(renew_root(severity, &format!("root's client certificate {path} {expiry}")));
     }
     // Other clients may have short-lived certificates that their own tools renew.
     urgency(*expires, WARNING_PERIOD.min(*lifetime / LIFETIME_DIVISOR), now)?;
@@ -132,10 +131,9 @@ pub fn client_certificate(certificate: &ClientCertificate, now: Timestamp) -> Op
     Some(finding.run("conclave operator issue-client --dir OPERATOR_DIR --uri URI --out renewed"))
 }
 
-fn renew_root(severity: Severity, message: &str, account: &str) -> Finding {
-    let command =
-        format!("conclave operator issue-root --dir OPERATOR_DIR --account-id {} --out renewed", quoted(account));
-    Finding::new(Check::RootCertificate, severity, message, "Replace root.pem and root.key with new ones").run(command)
+fn renew_root(severity: Severity, message: &str) -> Finding {
+    Finding::new(Check::RootCertificate, severity, message, "Renew it")
+        .run("conclave operator renew-root --dir OPERATOR_DIR")
 }
 
 #[cfg(test)]

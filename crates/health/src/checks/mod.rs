@@ -8,6 +8,7 @@ mod background_tasks;
 mod backups;
 mod capacity;
 mod certificates;
+mod client_cas;
 mod durability;
 pub mod endpoints;
 mod expiry;
@@ -70,8 +71,11 @@ const CHECKS: &[fn(&ClusterFacts) -> Vec<Finding>] = &[
     stored_bytes::memory,
     capacity::usage,
     resources::keys,
+    resources::keyring,
     certificates::nodes,
     certificates::clients,
+    client_cas::unlisted,
+    client_cas::predecessor,
     expiry::review_credentials,
     expiry::secrets,
     read_only_access::legacy,

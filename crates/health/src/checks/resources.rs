@@ -137,10 +137,28 @@ pub(super) fn keys(facts: &ClusterFacts) -> Vec<Finding> {
     findings
 }
 
+pub(super) fn keyring(facts: &ClusterFacts) -> Vec<Finding> {
+    let percent = (100 * facts.keyring_bytes / limits::KEYRING_ROUTINE_BYTES).min(100);
+    let severity = match percent {
+        ..70 => return Vec::new(),
+        70..99 => Severity::Warning,
+        _ => Severity::Problem,
+    };
+    let message = format!("the keyring is {percent}% full, and barrier key rotations stop when it is full");
+    let action = "Set `[keys] retire_barrier_terms = true` on every node, and restart them one at a time";
+    vec![Finding::new(Check::BarrierKey, severity, message, action)]
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::checks::testing::{NOW, cluster, found, node, report};
+
+    #[test]
+    fn keyring_is_reported_long_before_it_is_full() {
+        let at = |kib: usize| found(&ClusterFacts { keyring_bytes: kib << 10, ..cluster(3) }).concat();
+        assert_eq!([10, 80, 111].map(at), ["", "warning barrier-key", "problem barrier-key"]);
+    }
 
     #[test]
     fn disk_thresholds_scale_with_size() {

@@ -38,8 +38,6 @@ use crate::config::{Config, Keys};
 
 /// The file that keeps the node sealed until an operator unseals it.
 const MARKER: &str = "sealed";
-/// Keyring capacity reserved for new providers, which new barrier key terms may not use.
-const PROVIDER_RESERVE_BYTES: usize = 16 << 10;
 
 const SCRUB_INTERVAL: Duration = Duration::from_secs(30);
 /// The size limit of the revision file next to the keyring.
@@ -166,7 +164,6 @@ impl Custody {
             KeyringChange::RotateBarrier { .. } => {
                 let newer = keyring.add_term(&unsealed.root, now()).map_err(rejected)?;
                 *chain = unsealed.barrier.extend_chain(chain, &newer);
-                ensure_capacity(keyring, chain)?;
             }
             KeyringChange::RotateRoot => {
                 keyring.rotate_root(&unsealed.root, &available.refs()).map_err(rejected)?;
@@ -317,9 +314,8 @@ impl KeyCustody for Custody {
         &self,
         current: Option<&state::Keyring>,
         presented: &service::PresentedCredentials,
-        key_created: Timestamp,
     ) -> Result<ProviderName, String> {
-        super::possession::verify(&self.keys, &self.keyring(current)?, presented, key_created)
+        super::possession::verify(&self.keyring(current)?, presented)
     }
 }
 
@@ -333,6 +329,9 @@ impl KeyringEditor for Custody {
     fn rotate(&self, current: Option<&state::Keyring>) -> Result<ChangedTerms, String> {
         let change = KeyringChange::RotateBarrier { revoke_sessions: false };
         let PreparedKeyring { sealed, terms, .. } = self.prepare(current, &change, &[])?;
+        if sealed.len() + terms.len() > limits::KEYRING_ROUTINE_BYTES {
+            return Err("the keyring is full: set `[keys] retire_barrier_terms = true` on every node".to_owned());
+        }
         Ok(ChangedTerms { sealed, terms })
     }
 
@@ -343,22 +342,6 @@ impl KeyringEditor for Custody {
         let terms = Barrier::trim_chain(chain, oldest).map_err(|error| with_causes(&error))?;
         Ok(ChangedTerms { sealed: keyring.encode(), terms })
     }
-}
-
-/// Rejects a keyring whose barrier key terms leave too little space for a new provider.
-fn ensure_capacity(keyring: &Keyring, chain: &[u8]) -> Result<(), String> {
-    let bytes = keyring.encode().len() + chain.len();
-    if bytes <= limits::KEYRING_BYTES - PROVIDER_RESERVE_BYTES {
-        return Ok(());
-    }
-    Err(format!(
-        "the keyring has no capacity for another barrier key term: it holds {} terms, from {} to {}. A term is \
-         retired once every member confirms that nothing on its disk is encrypted under it; an unresponsive member \
-         blocks this",
-        keyring.terms().count() - 1,
-        keyring.oldest_term(),
-        keyring.newest_term() - 1,
-    ))
 }
 
 impl consensus::Custody for Custody {
@@ -683,23 +666,20 @@ mod tests {
     }
 
     #[test]
-    fn nearly_full_keyring_rejects_new_terms() {
+    fn keyring_holds_the_documented_number_of_terms() {
         let dir = tempfile::tempdir().unwrap();
         let keyfile = Keyfile::create(dir.path().join("keyfile")).unwrap();
         let (mut keyring, unsealed) = Keyring::create(CLUSTER, &[&keyfile], now()).unwrap();
         let (mut chain, mut barrier) = (Vec::new(), unsealed.barrier);
-        let rejected = loop {
-            let newer = keyring.add_term(&unsealed.root, now()).unwrap();
-            chain = barrier.extend_chain(&chain, &newer);
-            barrier = newer;
-            if let Err(rejected) = ensure_capacity(&keyring, &chain) {
-                break rejected;
+        let mut fill = |limit| {
+            while keyring.encode().len() + chain.len() <= limit {
+                let newer = keyring.add_term(&unsealed.root, now()).unwrap();
+                chain = barrier.extend_chain(&chain, &newer);
+                barrier = newer;
             }
+            keyring.newest_term()
         };
-        assert!(rejected.contains("no capacity for another barrier key term"), "{rejected}");
-        assert!(keyring.encode().len() + chain.len() <= limits::KEYRING_BYTES);
-        let newest = keyring.newest_term();
-        keyring.retire_terms_before(newest);
-        ensure_capacity(&keyring, &Barrier::trim_chain(&chain, newest).unwrap()).unwrap();
+        let routine = fill(limits::KEYRING_ROUTINE_BYTES);
+        assert!(routine > 400 && fill(limits::KEYRING_REVOCATION_BYTES) - routine > 25);
     }
 }

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use consensus::trusted_authorities;
 use net::pki;
 use serde::{Deserialize, Serialize};
-use state::{AuthorityRole, Level, State};
+use service::client_cas::{self, Keys};
+use state::{Level, State};
 
 use super::Authorities;
 
@@ -23,11 +23,9 @@ pub(crate) struct ClientTrust {
 
 impl ClientTrust {
     pub(crate) fn of(state: &State) -> Self {
-        let own = cluster_cas(state);
-        let removed = state.removed_client_authorities().iter().map(|ca| &**ca);
         Self {
-            added: state.client_authorities([]).iter().map(ToString::to_string).collect(),
-            excluded: removed.chain(own.iter().map(String::as_str)).filter_map(key_digest).collect(),
+            added: client_cas::listed(state).iter().map(ToString::to_string).collect(),
+            excluded: Keys::excluded(state).0.iter().map(hex::encode).collect(),
         }
     }
 
@@ -37,13 +35,6 @@ impl ClientTrust {
         authorities.retain(|ca| key_digest(ca).is_none_or(|key| !self.excluded.contains(&key)));
         authorities
     }
-}
-
-/// Returns the cluster's own CAs. Their keys are in the state, so they must never authenticate clients, even if a file
-/// lists them.
-pub(super) fn cluster_cas(state: &State) -> Vec<String> {
-    let own = [AuthorityRole::Node, AuthorityRole::Server].map(|role| trusted_authorities(state, role)).concat();
-    pki::certificates(&own).unwrap_or_default()
 }
 
 fn key_digest(ca: &str) -> Option<String> {

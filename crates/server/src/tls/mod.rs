@@ -3,6 +3,7 @@
 //! The files are reloaded while the node runs. An unusable file is ignored and the previous contents stay in effect.
 //! Examples are a partially written file, a mismatched key pair, and a certificate outside its validity period.
 
+mod client_ca_audit;
 pub(crate) mod client_renewals;
 pub(crate) mod client_trust;
 pub(crate) mod expiry;
@@ -11,6 +12,7 @@ pub(crate) mod pending_client_cas;
 pub(crate) mod renewal;
 mod renewal_schedule;
 mod requirements;
+mod server_trust;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -22,6 +24,7 @@ use files::read_text;
 use net::pki::{self, CertificateAndKey};
 use net::tls::{PeerDialer, ServerTls, TlsError, client_port_server_config};
 use state::AuthorityRole;
+use types::limits;
 use types::pem::{self, PemError};
 
 use self::key_pair::{ActiveKeyPair, KeyPair};
@@ -73,8 +76,18 @@ impl CaFile {
         // Local clients also verify the client port with `client-ca.pem`, so the file may contain a server CA, which
         // must not be trusted to issue client certificates.
         let of_callers = authorities.into_iter().filter(|authority| pki::may_sign_clients(authority));
-        let skipped = pem::skipped_certificates(text.as_bytes());
-        Ok(Self { path: path.to_owned(), authorities: of_callers.map(Into::into).collect(), skipped })
+        let authorities: Authorities = of_callers.map(Into::into).collect();
+        // A node must not trust a CA that it cannot report, or that an operator cannot remove.
+        let mut sizes = authorities.iter().map(|authority| authority.len());
+        anyhow::ensure!(
+            sizes.clone().sum::<usize>() <= limits::CLIENT_CA_BYTES
+                && sizes.all(|size| size <= limits::CA_CERTIFICATE_BYTES),
+            "{} is too large: its CAs may have {} KiB each, and {} KiB together. Delete those that you do not need",
+            path.display(),
+            limits::CA_CERTIFICATE_BYTES >> 10,
+            limits::CLIENT_CA_BYTES >> 10
+        );
+        Ok(Self { path: path.to_owned(), authorities, skipped: pem::skipped_certificates(text.as_bytes()) })
     }
 
     /// Rereads the file and returns it if it has changed.

@@ -1,7 +1,7 @@
 //! Client CAs that `operator rebuild` leaves on a stopped node, which then makes the whole cluster trust them.
 //!
 //! The file is encrypted under the encryption barrier, so write access to the data directory is not enough to add a CA.
-//! Older releases ignore it. A stale copy cannot bring back a CA that has been removed.
+//! Older releases ignore it. A stale copy cannot bring back a CA whose removal the cluster remembers.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -11,7 +11,8 @@ use consensus::Replica;
 use files::Access;
 use key_service::{Barrier, SealedKind};
 use net::pki;
-use state::{ChangeClientAuthority, Command, Refusal};
+use service::client_cas::{self, Keys};
+use state::{Command, Refusal};
 use types::limits;
 
 const FILE: &str = "pending-client-cas";
@@ -24,6 +25,11 @@ pub(crate) fn store(data_dir: &Path, barrier: &Barrier, bundle: &str) -> anyhow:
     let path = data_dir.join(FILE);
     files::replace(&path, Access::Private, &barrier.seal(SealedKind::Bootstrap, SEALED_NAME, bundle.as_bytes()))?;
     Ok(path)
+}
+
+pub(crate) fn discard(data_dir: &Path) -> anyhow::Result<()> {
+    let path = data_dir.join(FILE);
+    if path.try_exists()? { files::remove(&path) } else { Ok(()) }
 }
 
 /// Replicates the stored CAs, if any, as soon as there is a quorum.
@@ -51,12 +57,12 @@ async fn replicate_file(replica: &Replica, barrier: &Barrier, path: &Path) -> an
 /// Returns `false` if the attempt must be repeated.
 async fn try_trust(replica: &Replica, ca: &str) -> anyhow::Result<bool> {
     let Ok(published) = replica.read_barrier(Instant::now() + limits::REQUEST_DEADLINE).await else { return Ok(false) };
-    let command = Command::ChangeClientAuthority(ChangeClientAuthority { certificate: ca.into(), trusted: true });
-    let (trusted, removed) = (published.state.client_authorities([]), published.state.removed_client_authorities());
-    if trusted.iter().chain(removed).any(|known| pki::have_same_key(known, ca)) {
+    let state = &published.state;
+    let command = Command::ChangeClientAuthority(client_cas::change(state, ca, true));
+    if Keys::of(client_cas::listed(state)).contains(ca) || Keys::excluded(state).contains(ca) {
         return Ok(true);
     }
-    if published.state.check_level(&command).is_err() {
+    if state.check_level(&command).is_err() {
         return Ok(false);
     }
     match replica.propose_as_system(command, limits::REQUEST_DEADLINE).await.map(|receipt| receipt.outcome) {

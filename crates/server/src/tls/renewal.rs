@@ -16,6 +16,8 @@ use anyhow::Context;
 use consensus::{AccessChanges, Clock, Replica, trusted_authorities};
 use files::validity::{date, seconds};
 use net::pki::{self, CertificateAndKey};
+use service::Service;
+use service::client_cas::{self, Keys};
 use state::{AuthorityRole, CertificateNote, Command, ExpiringClient, NodeCertificates, NoteCertificates, State};
 use storage::repairs::{self, Component};
 use tasks::Spawner;
@@ -23,11 +25,12 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Mutex;
 use types::{Timestamp, limits};
 
-use super::client_trust::{ClientTrust, cluster_cas};
+use super::client_ca_audit::ClientCaAudit;
+use super::client_trust::ClientTrust;
 use super::expiry::{Certificate, Certificates, LastCheck, RenewalMethod};
 use super::renewal_schedule::{RenewalSchedule, validity};
 use super::requirements::Requirements;
-use super::{Authorities, Tls, TlsFiles, client_renewals, pem_bundle};
+use super::{Tls, TlsFiles, client_renewals, pem_bundle, server_trust};
 use crate::clock::NodeClock;
 use crate::config::Config;
 use crate::seal::root_certificates;
@@ -58,14 +61,22 @@ pub(crate) struct CertificateRenewer {
     certificates: Arc<Certificates>,
     /// As of the start of the last full check.
     checked: Requirements,
+    /// `None` until the audit trail is open. The node reports nothing before then.
+    audit: Option<ClientCaAudit>,
 }
 
 impl CertificateRenewer {
     /// Loads the node's certificates and CAs.
     pub(crate) fn read(config: &Arc<Config>) -> anyhow::Result<Self> {
         let (files, config) = (TlsFiles::read(config)?, config.clone());
-        let mut renewer =
-            Self { config, files, replica: None, certificates: Arc::default(), checked: Requirements::default() };
+        let mut renewer = Self {
+            config,
+            files,
+            replica: None,
+            certificates: Arc::default(),
+            checked: Requirements::default(),
+            audit: None,
+        };
         // Unusable saved CAs must not prevent a start. The node's file then applies, and the next check logs the error.
         let _reported_later = renewer.trust_clients();
         renewer.publish(false)?;
@@ -117,6 +128,10 @@ impl CertificateRenewer {
         self.certificates.clone()
     }
 
+    pub(crate) fn start_auditing(&mut self, service: &Service) {
+        self.audit = Some(ClientCaAudit::new(Box::new(service.client_ca_file_recorder())));
+    }
+
     /// Reads the node's clock. A node without a quorum cannot compare its system clock, so it has to believe it.
     fn time(&self, read: fn(&NodeClock) -> Timestamp) -> SystemTime {
         if self.replica.as_ref().is_some_and(Replica::has_quorum) {
@@ -129,13 +144,17 @@ impl CertificateRenewer {
     async fn check(&mut self, now: SystemTime) {
         self.checked = self.requirements();
         let mut failures = self.check_locally(now);
-        if let Some(replica) = self.replica.clone().filter(is_in_cluster) {
+        if let Some(replica) = self.replica.clone().filter(|replica| self.can_report(replica)) {
             let renewed = self.renew_for_peers(&replica, now).await;
             failures.extend(failure("cannot renew the peer port certificate", renewed));
             let reported = self.report(&replica, now).await;
             failures.extend(failure("cannot report this node's certificates to the cluster", reported));
         }
         self.finish_check(failures);
+    }
+
+    fn can_report(&self, replica: &Replica) -> bool {
+        self.audit.is_some() && is_in_cluster(replica)
     }
 
     /// Runs the local steps and returns any errors.
@@ -153,7 +172,25 @@ impl CertificateRenewer {
         let renewed = self.renew_for_clients(now);
         failures.extend(failure("cannot renew the client port certificate", renewed));
         failures.extend(failure("cannot update the certificate metrics", self.publish(reload_failed)));
+        self.update_ca_files();
         failures
+    }
+
+    fn update_ca_files(&self) {
+        let Some(replica) = &self.replica else { return };
+        let path = &self.config.client.client_ca;
+        // Log replay passes through older CAs.
+        if !replica.has_caught_up() && path.with_file_name(files::CA_FILE).exists() {
+            return;
+        }
+        let role = AuthorityRole::Server;
+        let state = &replica.local_state().state;
+        let is_rotated = state.authority(role).is_some_and(|authority| authority.number > 1);
+        let rotated = if is_rotated { trusted_authorities(state, role) } else { String::new() };
+        // The node itself does not need the update, and many sites mount the directory read-only.
+        if let Err(error) = server_trust::update(path, &rotated, &self.files.key_pair_in_use(role).pair().certificate) {
+            tracing::debug!("cannot update the CA files: {error:#}");
+        }
     }
 
     /// Updates the set of client CAs that the client port trusts.
@@ -236,7 +273,7 @@ impl CertificateRenewer {
         let Some(issued) = self.issue_if_due(replica, AuthorityRole::Node, now)? else { return Ok(()) };
         let mut certificates = self.build_report(&replica.local_state().state, replica, now)?;
         certificates.keys.extend(pki::key_digest(&issued.certificate));
-        propose(replica, Command::NoteCertificates(NoteCertificates { certificates })).await?;
+        self.send_report(replica, NoteCertificates::new(certificates)).await?;
         self.renew(AuthorityRole::Node, issued)
     }
 
@@ -275,16 +312,30 @@ impl CertificateRenewer {
         Ok(())
     }
 
-    /// Reports the certificates to the cluster if they have changed.
-    async fn report(&self, replica: &Replica, now: SystemTime) -> anyhow::Result<()> {
+    /// Reports the certificates to the cluster if they have changed, and fills the list of client CAs once every voter
+    /// has reported.
+    async fn report(&mut self, replica: &Replica, now: SystemTime) -> anyhow::Result<()> {
         let state = replica.local_state().state.clone();
-        let certificates = self.build_report(&state, replica, now)?;
-        let is_known = state.certificates_of(replica.id()).is_some_and(|known| **known == certificates);
-        let report = Command::NoteCertificates(NoteCertificates { certificates });
-        if is_known || state.cluster().is_none() || state.check_level(&report).is_err() {
+        let mut report = NoteCertificates::new(self.build_report(&state, replica, now)?);
+        if state.cluster().is_none() || state.check_level(&Command::NoteCertificates(report.clone())).is_err() {
             return Ok(());
         }
-        propose(replica, report).await
+        if state.certificates_of(replica.id()).is_none_or(|known| **known != report.certificates) {
+            self.send_report(replica, report.clone()).await?;
+        }
+        let state = replica.local_state().state.clone();
+        let voters = replica.voter_ids();
+        if Requirements::of(&state).awaits_client_cas && voters.iter().all(|id| state.certificates_of(*id).is_some()) {
+            report.adopted_client_cas = client_cas::inherited(&state, |id| voters.contains(&id));
+        }
+        if report.adopted_client_cas.is_empty() { Ok(()) } else { self.send_report(replica, report).await }
+    }
+
+    async fn send_report(&mut self, replica: &Replica, report: NoteCertificates) -> anyhow::Result<()> {
+        let audit = self.audit.as_mut().context("the audit trail is not open yet")?;
+        audit.observe(replica, report.certificates.client_authorities.iter().cloned().collect()).await?;
+        let receipt = replica.propose_as_system(Command::NoteCertificates(report), REPORT_TIMEOUT).await?;
+        receipt.outcome.map(drop).map_err(|rejection| anyhow::anyhow!("the cluster rejected the report: {rejection:?}"))
     }
 
     fn build_report(&self, state: &State, replica: &Replica, now: SystemTime) -> anyhow::Result<NodeCertificates> {
@@ -293,7 +344,7 @@ impl CertificateRenewer {
         let known = state.authority(AuthorityRole::Node).map(|known| known.certificate.clone());
         let certificate = &self.files.key_pair_in_use(AuthorityRole::Node).pair().certificate;
         let mut authorities = self.files.node_ca().iter().cloned().chain(known);
-        let client_authorities = without_cluster_cas(state, self.files.client_ca().clone());
+        let own_cas = Keys::of_cluster(state);
         let expiring = self.certificates.expiring_clients(now).into_iter().take(limits::EXPIRING_CLIENT_CERTIFICATES);
         let hosts = match state.level() >= NodeCertificates::HOSTS_SINCE {
             true => pki::hosts(&self.files.key_pair_in_use(AuthorityRole::Server).pair().certificate)?,
@@ -306,7 +357,7 @@ impl CertificateRenewer {
             peer,
             node_authority: authorities.find(|it| pki::is_signed_by(certificate, it)).unwrap_or_default(),
             server,
-            client_authorities: client_authorities.into_iter().take(limits::CLIENT_CAS).collect(),
+            client_authorities: self.files.client_ca().iter().filter(|ca| !own_cas.contains(ca)).cloned().collect(),
             clients: expiring.map(|it| ExpiringClient { name: it.uri, ends: timestamp(it.expires) }).collect(),
         })
     }
@@ -406,7 +457,7 @@ pub(crate) async fn watch_client_trust(renewer: Arc<Mutex<CertificateRenewer>>, 
 /// not include the client CA and cannot be restored without a separate copy of that CA.
 async fn report_early(renewer: Arc<Mutex<CertificateRenewer>>) {
     let Some(replica) = renewer.lock().await.replica.clone() else { return };
-    while !is_in_cluster(&replica) || replica.local_state().state.cluster().is_none() {
+    while !renewer.lock().await.can_report(&replica) || replica.local_state().state.cluster().is_none() {
         tokio::time::sleep(FIRST_REPORT_POLL).await;
     }
     if replica.local_state().state.certificates_of(replica.id()).is_none()
@@ -446,17 +497,6 @@ fn failure(what: &str, result: anyhow::Result<()>) -> Option<String> {
 /// Returns whether the node is a member of a cluster that has a quorum.
 fn is_in_cluster(replica: &Replica) -> bool {
     replica.has_quorum() && replica.eviction_reason().is_none() && replica.members().contains_key(&replica.id())
-}
-
-async fn propose(replica: &Replica, report: Command) -> anyhow::Result<()> {
-    let receipt = replica.propose_as_system(report, REPORT_TIMEOUT).await?;
-    receipt.outcome.map(drop).map_err(|rejection| anyhow::anyhow!("the cluster rejected the report: {rejection:?}"))
-}
-
-fn without_cluster_cas(state: &State, mut authorities: Authorities) -> Authorities {
-    let own = cluster_cas(state);
-    authorities.retain(|authority| !own.iter().any(|own| pki::have_same_key(own, authority)));
-    authorities
 }
 
 fn timestamp(time: SystemTime) -> Timestamp {

@@ -1,9 +1,9 @@
-//! What the replicated state requires of a node's server certificate.
+//! What the replicated state requires of a node's certificate check.
 
 use std::sync::Arc;
 
 use net::pki;
-use state::{AuthorityRole, State};
+use state::{AuthorityRole, ClientAuthorities, State};
 
 use crate::config::Client;
 
@@ -14,6 +14,8 @@ pub(super) struct Requirements {
     removed_hosts: Vec<Arc<str>>,
     /// The number of a rotated server CA, and whether its predecessor is still trusted.
     rotation: Option<(u32, bool)>,
+    /// True from finalizing the upgrade until a check has filled the list of client CAs.
+    pub(super) awaits_client_cas: bool,
 }
 
 impl Requirements {
@@ -23,6 +25,7 @@ impl Requirements {
             shared_hosts: state.shared_hosts().to_vec(),
             removed_hosts: state.removed_hosts().to_vec(),
             rotation: rotated.map(|authority| (authority.number, authority.former.is_some())),
+            awaits_client_cas: state.level() >= ClientAuthorities::FILLED_SINCE && !state.client_authorities().filled,
         }
     }
 
@@ -52,7 +55,7 @@ mod tests {
         let required = Requirements {
             shared_hosts: vec!["lb.example".into()],
             removed_hosts: vec!["old".into(), "node".into()],
-            rotation: None,
+            ..Requirements::default()
         };
         let current = ["node", "alias", "OLD"].map(str::to_owned);
         assert_eq!(required.hosts(&config, &current), ["alias", "node", "lb.example"]);

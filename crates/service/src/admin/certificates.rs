@@ -10,15 +10,15 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use api::cluster::{DropAuthorityInput, ListCertificatesInput, SetAuthorityInput, SetClientAuthorityInput};
 use api::responses;
-use consensus::{OpenedAuthority, trusted_authorities};
+use consensus::OpenedAuthority;
 use key_service::SealedKind;
 use net::pki::{self, CertificateAuthority, PrivateKeyPem};
 use state::{
-    Applied, Authority, AuthorityRole, CertificateNote, ChangeClientAuthority, Command, NewAuthority, SetAuthorities,
-    State,
+    Applied, Authority, AuthorityRole, CertificateNote, ClientAuthorities, Command, NewAuthority, SetAuthorities, State,
 };
 use types::{ApiError, ErrorCode, Namespace, NodeId, Timestamp, limits};
 
+use super::client_cas::{self, Keys, TrustedCa};
 use crate::pipeline::audit::administration;
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::{no_resource, use_case};
@@ -32,6 +32,7 @@ pub struct ListCertificatesOutput {
     pub authorities: Vec<AuthorityStatus>,
     /// Recently seen clients whose certificates expire soon.
     pub clients: Vec<ExpiringClient>,
+    pub client_cas: Vec<TrustedCa>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -76,6 +77,12 @@ responses! {
         "Certificates": all.certificates,
         "Authorities": all.authorities,
         "Clients": all.clients,
+        "ClientAuthorities": all.client_cas,
+    }
+    TrustedCa: |ca| {
+        "Certificate": ca.certificate,
+        "Origin": ca.origin.name(),
+        "Nodes": ca.nodes,
     }
     NodeCertificate: |certificate| {
         "Node": certificate.node,
@@ -129,6 +136,7 @@ impl Read for ListCertificates {
             certificates: state.node_certificates().flat_map(of_node).collect(),
             authorities: ROLES.into_iter().filter_map(|role| status(ctx, role)).collect(),
             clients,
+            client_cas: client_cas::trusted(state),
         })
     }
 }
@@ -238,8 +246,7 @@ impl Write for SetAuthority {
 
 /// Rejects a CA that is trusted for client certificates. The cluster must never hold a key that can issue them.
 fn must_not_be_client_ca(state: &State, certificate: &str) -> Result<(), ApiError> {
-    let of_files = state.node_certificates().flat_map(|node| node.client_authorities.iter().cloned());
-    if !state.client_authorities(of_files).iter().any(|known| pki::have_same_key(known, certificate)) {
+    if !client_cas::trusted(state).iter().any(|known| pki::have_same_key(&known.certificate, certificate)) {
         return Ok(());
     }
     let message = "This CA signs client certificates, so its key must not be stored in the cluster. Use a separate CA \
@@ -325,7 +332,6 @@ fn parse_set_client_authority(
     _: &Namespace,
 ) -> Result<SetClientAuthorityRequest, ApiError> {
     let certificate = parse_single_certificate(input.certificate.as_deref())?;
-    pki::require_ca(&certificate).map_err(|error| ApiError::validation(format!("Invalid CA: {error}.")))?;
     Ok(SetClientAuthorityRequest { certificate, trusted: input.trusted.unwrap_or_default() })
 }
 
@@ -333,15 +339,16 @@ impl Write for SetClientAuthority {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
         let (certificate, trusted) = (request.certificate.as_str(), request.trusted);
         let state = ctx.state();
-        if trusted && ROLES.into_iter().any(|role| signs_for(state, role, certificate)) {
-            let message = "This CA signs the cluster's own certificates. Use a separate CA for clients.";
-            return Err(ApiError::new(ErrorCode::InvalidRequest, message));
+        // A node's file can make any certificate a trust anchor, which must be removable too.
+        if trusted || !client_cas::trusted(state).iter().any(|known| *known.certificate == *certificate) {
+            pki::require_ca(certificate).map_err(|error| ApiError::validation(format!("Invalid CA: {error}.")))?;
         }
-        if !trusted {
-            must_leave_an_authority(state, certificate)?;
+        if trusted {
+            check_addition(state, certificate)?;
+        } else {
+            check_removal(state, certificate)?;
         }
-        let certificate = certificate.into();
-        Ok(Plan::Propose(Command::ChangeClientAuthority(ChangeClientAuthority { certificate, trusted })))
+        Ok(Plan::Propose(Command::ChangeClientAuthority(client_cas::change(state, certificate, trusted))))
     }
 
     fn output(_: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
@@ -350,29 +357,38 @@ impl Write for SetClientAuthority {
     }
 }
 
-/// Returns whether a certificate has the same key as one of the cluster's CAs for `role`.
-fn signs_for(state: &State, role: AuthorityRole, certificate: &str) -> bool {
-    let trusted = trusted_authorities(state, role);
-    pki::certificates(&trusted).unwrap_or_default().iter().any(|known| pki::have_same_key(known, certificate))
-}
-
-/// Rejects the removal of the last client CA that a member trusts.
-fn must_leave_an_authority(state: &State, certificate: &str) -> Result<(), ApiError> {
-    // Without a node report or an added CA, there is no way to confirm that a CA would remain.
-    if state.node_certificates().next().is_none() && state.client_authorities([]).is_empty() {
-        return Err(not_reported("No node has"));
+fn check_addition(state: &State, certificate: &str) -> Result<(), ApiError> {
+    if Keys::of_cluster(state).contains(certificate) {
+        let message = "This CA signs the cluster's own certificates. Use a separate CA for clients.";
+        return Err(ApiError::new(ErrorCode::InvalidRequest, message));
     }
-    for node in state.node_certificates() {
-        let trusted = state.client_authorities(node.client_authorities.iter().cloned());
-        // Nodes match removed CAs by key, because a CA can have several certificates.
-        let removed = state.removed_client_authorities().iter().map(|removed| &**removed).chain([certificate]);
-        if trusted.iter().all(|known| removed.clone().any(|removed| pki::have_same_key(known, removed))) {
-            let id = node.node;
-            let message = format!("Node {id} would no longer trust any client CA. Add the replacement first.");
-            return Err(ApiError::new(ErrorCode::InvalidRequest, message));
-        }
+    let others: usize = client_cas::listed(state).iter().filter(|ca| ***ca != *certificate).map(|ca| ca.len()).sum();
+    if others + certificate.len() > limits::CLIENT_CA_BYTES {
+        return Err(ApiError::new(ErrorCode::LimitExceeded, "The list of client CAs is full. Remove one first."));
     }
     Ok(())
+}
+
+/// Rejects the removal of the last client CA that a member trusts, or that a new member would.
+fn check_removal(state: &State, certificate: &str) -> Result<(), ApiError> {
+    let list = state.client_authorities();
+    if list.refused.iter().filter(|ca| ***ca != *certificate).count() >= limits::CLIENT_CAS {
+        state.require_level(ClientAuthorities::FILLED_SINCE)?;
+    }
+    let excluded = Keys::excluded(state);
+    let has_other =
+        |cas: &[Arc<str>]| cas.iter().any(|ca| !excluded.contains(ca) && !pki::have_same_key(ca, certificate));
+    if has_other(&client_cas::listed(state)) {
+        return Ok(());
+    }
+    let subject = match state.node_certificates().find(|report| !has_other(&report.client_authorities)) {
+        Some(report) => format!("Node {}", report.node),
+        None if list.filled => "A new node".to_owned(),
+        None if state.node_certificates().next().is_none() => return Err(not_reported("No node has")),
+        None => return Ok(()),
+    };
+    let message = format!("{subject} would no longer trust any client CA. Add the replacement first.");
+    Err(ApiError::new(ErrorCode::InvalidRequest, message))
 }
 
 fn role(name: Option<&str>) -> Result<AuthorityRole, ApiError> {

@@ -16,7 +16,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// A member is unreachable after this many failed requests in a row. A busy member can miss one.
 const MAX_FAILURES: u32 = 3;
 
-/// A member that had not stored the new keyring when the change returned.
+/// A member that had not finished its part of a keyring change when the change returned.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PendingMember {
     pub id: NodeId,
@@ -65,6 +65,29 @@ where
         sleep(POLL_INTERVAL).await;
     }
     Err("it is still catching up")
+}
+
+/// Compacts every member's log, which holds the newest barrier key encrypted under its predecessor. Returns the members
+/// that have not finished in time.
+pub(super) async fn compact_members(replica: &Replica) -> Vec<PendingMember> {
+    /// A large state takes longer than a client waits.
+    const TIMEOUT: Duration = Duration::from_secs(30);
+    let compact = |id| {
+        let replica = replica.clone();
+        let compaction = tokio::spawn(async move { replica.compact(id).await });
+        async move {
+            let reason = match tokio::time::timeout(TIMEOUT, compaction).await {
+                Ok(Ok(Ok(()))) => return None,
+                Ok(failure) => {
+                    tracing::warn!(member = %id, ?failure, "cannot compact a member after revoking all sessions");
+                    "the compaction has failed"
+                }
+                Err(_) => "the compaction is still running",
+            };
+            Some(PendingMember { id, reason })
+        }
+    };
+    join_all(replica.members().into_keys().map(compact)).await.into_iter().flatten().collect()
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ pub(crate) mod accounts;
 pub(crate) mod backups;
 pub(crate) mod barrier_terms;
 pub(crate) mod certificates;
+pub mod client_cas;
 pub(crate) mod cluster;
 pub(crate) mod health;
 pub(crate) mod join;

@@ -3,6 +3,8 @@
 //! While the cluster is held, no rotation starts and no scheduled deletion runs. An operator first reviews the due
 //! deletions and tests the current values of rotating secrets against their databases. A database has the password from
 //! its last rotation, which may be newer than the backup.
+//!
+//! These operations bypass the secrets' own policies, so only root reaches the secrets of other accounts.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -75,6 +77,8 @@ pub struct TryRotationsOutput {
     pub failures: Vec<FailedTrial>,
     /// The secrets that cannot be tested, because they have no value or no built-in rotator.
     pub skipped: Vec<SecretArn>,
+    /// Number of other accounts' secrets that the caller may neither test nor name.
+    pub withheld: usize,
     /// Cursor for the next call. `None` after the last batch.
     pub next: Option<u64>,
 }
@@ -109,6 +113,7 @@ responses! {
         "Failures": trial.failures,
         "Next": trial.next,
         "Skipped": trial.skipped,
+        "Withheld": trial.withheld,
     }
     FailedTrial: |failed| {
         "Secret": failed.secret,
@@ -124,10 +129,21 @@ impl Service {
     }
 }
 
-fn hold_of(replica: &Replica, state: &State, now: Timestamp) -> HoldOutput {
+/// Returns whether an administrator of the cluster may name, test and repair a secret.
+fn is_in_reach(principal: &Principal, secret: &Secret) -> bool {
+    matches!(principal, Principal::Root(_)) || principal.account() == Some(secret.namespace.account)
+}
+
+/// Includes secrets that are rotated only on demand, because they can be outdated too.
+fn is_rotated(state: &State, secret: &Secret) -> bool {
+    let is_enabled = secret.rotation.as_ref().is_some_and(|rotation| rotation.enabled);
+    is_enabled && !secret.is_scheduled_for_deletion() && !state.is_replica(secret)
+}
+
+fn hold_of(replica: &Replica, state: &State, principal: &Principal, now: Timestamp) -> HoldOutput {
     let shown = |kind, name, due| DueDeletion { kind, name, due };
     let secrets = state.due(now).filter_map(|uid| {
-        let secret = state.secret(uid)?;
+        let secret = state.secret(uid).filter(|secret| is_in_reach(principal, secret))?;
         Some(shown("secret", secret.arn.as_str().to_owned(), secret.deletion?.due))
     });
     let keys = state.keys_due(now).filter_map(|id| {
@@ -161,9 +177,13 @@ use_case! {
 }
 
 impl Administration for DescribeHold {
-    async fn perform(_: Authorized<'_, ClusterWide>, service: &Service, _: &Principal) -> Result<HoldOutput, ApiError> {
+    async fn perform(
+        _: Authorized<'_, ClusterWide>,
+        service: &Service,
+        principal: &Principal,
+    ) -> Result<HoldOutput, ApiError> {
         let replica = service.replica();
-        Ok(hold_of(replica, &replica.local_state().state, service.pipeline.clock.now()))
+        Ok(hold_of(replica, &replica.local_state().state, principal, service.pipeline.clock.now()))
     }
 }
 
@@ -194,21 +214,18 @@ impl Administration for TryRotations {
     async fn perform(
         request: Authorized<'_, TryRotationsRequest>,
         service: &Service,
-        _: &Principal,
+        principal: &Principal,
     ) -> Result<TryRotationsOutput, ApiError> {
         let published = service.replica().local_state();
         let state = &published.state;
         if !state.allows(Effect::RotatorTest) {
             return Ok(TryRotationsOutput::default());
         }
-        // Secrets that are rotated only on demand can be outdated too.
-        let rotated = state.secrets_from(request.from).filter(|secret| {
-            let is_enabled = secret.rotation.as_ref().is_some_and(|rotation| rotation.enabled);
-            is_enabled && !secret.is_scheduled_for_deletion() && !state.is_replica(secret)
-        });
+        let rotated = state.secrets_from(request.from).filter(|secret| is_rotated(state, secret));
         let mut secrets: Vec<_> = rotated.take(TEST_BATCH_SIZE + 1).collect();
         let next = if secrets.len() > TEST_BATCH_SIZE { secrets.pop().map(|secret| secret.uid.0) } else { None };
-        let mut output = TryRotationsOutput { next, ..TryRotationsOutput::default() };
+        let withheld = secrets.extract_if(.., |secret| !is_in_reach(principal, secret)).count();
+        let mut output = TryRotationsOutput { next, withheld, ..TryRotationsOutput::default() };
         for (secret, trial) in test_batch(&service.pipeline, state, &secrets).await {
             match trial {
                 None => output.skipped.push(secret),
@@ -253,7 +270,7 @@ async fn test_current_value(
 
 use_case! {
     /// Lifts the hold, rotates the specified secrets, and waits a limited time for the first attempt of each. A secret
-    /// that can be tested is rotated only if its database rejects the password.
+    /// is rotated only if its database rejects the password.
     ///
     /// Fails with InvalidRequest if a node of the old cluster is still serving.
     ResumeCluster(ResumeInput => ResumeRequest) -> HoldOutput = parse_resume_cluster;
@@ -303,7 +320,7 @@ impl Administration for ResumeCluster {
             if Instant::now() + limits::REQUEST_DEADLINE >= deadline {
                 break;
             }
-            for target in needing_rotation(service, batch).await {
+            for target in needing_rotation(service, principal, batch).await {
                 rotate(replica, &target, deadline).await?;
                 rotating.push(target);
             }
@@ -312,17 +329,17 @@ impl Administration for ResumeCluster {
         while Instant::now() < deadline && is_any_rotating(&replica.local_state().state, &rotating) {
             tokio::time::sleep(ROTATION_POLL_INTERVAL).await;
         }
-        Ok(hold_of(replica, &replica.local_state().state, service.pipeline.clock.now()))
+        Ok(hold_of(replica, &replica.local_state().state, principal, service.pipeline.clock.now()))
     }
 }
 
-/// Drops the secrets whose test does not end in a rejected password. Clients before release 0.5.0 ask to rotate every
-/// secret that failed its test, whatever the reason.
-async fn needing_rotation(service: &Service, targets: &[SecretArn]) -> Vec<SecretArn> {
+/// Returns the secrets that [`TryRotations`] would report to this caller with a rejected password.
+async fn needing_rotation(service: &Service, principal: &Principal, targets: &[SecretArn]) -> Vec<SecretArn> {
     let published = service.replica().local_state();
-    let secrets: Vec<_> = targets.iter().filter_map(|arn| published.state.secret_by_arn(arn)).collect();
+    let mut secrets: Vec<_> = targets.iter().filter_map(|arn| published.state.secret_by_arn(arn)).collect();
+    secrets.retain(|secret| is_in_reach(principal, secret) && is_rotated(&published.state, secret));
     let mut trials = test_batch(&service.pipeline, &published.state, &secrets).await;
-    trials.retain(|(_, trial)| matches!(trial, None | Some(Err(FailedTrial { password_rejected: true, .. }))));
+    trials.retain(|(_, trial)| matches!(trial, Some(Err(FailedTrial { password_rejected: true, .. }))));
     trials.into_iter().map(|(secret, _)| secret).collect()
 }
 

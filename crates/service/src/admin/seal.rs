@@ -24,7 +24,7 @@ use zeroize::Zeroizing;
 
 use super::backups::{RetainedBackupFields, kept_backups};
 use super::cluster::ClusterWide;
-use super::keyring_delivery::{PendingMember, wait_for_members};
+use super::keyring_delivery::{PendingMember, compact_members, wait_for_members};
 use super::use_case::Administration;
 use crate::kms::policy_reset::PresentedCredentials;
 use crate::pipeline::authorize::{Authorized, Object, Target};
@@ -108,6 +108,15 @@ pub enum KeyringChange {
 }
 
 impl KeyringChange {
+    /// Returns the size that the keyring may have after the change. Only root can use the reserve for revocations.
+    const fn size_limit(&self, principal: &Principal) -> usize {
+        match (self, principal) {
+            (Self::RotateBarrier { revoke_sessions: true }, Principal::Root(_)) => limits::KEYRING_REVOCATION_BYTES,
+            (Self::RotateBarrier { .. }, _) => limits::KEYRING_ROUTINE_BYTES,
+            _ => limits::KEYRING_BYTES,
+        }
+    }
+
     /// Describes the change for the audit record.
     fn subject(&self) -> String {
         let added = |kind: ProviderKind| format!("new {kind} provider");
@@ -166,6 +175,8 @@ pub struct ChangeKeyringOutput {
     /// The members that still have an older keyring.
     pub pending_members: Vec<PendingMember>,
     pub sessions_revoked: bool,
+    /// The members whose log may still contain the new barrier key, encrypted under a revoked one.
+    pub uncompacted_members: Vec<PendingMember>,
 }
 
 /// A node's keyring and the ways to unseal it.
@@ -251,6 +262,7 @@ responses! {
         "LackNewProviders": Entries(&changed.lack_new_providers, |retained, to| to(Value::Object(&RetainedBackupFields(retained)))),
         "PendingMembers": changed.pending_members,
         "SessionsRevoked": changed.sessions_revoked,
+        "UncompactedMembers": changed.uncompacted_members,
     }
     PendingMember: |member| {
         "Id": member.id.0,
@@ -293,8 +305,7 @@ pub trait KeyCustody: Send + Sync {
     /// A message that describes the invalid credential.
     fn verify(&self, given: &[UnsealCredential]) -> Result<Vec<ProviderReport>, String>;
 
-    /// Returns the provider that the caller has shown to hold, in order to reset the policy of a key that was created at
-    /// `key_created`. Never uses this node's own providers.
+    /// Returns the provider that the caller has shown to hold. Never uses this node's own providers.
     ///
     /// # Errors
     /// A message that tells the operator what to present.
@@ -302,7 +313,6 @@ pub trait KeyCustody: Send + Sync {
         &self,
         current: Option<&Keyring>,
         presented: &PresentedCredentials,
-        key_created: Timestamp,
     ) -> Result<ProviderName, String>;
 }
 
@@ -474,22 +484,28 @@ impl Administration for ChangeKeyring {
             .extension::<Providers>()
             .with_custody(move |custody| custody.prepare(current.as_deref(), &params.0, &params.1));
         let PreparedKeyring { sealed, terms, barrier_term, providers, shares } = prepared.await?;
+        let is_full = sealed.len() + terms.len() > request.params.0.size_limit(principal);
+        let (sealed, terms, barrier_term) = match published.state.keyring() {
+            _ if !is_full => (sealed.into(), terms.into(), barrier_term),
+            // The sessions can be revoked without a new key.
+            Some(current) if sessions_revoked => (current.sealed.clone(), current.terms.clone(), barrier_term - 1),
+            _ => return Err(keyring_full("Nothing was changed")),
+        };
+        let revokes_tokens_before = sessions_revoked.then_some(barrier_term);
         let proposal = Proposal {
             id: ProposalId::new(published.applied_index, key_service::random()),
             principal: principal.clone(),
             decided_at: published.applied_index,
-            command: Command::SetKeyring(SetKeyring {
-                revision,
-                sealed: sealed.into(),
-                terms: terms.into(),
-                retires: false,
-                revokes_tokens_before: sessions_revoked.then_some(barrier_term),
-            }),
+            command: Command::SetKeyring(SetKeyring { revision, sealed, terms, retires: false, revokes_tokens_before }),
         };
         let receipt = propose_until_known(replica, proposal, deadline).await?;
         match receipt.outcome {
+            Ok(Applied::KeyringSet { .. }) if is_full => {
+                Err(keyring_full("All sessions were revoked, but a stolen copy of the current key can issue new ones"))
+            }
             Ok(Applied::KeyringSet { revision }) => {
                 let pending_members = wait_for_members(replica, receipt.index).await;
+                let uncompacted_members = if sessions_revoked { compact_members(replica).await } else { Vec::new() };
                 let shares = shares.iter().map(|share| Plaintext::copy_from(share.as_bytes())).collect();
                 let progress = published.state.backup_progress().map(Arc::as_ref);
                 let (need_old_providers, lack_new_providers) =
@@ -505,6 +521,7 @@ impl Administration for ChangeKeyring {
                     lack_new_providers,
                     pending_members,
                     sessions_revoked,
+                    uncompacted_members,
                 })
             }
             Ok(_) => Err(ErrorCode::InternalService.into()),
@@ -512,6 +529,14 @@ impl Administration for ChangeKeyring {
             Err(_) => Err(ApiError::new(ErrorCode::InvalidRequest, CONCURRENT_CHANGE)),
         }
     }
+}
+
+fn keyring_full(outcome: &str) -> ApiError {
+    let message = format!(
+        "The barrier key was not rotated, because the keyring is full. {outcome}. To free space, set `[keys] \
+         retire_barrier_terms = true` on every node. Only root's `--revoke-sessions` has a small reserve."
+    );
+    ApiError::new(ErrorCode::InvalidRequest, message)
 }
 
 /// Returns the retained backups that none of these providers can decrypt, and those that only some of them can.
@@ -691,12 +716,7 @@ mod tests {
             Ok(Vec::new())
         }
 
-        fn verify_possession(
-            &self,
-            _: Option<&Keyring>,
-            _: &PresentedCredentials,
-            _: Timestamp,
-        ) -> Result<ProviderName, String> {
+        fn verify_possession(&self, _: Option<&Keyring>, _: &PresentedCredentials) -> Result<ProviderName, String> {
             Err("no".to_owned())
         }
     }
@@ -743,6 +763,15 @@ mod tests {
             providers.with_custody(|custody| custody.prepare(None, &KeyringChange::RotateRoot, &[]).map(drop)).await;
         let rejected = rejected.unwrap_err();
         assert_eq!((rejected.code, &*rejected.message), (ErrorCode::InvalidRequest, "no"));
+    }
+
+    #[test]
+    fn only_revocations_by_root_use_the_reserve() {
+        let root = Principal::Root("123456789012".parse().unwrap());
+        let limit = |revoke_sessions, principal| KeyringChange::RotateBarrier { revoke_sessions }.size_limit(principal);
+        assert!(limit(true, &root) > limit(false, &root));
+        assert_eq!(limit(true, &Principal::System), limit(false, &root));
+        assert!(KeyringChange::AddProvider(NewProvider::Keyfile).size_limit(&root) > limit(true, &root));
     }
 
     fn passphrase(text: &str) -> CredentialInput {

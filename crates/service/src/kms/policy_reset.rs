@@ -110,11 +110,9 @@ impl Administration for ResetKeyPolicy {
 
         let keyring = state.keyring().cloned();
         let presented = request.presented.clone();
-        let created = key.created;
         let providers = service.pipeline.extension::<Providers>();
-        let provider = providers
-            .with_custody(move |custody| custody.verify_possession(keyring.as_deref(), &presented, created))
-            .await?;
+        let provider =
+            providers.with_custody(move |custody| custody.verify_possession(keyring.as_deref(), &presented)).await?;
 
         let change = KeyChange::Policy(default_policy(key.account).into());
         let proposal = Proposal {

@@ -6,9 +6,9 @@
 //! start and renew its certificates.
 //!
 //! # Levels
-//! Members report their certificates from level 2 on. A downgrade to level 1 drops the reports.
+//! Members report their certificates from level 2 on. A downgrade to level 1 drops the reports. From level 6 on, the
+//! list of client CAs also holds those that most voters had in their files, so that no file is needed to learn them.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use types::{NodeId, Timestamp, limits};
@@ -71,21 +71,43 @@ pub struct ExpiringClient {
 pub struct NoteCertificates {
     /// Replaces the member's previous report.
     pub certificates: NodeCertificates,
+    /// Fills the list of client CAs, unless this is empty or the list has been filled. The proposer derives it from the
+    /// reports, because `apply` can neither parse certificates nor tell voters from standbys.
+    pub adopted_client_cas: Vec<Arc<str>>,
 }
 
 impl NoteCertificates {
+    pub const fn new(certificates: NodeCertificates) -> Self {
+        Self { certificates, adopted_client_cas: Vec::new() }
+    }
+
     pub(crate) const fn level(&self) -> Level {
-        if self.certificates.hosts.is_empty() { Level(2) } else { NodeCertificates::HOSTS_SINCE }
+        if !self.adopted_client_cas.is_empty() {
+            ClientAuthorities::FILLED_SINCE
+        } else if self.certificates.hosts.is_empty() {
+            Level(2)
+        } else {
+            NodeCertificates::HOSTS_SINCE
+        }
     }
 }
 
-/// Cluster-wide overrides of the client CAs listed in each member's local file.
+/// The cluster's list of client CAs, which every member trusts in addition to those in its own file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClientAuthorities {
-    /// CAs that every member trusts, in PEM.
+    /// CAs that an operator has added, in PEM.
     pub trusted: Vec<Arc<str>>,
     /// CAs that no member trusts even if its local file lists them, in PEM.
     pub refused: Vec<Arc<str>>,
+    /// CAs that came from the voters' files when the list was filled, in PEM.
+    pub adopted: Vec<Arc<str>>,
+    /// True once no member's file can add to the list any more.
+    pub filled: bool,
+}
+
+impl ClientAuthorities {
+    /// The first level at which the list is filled, and at which a removal always fits.
+    pub const FILLED_SINCE: Level = Level(6);
 }
 
 /// Adds or removes a trusted client CA.
@@ -95,6 +117,14 @@ pub struct ChangeClientAuthority {
     pub certificate: Arc<str>,
     /// True to trust the CA, false to stop trusting it.
     pub trusted: bool,
+    /// Other certificates to delete from [`ClientAuthorities`].
+    pub forgotten: Vec<Arc<str>>,
+}
+
+impl ChangeClientAuthority {
+    pub(crate) const fn level(&self) -> Level {
+        if self.forgotten.is_empty() { Level(2) } else { ClientAuthorities::FILLED_SINCE }
+    }
 }
 
 impl State {
@@ -106,19 +136,15 @@ impl State {
         self.certificates.get(&node)
     }
 
-    /// Returns the client CAs that a member trusts, given the CAs in its local file.
-    pub fn client_authorities(&self, of_file: impl IntoIterator<Item = Arc<str>>) -> BTreeSet<Arc<str>> {
-        let mut trusted: BTreeSet<Arc<str>> = of_file.into_iter().collect();
-        if let Some(changed) = &self.client_authorities {
-            trusted.extend(changed.trusted.iter().cloned());
-            trusted.retain(|authority| !changed.refused.contains(authority));
-        }
-        trusted
+    pub fn client_authorities(&self) -> &ClientAuthorities {
+        static EMPTY: ClientAuthorities =
+            ClientAuthorities { trusted: Vec::new(), refused: Vec::new(), adopted: Vec::new(), filled: false };
+        self.client_authorities.as_deref().unwrap_or(&EMPTY)
     }
 
-    /// Returns the client CA certificates that were removed, in PEM.
-    pub fn removed_client_authorities(&self) -> &[Arc<str>] {
-        self.client_authorities.as_ref().map_or(&[], |changed| &changed.refused)
+    /// Replaces the list. Outside `apply`, this is only for a state from which no node has started yet.
+    pub fn set_client_authorities(&mut self, list: ClientAuthorities) {
+        self.client_authorities = (list != ClientAuthorities::default()).then(|| Arc::new(list));
     }
 
     /// Returns the members that have no certificate from the current CA for `role`. A member whose server certificate
@@ -149,8 +175,14 @@ impl State {
         self.certificates = Table::default();
     }
 
-    /// Drops the reported host names if `level` cannot store them.
+    /// Drops what `level` cannot store. Every member keeps trusting the same client CAs.
     pub(crate) fn downgrade_certificates(&mut self, level: Level) {
+        if level < ClientAuthorities::FILLED_SINCE {
+            let ClientAuthorities { mut trusted, refused, mut adopted, .. } = self.client_authorities().clone();
+            adopted.retain(|ca| self.node_certificates().any(|report| !report.client_authorities.contains(ca)));
+            trusted.append(&mut adopted);
+            self.set_client_authorities(ClientAuthorities { trusted, refused, ..ClientAuthorities::default() });
+        }
         let is_affected =
             |report: &&Arc<NodeCertificates>| level < NodeCertificates::HOSTS_SINCE && !report.hosts.is_empty();
         let affected: Vec<_> = self.certificates.values().filter(is_affected).cloned().collect();
@@ -164,6 +196,12 @@ impl State {
             return Err(Refusal::Conflict);
         }
         self.certificates.put(command.certificates);
+        let list = self.client_authorities();
+        let mut adopted = command.adopted_client_cas;
+        if !list.filled && !adopted.is_empty() {
+            adopted.retain(|ca| !list.trusted.contains(ca) && !list.refused.contains(ca));
+            self.set_client_authorities(ClientAuthorities { adopted, filled: true, ..list.clone() });
+        }
         Ok(Applied::BootNoted)
     }
 
@@ -171,12 +209,14 @@ impl State {
         if self.cluster.is_none() {
             return Err(Refusal::Conflict);
         }
-        let ChangeClientAuthority { certificate, trusted } = command;
-        let mut next = self.client_authorities.as_deref().cloned().unwrap_or_default();
-        next.trusted.retain(|known| *known != certificate);
-        next.refused.retain(|known| *known != certificate);
+        let ChangeClientAuthority { certificate, trusted, forgotten } = command;
+        let mut next = self.client_authorities().clone();
+        for list in [&mut next.trusted, &mut next.adopted, &mut next.refused] {
+            list.retain(|known| *known != certificate && !forgotten.contains(known));
+        }
         let list = if trusted { &mut next.trusted } else { &mut next.refused };
-        if list.len() >= limits::CLIENT_CAS {
+        // At later levels, the proposer bounds the lists.
+        if self.level() < ClientAuthorities::FILLED_SINCE && list.len() >= limits::CLIENT_CAS {
             return Err(self.errors().too_many_client_cas().into());
         }
         list.push(certificate);
@@ -205,10 +245,10 @@ impl Stored for ClientAuthorities {
 
     /// Blocks a downgrade, which would otherwise restore trust in a removed CA.
     fn level(&self) -> Level {
-        Level(2)
+        if self.trusted.is_empty() && self.refused.is_empty() { Level::FIRST } else { Level(2) }
     }
 
     fn check(&self, _: &State) -> Check {
-        ensure(!(self.trusted.is_empty() && self.refused.is_empty()), "lists no CAs")
+        ensure(*self != Self::default(), "lists no CAs")
     }
 }

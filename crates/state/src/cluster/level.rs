@@ -244,7 +244,12 @@ impl State {
             }),
             RecordKind::ResourcePolicy => {
                 let secret = self.secrets.get(&find(&self.policies, key.id)?.secret)?;
-                Some(format!("secret {} ({SID_REMEDY})", secret.arn.as_str()))
+                let account = secret.namespace.account;
+                Some(if self.is_first_account(account) {
+                    format!("secret {} ({SID_REMEDY})", secret.arn.as_str())
+                } else {
+                    format!("a secret of account {account} ({SID_REMEDY})")
+                })
             }
             RecordKind::MetricFilter => {
                 find(&monitoring.filters, key.id).map(|it| named("metric filter", &it.name, &it.home))

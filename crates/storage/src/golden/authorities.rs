@@ -39,14 +39,19 @@ fn authorities_and_certificates_match_golden() {
     let authorities = vec![new(AuthorityRole::Node, 1, None), new(AuthorityRole::Server, 2, Some("by the former"))];
     let resealed =
         Resealed { key: SealedKey::Authority(AuthorityRole::Server), from: sealed_bytes("a"), to: sealed_bytes("b") };
+    let trust = |forgotten| {
+        Command::ChangeClientAuthority(ChangeClientAuthority {
+            certificate: "clients".into(),
+            trusted: true,
+            forgotten,
+        })
+    };
     for (name, command) in [
         ("set-authorities", Command::SetAuthorities(SetAuthorities { authorities })),
         ("drop-authority", Command::DropAuthority(DropAuthority { role: AuthorityRole::Server, number: 2 })),
-        ("note-certificates", Command::NoteCertificates(NoteCertificates { certificates: certificates() })),
-        (
-            "trust-client-authority",
-            Command::ChangeClientAuthority(ChangeClientAuthority { certificate: "clients".into(), trusted: true }),
-        ),
+        ("note-certificates", Command::NoteCertificates(NoteCertificates::new(certificates()))),
+        ("trust-client-authority", trust(Vec::new())),
+        ("forget-client-authority", trust(vec!["old".into()])),
         ("reseal-authority", Command::Reseal(Reseal { keys: vec![resealed] })),
     ] {
         let envelope = envelope_of(command);
@@ -59,11 +64,17 @@ fn authorities_and_certificates_match_golden() {
         let (certificate, key) = ("certificate".into(), sealed_bytes("sealed key"));
         Record::Authority(Arc::new(Authority { role, number, certificate, key, since: at(1), former }))
     };
-    let of_clients = ClientAuthorities { trusted: vec!["clients".into()], refused: vec!["old clients".into()] };
+    let of_clients = ClientAuthorities {
+        trusted: vec!["clients".into()],
+        refused: vec!["old clients".into()],
+        ..Default::default()
+    };
+    let filled = ClientAuthorities { adopted: vec!["clients".into()], filled: true, ..Default::default() };
     for (name, kind, id, record) in [
         ("node-authority", RecordKind::Authority, 1, authority(AuthorityRole::Node, 1, None)),
         ("server-authority", RecordKind::Authority, 2, authority(AuthorityRole::Server, 2, Some(former))),
         ("node-certificates", RecordKind::NodeCertificates, 3, Record::NodeCertificates(Arc::new(certificates()))),
+        ("filled-client-authorities", RecordKind::ClientAuthorities, 0, Record::ClientAuthorities(Arc::new(filled))),
         ("client-authorities", RecordKind::ClientAuthorities, 0, Record::ClientAuthorities(Arc::new(of_clients))),
     ] {
         golden.check(name, &encode_record(&record));

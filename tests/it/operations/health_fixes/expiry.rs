@@ -37,12 +37,8 @@ fn skewed_by_ten_years() {
 
     let root = health.expect("root-certificate", "expired");
     assert_eq!(health.findings(), std::slice::from_ref(&root.json));
-    let issue =
-        root.printed("certificates", "conclave operator issue-root --dir OPERATOR_DIR --account-id {} --out renewed");
+    let issue = root.printed("certificates", "conclave operator renew-root --dir OPERATOR_DIR");
     issue.with("OPERATOR_DIR", &operator).run();
-    for name in ["root.pem", "root.key"] {
-        fs::copy(cluster.dir().join("renewed").join(name), operator.join(name)).unwrap();
-    }
     root.clears();
 
     let [node, server, client] =

@@ -103,10 +103,9 @@ impl Site {
         let list = client.printed("certificates", "conclave cluster certificates").program();
         self.wait_for("the service to be listed", || list.run().unwrap().stdout.contains(URI));
 
-        root.printed("certificates", "conclave operator issue-root --dir OPERATOR_DIR --account-id {} --out renewed")
+        root.printed("certificates", "conclave operator renew-root --dir OPERATOR_DIR")
             .with("OPERATOR_DIR", "operator")
             .run();
-        self.install_renewed("operator");
         client
             .printed("certificates", "conclave operator issue-client --dir OPERATOR_DIR --uri URI --out renewed")
             .with("OPERATOR_DIR", "operator")
@@ -135,7 +134,7 @@ impl Site {
 
         let rotate = server.printed("certificates", "conclave cluster authority rotate server").program();
         until_accepted(&rotate);
-        fs::copy(self.path("operator/client-ca.pem"), self.path("service/client-ca.pem")).unwrap();
+        fs::copy(self.path("operator/ca.pem"), self.path("service/ca.pem")).unwrap();
         self.restart_watcher();
         until_accepted(&rotate.args(["--drop"]));
         self.assert_service_reads();
@@ -144,7 +143,10 @@ impl Site {
             serde_json::from_str(&until_accepted(&rotate_client_ca.args(["--output", "json"]))).unwrap();
         self.assert_service_reads();
         self.issue_yearly_credentials();
+        let unfinished = self.health().expect("client-ca", "the previous one is still trusted");
+        until_accepted(&unfinished.printed("client_cas", "conclave cluster client-ca list").program());
         until_accepted(&self.command("cluster client-ca remove").args(rotated["former_file"].as_str()));
+        unfinished.clears();
         self.assert_service_reads();
 
         self.until_nothing_expires();
@@ -154,8 +156,7 @@ impl Site {
     }
 
     fn issue_yearly_credentials(&mut self) {
-        self.run("operator issue-root --dir operator --account-id 123456789012 --out renewed");
-        self.install_renewed("operator");
+        self.run("operator renew-root");
         self.run(&format!("operator issue-client --dir operator --uri {URI} --out renewed"));
         self.redeploy_service();
         self.write_review_token();
@@ -250,7 +251,7 @@ impl Site {
 
     fn as_service(&self, line: &str) -> Program {
         self.command(line).envs([
-            ("CONCLAVE_CA", "service/client-ca.pem"),
+            ("CONCLAVE_CA", "service/ca.pem"),
             ("CONCLAVE_CERT", "service/client.pem"),
             ("CONCLAVE_KEY", "service/client.key"),
         ])

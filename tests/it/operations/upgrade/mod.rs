@@ -1,6 +1,7 @@
 //! Nodes can be upgraded and downgraded one at a time while clients read and write.
 #![expect(clippy::print_stdout, reason = "the test prints its counts")]
 
+mod client_cas;
 mod mixed_versions;
 
 use std::path::{Path, PathBuf};
@@ -15,6 +16,7 @@ use testkit::process::{is_alive, signal};
 use testkit::{Cluster, ProcessOutput, Provision, WAIT_TIMEOUT, scaled, until, until_async};
 use tokio::task::JoinSet;
 
+use self::client_cas::ClientCas;
 use crate::operations::startup_checks::files;
 use crate::support::health::Health;
 use crate::support::load::{Load, read_all};
@@ -234,6 +236,7 @@ async fn previous_release_upgrades_and_rolls_back() {
     let old = Release { binary: &previous, settings: &[] };
     let new = Release { binary: provision.binary(), settings: &[] };
     let cluster = Cluster::start_build(&previous, 3, &[]).unwrap();
+    let cas = ClientCas::install(&cluster);
     let ids = cluster.ids().unwrap();
     new.replace(&cluster, ids[0]).await;
     mixed_versions::check_state_converges(&cluster, "mixed").await.unwrap();
@@ -248,9 +251,12 @@ async fn previous_release_upgrades_and_rolls_back() {
     }
 
     mixed.clears();
+    cas.assert_unchanged(&cluster);
     new.upgrade(&cluster, "finalize").success().unwrap();
     clients.wait_for_progress().await;
     mixed_versions::check_state_converges(&cluster, "finalized").await.unwrap();
+    ClientCas::wait_for_list(cluster.program(new.binary));
+    cas.assert_unchanged(&cluster);
     old.must_not_start(&cluster, ids[0], &format!("this data has level {}: conclave ", Level::NEWEST));
     new.start(&cluster, ids[0]);
     cluster.settled().await.unwrap();
@@ -260,6 +266,7 @@ async fn previous_release_upgrades_and_rolls_back() {
     }
     clients.wait_for_progress().await;
     clients.finish(&cluster).await;
+    cas.assert_unchanged(&cluster);
     // The old release can read and verify the audit records that the new one wrote.
     cluster.program(&previous).args(["audit", "verify"]).run().unwrap().success().unwrap();
 }

@@ -336,6 +336,10 @@ async fn dropped_server_ca_is_not_trusted() {
         assert!(!trusts(&read("client-ca.pem"), &old).await);
         run(&cluster, "secret list");
     }
+    for file in ["operator/ca.pem", "nodes/1/tls/ca.pem", "nodes/1/tls/client-ca.pem"] {
+        let list = cluster.conclave(["secret", "list", "--ca"]).args([cluster.dir().join(file)]);
+        until(&format!("{file} to be current"), WAIT_TIMEOUT, || Ok(list.run()?.success().ok())).unwrap();
+    }
 
     // A restored node serves clients that have the new CA file, and uses that file as its client CA to accept their
     // certificates.

@@ -2,7 +2,8 @@
 
 use clap::Subcommand;
 
-use super::certificates::{AuthorityCommand, ClientCaCommand};
+use super::certificates::AuthorityCommand;
+use super::client_ca::ClientCaCommand;
 use super::config::ConfigCommand;
 use super::join_tokens::{CreateArgs, JoinTokenCommand};
 use super::node_ref::NodeRef;

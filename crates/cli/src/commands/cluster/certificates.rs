@@ -1,4 +1,4 @@
-//! `conclave cluster certificates`, `conclave cluster authority` and `conclave cluster client-ca`.
+//! `conclave cluster certificates` and `conclave cluster authority`.
 
 use std::io::{self, Write};
 use std::path::PathBuf;
@@ -7,16 +7,15 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use anyhow::Context;
 use clap::{Args, Subcommand, ValueEnum};
 use client::{AuthorityStatus, Client, ClusterCertificates, EndingClient, NodeCertificate};
-use net::pki::{self, CertificateAuthority};
+use net::pki::CertificateAuthority;
 use serde_json::{Value, json};
 use state::AuthorityRole;
 use zeroize::Zeroizing;
 
-use super::{client_ca_rotation, server_ca};
+use super::server_ca;
 use crate::commands::connect;
 use crate::commands::operator::Authorities;
 use crate::connection::Connection;
-use crate::input::read_certificates;
 use crate::output::Output;
 use crate::output::format::{date, day};
 
@@ -32,8 +31,8 @@ pub(crate) enum AuthorityCommand {
     Import(AuthorityArgs),
     /// Replace a CA with a new one.
     ///
-    /// A new `node` CA takes effect at once. A new `server` CA is only added to client-ca.pem and server-ca.pem:
-    /// distribute those to clients, and then run the command again with --drop. No node restarts.
+    /// A new `node` CA takes effect at once. A new `server` CA is only added to the operator directory:
+    /// distribute its ca.pem to clients, and then run the command again with --drop. No node restarts.
     Rotate {
         /// Finish the rotation and stop trusting the previous CA. For the `server` CA, this first switches the nodes to
         /// the new CA, which clients must already trust. For the `node` CA, it happens automatically.
@@ -71,36 +70,6 @@ impl AuthorityKind {
             Self::Server => AuthorityRole::Server,
         }
     }
-}
-
-#[derive(Debug, Subcommand)]
-pub(crate) enum ClientCaCommand {
-    /// Trust an additional client CA on all nodes.
-    Add(ClientCaArgs),
-    /// Stop trusting a client CA on all nodes.
-    ///
-    /// Overrides each node's own CA file and closes the affected clients' connections.
-    Remove(ClientCaArgs),
-    /// Replace the operator directory's client CA with a new one.
-    ///
-    /// The new CA signs all future client certificates. The previous one stays trusted until you remove it. The server
-    /// CA must have been rotated at least once.
-    Rotate {
-        /// Operator directory [default: the directory containing the CONCLAVE_CA file].
-        #[arg(long, value_name = "DIR")]
-        dir: Option<PathBuf>,
-        #[command(flatten)]
-        connection: Connection,
-    },
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct ClientCaArgs {
-    /// CA certificate (PEM).
-    #[arg(value_name = "FILE")]
-    pub(crate) certificate: PathBuf,
-    #[command(flatten)]
-    pub(crate) connection: Connection,
 }
 
 /// Lists the certificates of all nodes.
@@ -206,28 +175,6 @@ fn print_authority(status: &AuthorityStatus, output: Output) -> anyhow::Result<(
     output.print(&authority_json(status), |out| {
         writeln!(out, "the cluster uses {} CA {}", status.authority, status.number)?;
         write_authority(out, status)
-    })
-}
-
-/// Adds, removes or replaces a trusted client CA.
-pub(crate) async fn client_ca(command: ClientCaCommand, output: Output) -> anyhow::Result<()> {
-    let (ClientCaArgs { certificate, connection }, trusted) = match command {
-        ClientCaCommand::Add(args) => (args, true),
-        ClientCaCommand::Remove(args) => (args, false),
-        ClientCaCommand::Rotate { dir, connection } => {
-            return client_ca_rotation::rotate(dir, &connection, output).await;
-        }
-    };
-    let text = read_certificates(&certificate)?;
-    // `client-ca.pem` may also contain the server CA, but the cluster accepts only a single CA certificate.
-    let mut client_cas = pki::certificates(&text).unwrap_or_default();
-    client_cas.retain(|authority| pki::may_sign_clients(authority));
-    let pem = if let [only] = &client_cas[..] { only } else { &text };
-    connect(&connection)?.set_client_authority(pem, trusted).await?;
-    output.print(&json!({ "trusted": trusted }), |out| {
-        let change = if trusted { "now trusts" } else { "no longer trusts" };
-        writeln!(out, "the cluster {change} client certificates from {}", certificate.display())?;
-        writeln!(out, "a node that is stopped or sealed applies this when it has caught up")
     })
 }
 

@@ -29,11 +29,12 @@ pub(super) async fn rotate(dir: Option<PathBuf>, connection: &Connection, output
     let certificate = next.to_pem().0;
     client.set_client_authority(certificate, true).await?;
     let former = directory.install_client_ca(&next)?.display().to_string();
+    directory.operator().write_ca()?;
     output.print(&json!({ "certificate": certificate, "former_file": former }), |out| {
         writeln!(out, "the cluster trusts the new client CA, and `issue-client` and `issue-root` now use it")?;
         writeln!(
             out,
-            "next: refresh your copies of the operator directory, and renew every client certificate and root's"
+            "next: run `conclave operator renew-root`, refresh your copies, and renew every client certificate"
         )?;
         writeln!(out, "then run `conclave cluster client-ca remove {}`", quoted(&former))
     })

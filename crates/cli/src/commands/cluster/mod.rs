@@ -2,6 +2,7 @@
 
 pub(crate) mod args;
 mod certificates;
+pub mod client_ca;
 mod client_ca_rotation;
 mod config;
 mod health;
@@ -102,7 +103,7 @@ pub(crate) fn run(command: ClusterCommand, output: Output, binary: &crate::Binar
             ClusterCommand::Upgrade(command) => upgrade::run(command, output).await,
             ClusterCommand::Certificates { connection } => certificates::show(&connect(&connection)?, output).await,
             ClusterCommand::Authority(command) => certificates::authority(command, output).await,
-            ClusterCommand::ClientCa(command) => certificates::client_ca(command, output).await,
+            ClusterCommand::ClientCa(command) => client_ca::run(command, output).await,
             ClusterCommand::Config(command) => config::run(command, output).await,
             ClusterCommand::RepairTime { connection } => repair_time(&connect(&connection)?, output).await,
             ClusterCommand::Quotas { connection } => quotas(&connect(&connection)?, output).await,

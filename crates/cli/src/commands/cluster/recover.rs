@@ -28,6 +28,10 @@ pub struct RecoverArgs {
     /// account's oldest root certificate binding].
     #[arg(long = "keep-root-certificate", value_name = "URI", requires = "revoke_credentials")]
     pub kept_root_certificates: Vec<String>,
+    /// Client CA that --revoke-credentials keeps (repeatable): the first one in a file, or a fingerprint. All others are
+    /// removed [default: the only one].
+    #[arg(long = "keep-client-ca", value_name = "CA", requires = "revoke_credentials")]
+    pub kept_client_cas: Vec<PathBuf>,
     #[command(flatten)]
     pub unseal: NodeUnsealArgs,
 }

@@ -43,7 +43,7 @@ pub(crate) async fn run(yes: bool, connection: &Connection, output: Output) -> a
         prompt::confirm(&question, "resume")?;
     }
     let is_drill = client.cluster_health().await?.drill;
-    let RotationTrial { tried, failures, rejected, skipped, .. } = client.try_rotations().await?;
+    let RotationTrial { tried, failures, rejected, skipped, withheld, .. } = client.try_rotations().await?;
     if hold.held && rejected.is_empty() {
         client.resume_cluster(hold.epoch, Vec::new()).await?;
     }
@@ -53,7 +53,7 @@ pub(crate) async fn run(yes: bool, connection: &Connection, output: Output) -> a
     let outdated: BTreeSet<_> = rejected.into_iter().collect();
     let unrepaired = unrepaired(&client, &outdated).await?;
     let (rejected, untested) = failures.into_iter().partition(|(secret, _)| outdated.contains(secret));
-    let report = Report { hold, tried, rejected, unrepaired, untested, skipped, is_drill };
+    let report = Report { hold, tried, rejected, unrepaired, untested, skipped, withheld, is_drill };
     output.print(&report.json(), |out| report.write(out))?;
     report.check()
 }
@@ -96,6 +96,8 @@ struct Report {
     untested: Failures,
     /// The secrets that have no built-in rotator.
     skipped: Vec<String>,
+    /// The number of other accounts' secrets, which only root can test.
+    withheld: u64,
     is_drill: bool,
 }
 
@@ -114,11 +116,12 @@ impl Report {
             "unrepaired": list(&self.unrepaired),
             "untested": list(&self.untested),
             "skipped": self.skipped,
+            "withheld": self.withheld,
         })
     }
 
     fn write(&self, out: &mut dyn Write) -> io::Result<()> {
-        let Self { hold, tried, rejected, unrepaired, untested, skipped, is_drill } = self;
+        let Self { hold, tried, rejected, unrepaired, untested, skipped, withheld, is_drill } = self;
         let (deletions, secrets) = (counted(hold.due_count, "deletion"), counted(hold.rotating, "secret"));
         match (hold.held, is_drill) {
             (true, true) => {
@@ -142,6 +145,10 @@ impl Report {
                 out,
                 "skipped {secret}: only a built-in rotator can test it; its owner can run `conclave rotator test ROTATOR ARN`"
             )?;
+        }
+        if *withheld > 0 {
+            let secrets = counted(*withheld, "rotating secret");
+            writeln!(out, "not tested: {secrets} of other accounts. Run the command as root to test and repair them")?;
         }
         let mut repaired = rejected.iter().filter(|(secret, _)| unrepaired.iter().all(|(it, _)| it != secret));
         repaired.try_for_each(|(secret, _)| writeln!(out, "rotated {secret}: its new password works"))
@@ -184,6 +191,7 @@ mod tests {
                 unrepaired,
                 untested: Vec::new(),
                 skipped: Vec::new(),
+                withheld: 0,
                 is_drill: false,
             };
             let mut out = Vec::new();

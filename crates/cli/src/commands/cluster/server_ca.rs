@@ -32,16 +32,12 @@ pub(super) fn prepare(directory: &Authorities, status: &AuthorityStatus, output:
     );
     let pending = directory.publish_server_ca(SystemTime::now())?;
     let operator = directory.operator();
+    let ca = operator.write_ca()?;
     let mut json = authority_json(status);
     json["pending"] = json!(pending);
     json["ca_bundle"] = json!(operator.client_ca());
     output.print(&json, |out| {
-        writeln!(
-            out,
-            "the new server CA is in {} and {}",
-            operator.client_ca().display(),
-            operator.server_ca().display()
-        )?;
+        writeln!(out, "the new server CA is in {} and {}", ca.display(), operator.server_ca().display())?;
         writeln!(out, "the cluster still uses server CA {}", status.number)?;
         writeln!(out, "next: distribute either file to every client, and then run `{FINISH_COMMAND}`")
     })
@@ -74,9 +70,10 @@ pub(super) async fn finish(
     }
     let bundle = match &directory {
         Some(directory) => update_files(directory, &status, former, &certificates)
-            .context("the old server CA was dropped, but client-ca.pem still trusts it")?,
+            .context("the old server CA was dropped, but ca.pem still trusts it")?,
         None => Bundle::Outdated("Run the command again with --dir set to the operator directory"),
     };
+    let ca = directory.as_ref().map(|directory| directory.operator().write_ca()).transpose()?;
     json["ca_bundle"] = match &bundle {
         Bundle::Current(path) => json!(path),
         Bundle::Outdated(_) => json!(null),
@@ -87,10 +84,10 @@ pub(super) async fn finish(
             Bundle::Current(path) => writeln!(
                 out,
                 "next: distribute {} or server-ca.pem to all clients. Stale copies still trust the dropped CA's key",
-                path.display()
+                ca.as_ref().unwrap_or(path).display()
             ),
             Bundle::Outdated(advice) => {
-                writeln!(out, "warning: client-ca.pem may still trust the dropped CA's key. {advice}")
+                writeln!(out, "warning: ca.pem may still trust the dropped CA's key. {advice}")
             }
         }
     })

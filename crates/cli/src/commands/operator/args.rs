@@ -21,6 +21,14 @@ pub(crate) enum OperatorCommand {
     ///
     /// The certificate works with the `conclave` command and the gRPC API.
     IssueRoot(IssueRootArgs),
+    /// Renew root's certificate in the operator directory.
+    ///
+    /// Replaces root.pem and root.key. Needs no running cluster, and also works after the certificate has expired.
+    RenewRoot {
+        /// Operator directory [default: the directory containing the CONCLAVE_CA file].
+        #[arg(long, value_name = "DIR")]
+        dir: Option<PathBuf>,
+    },
     /// Rebuild a lost operator directory from a stopped node and an unseal provider.
     ///
     /// Recovers the node CA, the server CA and root's access key, and generates a new client CA and root certificate. The

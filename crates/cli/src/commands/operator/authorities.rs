@@ -3,7 +3,7 @@
 //! A pending CA is stored next to the current one until the cluster has accepted it, so an interrupted rotation resumes
 //! with the same CA.
 //!
-//! Clients trust either `client-ca.pem` or `server-ca.pem`. Throughout a server CA rotation, both files contain both CAs.
+//! Clients trust `client-ca.pem`, its copy `ca.pem`, or `server-ca.pem`. During a server CA rotation, each has both CAs.
 
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
@@ -162,7 +162,8 @@ impl Authorities {
         if pki::certificates(server_ca)?.iter().any(is_known) {
             return Ok(());
         }
-        append(&self.0.client_ca(), server_ca)
+        append(&self.0.client_ca(), server_ca)?;
+        self.0.write_ca().map(drop)
     }
 
     /// Removes the predecessors of the server CA `current` from both CA files. `former` is the one that the cluster has

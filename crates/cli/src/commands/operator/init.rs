@@ -178,6 +178,7 @@ pub(crate) fn create_cluster_files(staged: &StagedDir, options: InitOptions) -> 
         files::create(&certificate, Access::Public, certificate_pem.as_bytes())?;
         files::create(&key, Access::Private, key_pem.expose_secret().as_bytes())?;
     }
+    dir.write_ca()?;
     files::create(&dir.root_certificate(), Access::Public, root_client.certificate.as_bytes())?;
     files::create(&dir.root_key(), Access::Private, root_client.key.expose_secret().as_bytes())?;
 

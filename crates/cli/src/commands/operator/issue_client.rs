@@ -19,5 +19,6 @@ pub(crate) fn issue_client(operator: &OperatorDir, out: &Path, uri: &str) -> any
     files::private_dir(out)?;
     write_issued(out, "client", &issued)?;
     let servers = files::read_text(&operator.client_ca())?;
+    files::create(&out.join(files::CA_FILE), files::Access::Public, servers.as_bytes())?;
     files::create(&out.join("client-ca.pem"), files::Access::Public, servers.as_bytes())
 }

@@ -401,7 +401,7 @@ pub(crate) fn mark_node_removed(client_ca: &Path, id: NodeId) -> anyhow::Result<
     let Some(dir) = client_ca.parent() else { return Ok(None) };
     let operator = OperatorDir(dir.to_owned());
     let file = operator.issued().join(id.to_string());
-    if operator.client_ca() != client_ca || !operator.env().exists() {
+    if !operator.has_ca_file(client_ca) || !operator.env().exists() {
         return Ok(None);
     }
     if !file.exists() {

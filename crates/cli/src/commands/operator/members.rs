@@ -21,7 +21,7 @@ impl OperatorDir {
     /// Returns the operator directory that contains the trusted CA file, if there is one.
     pub(crate) fn containing(ca: Option<&Path>) -> Option<Self> {
         let operator = Self(ca?.parent()?.to_owned());
-        (Some(&*operator.client_ca()) == ca && operator.cluster().exists()).then_some(operator)
+        (operator.has_ca_file(ca?) && operator.cluster().exists()).then_some(operator)
     }
 
     /// Fails if `client` is connected to a drill or a clone. They accept this directory's credentials, but their
@@ -78,6 +78,8 @@ impl OperatorDir {
                 self.write_record(id, &record)?;
             }
         }
+        // An earlier release did not write this file. The directory may be read-only.
+        let _optional = self.write_ca();
         let has_changed = self.env().exists() && (issued_addresses(self)? != before || env::is_outdated(self));
         if has_changed {
             env::update_endpoints(self)?;

@@ -13,6 +13,7 @@ pub(crate) mod issue_client;
 mod issue_node;
 pub(crate) mod members;
 mod rebuild;
+mod renew_root;
 mod staging;
 
 use std::path::{Path, PathBuf};
@@ -69,6 +70,8 @@ paths! {
     node_ca_key = "node-ca.key";
     /// The client CA. Trusting this file also means trusting the server certificates on the client ports.
     client_ca = "client-ca.pem";
+    /// A copy of `client-ca.pem`, under the name that clients are taught.
+    ca = "ca.pem";
     client_ca_key = "client-ca.key";
     /// The CA for client port certificates. Older directories have none.
     server_ca = "server-ca.pem";
@@ -102,6 +105,17 @@ pub(crate) struct ClusterFile {
 }
 
 impl OperatorDir {
+    /// Brings `ca.pem` up to date. Returns the file to give to clients, which differs if the site has its own `ca.pem`.
+    pub(crate) fn write_ca(&self) -> anyhow::Result<PathBuf> {
+        let is_written = files::write_ca_file(&self.client_ca(), &files::read_text(&self.client_ca())?)?;
+        Ok(if is_written { self.ca() } else { self.client_ca() })
+    }
+
+    /// Returns whether `path` is this directory's CA file, under either name.
+    fn has_ca_file(&self, path: &Path) -> bool {
+        path == self.ca() || path == self.client_ca()
+    }
+
     pub(crate) fn read_cluster(&self) -> anyhow::Result<(ClusterFile, ClusterId)> {
         let text = files::read_text(&self.cluster())?;
         let file: ClusterFile = serde_json::from_str(&text)?;
@@ -243,6 +257,7 @@ pub(crate) fn run(command: OperatorCommand, output: Output, rebuild: Rebuild) ->
                 writeln!(out, "wrote root.pem and root.key for account {} to {}", args.account_id, args.out.display())
             })
         }
+        OperatorCommand::RenewRoot { dir } => renew_root::run(dir, output),
         OperatorCommand::Rebuild(args) => rebuild(&args, output),
         OperatorCommand::Live(command) => super::seal::run(command, output),
     }

@@ -62,6 +62,7 @@ impl RebuiltFiles<'_> {
     /// Writes everything but the keyfile.
     pub fn write(&self, dir: &OperatorDir, client_ca: &CertificateAuthority) -> anyhow::Result<()> {
         write_ca(client_ca, &self.server_trust, &dir.client_ca(), &dir.client_ca_key())?;
+        dir.write_ca()?;
         self.node_ca.map_or(Ok(()), |ca| write_ca(ca, "", &dir.node_ca(), &dir.node_ca_key()))?;
         self.server_ca.map_or(Ok(()), |ca| write_ca(ca, "", &dir.server_ca(), &dir.server_ca_key()))?;
         write_issued(&dir.0, "root", &client_ca.issue_client(self.root_uri, "conclave root", SystemTime::now())?)?;

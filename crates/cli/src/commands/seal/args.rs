@@ -51,7 +51,7 @@ pub(crate) enum LiveCommand {
     /// Starts a new barrier key term, under which all new data is encrypted. Existing sessions remain valid.
     RotateBarrier {
         /// Revoke all sessions in all accounts, and stop older barrier keys from issuing new ones. Use this after a
-        /// copy of the data was stolen.
+        /// copy of the data was stolen. Also compacts the nodes' logs.
         #[arg(long)]
         revoke_sessions: bool,
         #[command(flatten)]

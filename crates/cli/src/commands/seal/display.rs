@@ -35,6 +35,7 @@ pub(super) fn changed(changed: &pb::ChangeKeyringResponse, output: Output) -> an
         "lack_new_providers": changed.lack_new_providers.iter().map(retained_json).collect::<Vec<_>>(),
         "pending_members": changed.pending_members.iter().map(pending_json).collect::<Vec<_>>(),
         "sessions_revoked": changed.sessions_revoked,
+        "uncompacted_members": changed.uncompacted_members.iter().map(pending_json).collect::<Vec<_>>(),
     });
     output.print(&json, |out| {
         writeln!(out, "keyring {}, barrier key term {}", changed.revision, changed.barrier_term)?;
@@ -45,6 +46,12 @@ pub(super) fn changed(changed: &pb::ChangeKeyringResponse, output: Output) -> an
         }
         write_retained_backups(out, changed)
     })?;
+    for pb::PendingMember { id, reason } in &changed.uncompacted_members {
+        warn(&format!(
+            "the log of node {id} may still hold the new barrier key encrypted with the old one: {reason}. If the node \
+             is down, run the command again when it is back"
+        ));
+    }
     for pb::PendingMember { id, reason } in &changed.pending_members {
         warn(&format!(
             "node {id} has not stored the new keyring, because {reason}. It unseals with its old keyring until it has \
@@ -194,6 +201,7 @@ mod tests {
                 lack_new_providers,
                 pending_members: Vec::new(),
                 sessions_revoked: false,
+                uncompacted_members: Vec::new(),
             };
             let mut out = Vec::new();
             write_retained_backups(&mut out, &changed).unwrap();

@@ -359,3 +359,25 @@ async fn uncommitted_tail_of_a_rescued_backup_is_not_taken_for_the_newest() {
         assert!(error.contains("never committed"), "{error}");
     }
 }
+
+#[test]
+fn revoking_credentials_keeps_only_named_client_cas() {
+    let lost = LostCluster::new();
+    let own = fs::read_to_string(lost.operator.client_ca()).unwrap();
+    let other = cli::operator::RebuiltFiles::generate_client_ca().unwrap().to_pem().0.to_owned();
+    let kept = |keyfile: &Path, more: &[&str]| {
+        let args = lost.args(&lost.backup, keyfile, &[&["--revoke-credentials"], more].concat());
+        let mut state = lost.state.clone();
+        let trusted = vec![own.as_str().into(), other.as_str().into()];
+        state.set_client_authorities(state::ClientAuthorities { trusted, ..Default::default() });
+        let (known, named) = client_cas::candidates(&args, &state)?;
+        Revoked::apply(&mut state, &[], known, &named)?;
+        assert_eq!(state.client_authorities().refused.len(), 1, "a survivor's file may contain it");
+        ClientCas::find(&args, &state).map(|found| found.trusted)
+    };
+    let lone_keyfile = lost.path("root.keyfile");
+    assert_eq!(kept(&lost.operator.keyfile(), &[]).unwrap(), own);
+    assert!(kept(&lone_keyfile, &[]).unwrap_err().to_string().contains("--keep-client-ca"));
+    let (fingerprint, _) = net::pki::fingerprints_and_subjects(&other).remove(0);
+    assert_eq!(kept(&lone_keyfile, &["--keep-client-ca", &fingerprint]).unwrap(), other);
+}

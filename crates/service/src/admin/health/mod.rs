@@ -1,6 +1,7 @@
 //! Collects the facts for the health checks, which the `health` crate evaluates.
 
 mod alarms;
+pub(crate) mod client_cas;
 mod expiring;
 mod read_only_access;
 mod rotations;
@@ -93,15 +94,17 @@ impl Service {
         let state = published.state.clone();
         // Jobs are judged by the time that they follow.
         let settled = self.pipeline.clock.settled();
+        let voters = replica.voter_ids();
         let counted = tasks::blocking(move || {
             (
                 alarms::undelivered(&state, settled),
                 rotations::failing(&state, settled),
                 read_only_access::legacy(&state),
+                client_cas::facts(&state, &voters),
             )
         })
         .await;
-        let (alarms, rotations, legacy_read_only) = counted.map_err(|_| ErrorCode::InternalService)?;
+        let (alarms, rotations, legacy_read_only, client_cas) = counted.map_err(|_| ErrorCode::InternalService)?;
         let facts = ClusterFacts {
             now,
             members,
@@ -125,6 +128,8 @@ impl Service {
             review_credentials: expiring::review_credentials(&published.state, self.pipeline.barrier()),
             settings,
             legacy_read_only,
+            client_cas,
+            keyring_bytes: published.state.keyring().map_or(0, |keyring| keyring.sealed.len() + keyring.terms.len()),
             log_time: published.state.time(),
             storage: Some(storage_facts(replica)),
         };

@@ -28,6 +28,7 @@ use types::{ApiError, ErrorCode, KeyId, NodeId, Principal, Timestamp, limits};
 use super::token::{JoinProof, hash};
 use super::use_cases::{describe, invalid, status};
 use crate::UseCases;
+use crate::admin::client_cas;
 use crate::pipeline::audit::{administration_by, of_cluster};
 use crate::pipeline::authorize::Action;
 use crate::pipeline::caller::{Caller, Credential};
@@ -261,7 +262,7 @@ impl Service {
             node_certificate: node.map_err(cannot_issue)?,
             server_certificate: server.map_err(cannot_issue)?,
             node_ca: trusted_authorities(state, AuthorityRole::Node),
-            client_ca: client_ca_bundle(state, self.replica().id())?,
+            client_ca: client_ca_bundle(state, &self.replica().voter_ids())?,
             regions: self.regions().iter().map(|region| region.as_str().to_owned()).collect(),
         })
     }
@@ -317,18 +318,15 @@ fn is_being_revoked(state: &State, node: NodeId) -> bool {
     state.join(node).is_some_and(|join| join.stage == JoinStage::Revoking)
 }
 
-/// Returns the client CAs that `member` trusts, plus the server CAs, which clients on the new node's machine need.
-fn client_ca_bundle(state: &State, member: NodeId) -> Result<String, ApiError> {
-    let unreported = || {
-        ApiError::new(
-            ErrorCode::ServiceUnavailable,
-            "This node has not reported its client CAs yet. Retry in a few seconds.",
-        )
-    };
-    let report = state.certificates_of(member).ok_or_else(unreported)?;
-    let mut trusted: BTreeSet<Arc<str>> = state.client_authorities(report.client_authorities.iter().cloned());
-    // Until the new node has caught up, it cannot see which CAs were removed.
-    trusted.retain(|ca| !state.removed_client_authorities().iter().any(|removed| pki::have_same_key(removed, ca)));
+/// Returns the cluster's client CAs, plus the server CAs, which clients on the new node's machine need.
+fn client_ca_bundle(state: &State, voters: &BTreeSet<NodeId>) -> Result<String, ApiError> {
+    let is_known = state.client_authorities().filled || voters.iter().any(|id| state.certificates_of(*id).is_some());
+    let trusted = client_cas::inherited(state, |id| voters.contains(&id));
+    if !is_known || trusted.is_empty() {
+        let message = "The voters have not reported a common client CA yet. Retry in a few seconds, or add one with \
+                       `conclave cluster client-ca add`.";
+        return Err(ApiError::new(ErrorCode::ServiceUnavailable, message));
+    }
     let servers = pki::certificates(&trusted_authorities(state, AuthorityRole::Server)).unwrap_or_default();
     let servers = servers.iter().map(String::as_str).filter(|ca| !pki::may_sign_clients(ca));
     Ok(trusted.iter().map(|ca| &**ca).chain(servers).collect())

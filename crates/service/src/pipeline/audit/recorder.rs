@@ -237,6 +237,19 @@ impl Recording {
         self.trail.add(Record { details, ..self.node_event("UnfenceNode") })
     }
 
+    /// Records that a CA was added to this node's file, or deleted from it.
+    pub(crate) fn client_ca_file_changed(&self, ca: &str, is_added: bool) -> Ticket {
+        let (fingerprint, subject) = net::pki::fingerprints_and_subjects(ca).pop().unwrap_or_default();
+        let mut record = self.node_event("ChangeClientCaFile");
+        record.resources.push(super::resources::of_cluster("client-ca", Some(fingerprint.clone())));
+        record.details = vec![
+            ("clientCaFingerprint".to_owned(), Value::Text(fingerprint)),
+            ("clientCaSubject".to_owned(), Value::Text(shortened(&subject))),
+            ("added".to_owned(), Value::Bool(is_added)),
+        ];
+        self.trail.add(record)
+    }
+
     /// Records that this node is sealing itself.
     pub(crate) fn sealed(&self) {
         self.node("Seal", None, Vec::new());

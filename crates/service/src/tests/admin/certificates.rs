@@ -7,9 +7,10 @@ use api::cluster::{DropAuthorityInput, ListCertificatesInput, SetAuthorityInput,
 use consensus::{OpenedAuthority, trusted_authorities};
 use net::pki::CertificateAuthority;
 use state::{AuthorityRole, Boots, CertificateNote, Command, DataId, NodeCertificates, NoteCertificates, RegisterBoot};
-use types::{ApiError, ErrorCode, NodeId, Timestamp};
+use types::{ApiError, ErrorCode, NodeId, Timestamp, limits};
 
 use crate::admin::certificates::{DropAuthority, ListCertificates, SetAuthority, SetClientAuthority};
+use crate::admin::{client_cas, health};
 use crate::tests::support::world::{START, World, bytes, text};
 
 const NODE: NodeId = NodeId(3);
@@ -48,7 +49,7 @@ fn report(world: &World, signer: &CertificateAuthority, number: u32, clients: &C
         client_authorities: vec![pem(clients).into()],
         clients: Vec::new(),
     };
-    world.cluster.lock().commit(Command::NoteCertificates(NoteCertificates { certificates })).unwrap();
+    world.cluster.lock().commit(Command::NoteCertificates(NoteCertificates::new(certificates))).unwrap();
 }
 
 async fn set(world: &World, authority: &CertificateAuthority) -> Result<(), ApiError> {
@@ -108,6 +109,64 @@ async fn client_ca_is_required_and_separate() {
     set_client(&world, &new, true).await.unwrap();
     set_client(&world, &old, false).await.unwrap();
     is_refused(set_client(&world, &new, false).await, "Node 3 would no longer trust any client CA");
+}
+
+/// Reports a node's file, and offers `adopted` for the list.
+fn report_file(world: &World, node: u64, file: &[&str], adopted: &[&str]) {
+    let owned = |cas: &[&str]| cas.iter().map(|ca| (*ca).into()).collect();
+    let template = NodeCertificates::clone(world.state().certificates_of(NODE).unwrap());
+    let certificates = NodeCertificates { node: NodeId(node), client_authorities: owned(file), ..template };
+    let report = NoteCertificates { certificates, adopted_client_cas: owned(adopted) };
+    world.cluster.lock().commit(Command::NoteCertificates(report)).unwrap();
+}
+
+#[test]
+fn files_reach_new_nodes_only_by_majority_and_until_the_list_is_filled() {
+    let world = world();
+    let [own, planted] = ["own", "planted"].map(authority);
+    let voters = [1, 2, 3].map(NodeId).into();
+    let inherited = || client_cas::inherited(&world.state(), |id| id <= NODE).concat();
+    let unlisted = || health::client_cas::facts(&world.state(), &voters).unlisted.len();
+    report(&world, &own, 0, &own);
+    report_file(&world, 2, &[pem(&own)], &[]);
+    // Nodes 4 and 5 are standbys.
+    for node in [1, 4, 5] {
+        report_file(&world, node, &[pem(&own), pem(&planted)], &[]);
+    }
+    assert_eq!((inherited().as_str(), unlisted()), (pem(&own), 3));
+    report_file(&world, 2, &[pem(&planted)], &[pem(&own)]);
+    report_file(&world, 3, &[&own.restricted_to_clients().unwrap()], &[]);
+    assert_eq!((inherited().as_str(), unlisted()), (pem(&own), 4));
+}
+
+#[tokio::test]
+async fn removals_always_fit_and_last_while_a_file_has_the_ca() {
+    let world = world();
+    let own = authority("own");
+    let planted: Vec<_> = (0..=limits::CLIENT_CAS).map(|_| authority("planted")).collect();
+    let variants: Vec<_> = planted.iter().map(|ca| ca.restricted_to_clients().unwrap()).collect();
+    report(&world, &own, 0, &own);
+    report_file(&world, 1, &variants.iter().map(String::as_str).collect::<Vec<_>>(), &[pem(&own)]);
+    for ca in planted.into_iter().chain((0..2 * limits::CLIENT_CAS).map(|_| authority("never trusted"))) {
+        set_client(&world, &ca, false).await.unwrap();
+    }
+    assert_eq!(client_cas::trusted(&world.state()).len(), 1);
+    assert_eq!(world.state().client_authorities().refused.len(), variants.len() + limits::CLIENT_CAS);
+
+    let again = SetClientAuthorityInput { certificate: text(&variants[0]), trusted: Some(true) };
+    world.write::<SetClientAuthority>(again).await.unwrap();
+    assert_eq!(client_cas::listed(&world.state()).len(), 2, "another certificate of a removed CA restores it");
+}
+
+#[tokio::test]
+async fn only_a_generated_successor_counts_as_a_rotation() {
+    let world = world();
+    let [first, site, next] = ["conclave client CA", "Example Corp", "conclave client CA 2027"].map(authority);
+    report(&world, &first, 0, &first);
+    for (ca, trusted, expected) in [(&site, true, false), (&next, true, true), (&first, false, false)] {
+        set_client(&world, ca, trusted).await.unwrap();
+        assert_eq!(health::client_cas::facts(&world.state(), &[NODE].into()).has_predecessor, expected);
+    }
 }
 
 #[tokio::test]

@@ -73,7 +73,7 @@ fn previous_ca_is_trusted_until_dropped() {
     assert!(refused(&drop(&mut node, 2)).1.starts_with("Node 3 has no certificate of the new node authority yet"));
     let mut renewed = certificates(3);
     renewed.peer.authority = 2;
-    node.run(Command::NoteCertificates(NoteCertificates { certificates: renewed })).unwrap();
+    node.run(Command::NoteCertificates(NoteCertificates::new(renewed))).unwrap();
     drop(&mut node, 2).unwrap();
     assert_eq!(former(&node), None);
     set(&mut node, vec![new(3)]).unwrap();
@@ -110,7 +110,7 @@ fn ca_key_is_resealed() {
 fn downgrade_drops_only_initial_cas_and_reports() {
     let mut node = node();
     set(&mut node, vec![new(1)]).unwrap();
-    node.run(Command::NoteCertificates(NoteCertificates { certificates: certificates(3) })).unwrap();
+    node.run(Command::NoteCertificates(NoteCertificates::new(certificates(3)))).unwrap();
     downgrade(&mut node).unwrap();
     assert!(node.state.authority(ROLE).is_none() && node.state.certificates_of(NodeId(3)).is_none());
 
@@ -127,18 +127,15 @@ fn removed_client_ca_is_untrusted_everywhere() {
     let mut node = node();
     let change = |node: &mut Node, certificate: &str, trusted| {
         let certificate = certificate.into();
-        node.run(Command::ChangeClientAuthority(ChangeClientAuthority { certificate, trusted }))
+        node.run(Command::ChangeClientAuthority(ChangeClientAuthority { certificate, trusted, forgotten: Vec::new() }))
     };
-    let trusted = |node: &Node| {
-        let own = [Arc::from("own")];
-        node.state.client_authorities(own).iter().map(|it| it.to_string()).collect::<Vec<_>>().join(" ")
-    };
-    assert_eq!(trusted(&node), "own");
+    let trusted = |node: &Node| node.state.client_authorities().trusted.join(" ");
     change(&mut node, "new", true).unwrap();
     let before = node.state.clone();
     change(&mut node, "own", false).unwrap();
     assert!(!node.state.is_authorization_unchanged(&before), "members are notified immediately");
     assert_eq!(trusted(&node), "new");
+    assert_eq!(node.state.client_authorities().refused.join(" "), "own");
     assert!(refused(&downgrade(&mut node)).1.contains("client authorities"));
     change(&mut node, "own", true).unwrap();
     assert_eq!(trusted(&node), "new own");
@@ -149,10 +146,30 @@ fn removed_client_ca_is_untrusted_everywhere() {
 }
 
 #[test]
+fn client_cas_are_adopted_once_and_survive_a_downgrade() {
+    let mut node = node();
+    let set_level = |from, to| Command::SetLevel(SetLevel { from: Level(from), to: Level(to), held: false });
+    let adopt = |cas: &str| {
+        let adopted_client_cas = cas.split(' ').map(Into::into).collect();
+        Command::NoteCertificates(NoteCertificates { certificates: certificates(3), adopted_client_cas })
+    };
+    for level in 2..6 {
+        node.run(adopt("early")).unwrap_err();
+        node.run(set_level(level, level + 1)).unwrap();
+    }
+    node.run(adopt("own other")).unwrap();
+    node.run(adopt("late")).unwrap();
+    assert_eq!(node.state.client_authorities().adopted.join(" "), "own other");
+    node.run(set_level(6, 5)).unwrap();
+    let expected = state::ClientAuthorities { trusted: vec!["other".into()], ..Default::default() };
+    assert_eq!(*node.state.client_authorities(), expected);
+}
+
+#[test]
 fn removed_member_certificates_are_dropped() {
     let mut node = node();
     for id in [3, 4] {
-        node.run(Command::NoteCertificates(NoteCertificates { certificates: certificates(id) })).unwrap();
+        node.run(Command::NoteCertificates(NoteCertificates::new(certificates(id)))).unwrap();
     }
     node.state.retain_certificates(|id| id == NodeId(4));
     assert_eq!(node.state.node_certificates().map(|it| it.node).collect::<Vec<_>>(), [NodeId(4)]);
@@ -162,7 +179,7 @@ fn removed_member_certificates_are_dropped() {
 fn host_names_exist_only_from_level_4() {
     let mut node = Node::at_level(Level(4));
     let named = NodeCertificates { hosts: vec!["secrets.example.com".into()], ..certificates(3) };
-    let report = Command::NoteCertificates(NoteCertificates { certificates: named });
+    let report = Command::NoteCertificates(NoteCertificates::new(named));
     node.run(report.clone()).unwrap();
     node.run(Command::SetLevel(SetLevel { from: Level(4), to: Level(3), held: false })).unwrap();
     assert_eq!(**node.state.certificates_of(NodeId(3)).unwrap(), certificates(3));

@@ -32,6 +32,10 @@ fn authority() -> impl Strategy<Value = Authority> {
     )
 }
 
+fn texts() -> impl Strategy<Value = Vec<Arc<str>>> {
+    vec(some_text(), 0..3)
+}
+
 fn note() -> impl Strategy<Value = CertificateNote> {
     (timestamp(), option::of(timestamp()), any::<u32>(), some_text())
         .prop_map(|(ends, renews, authority, path)| CertificateNote { ends, renews, authority, path })
@@ -58,9 +62,11 @@ pub(super) fn command() -> impl Strategy<Value = Command> {
     prop_oneof![
         vec(new_authority(), 0..3).prop_map(|authorities| Command::SetAuthorities(SetAuthorities { authorities })),
         (role(), any::<u32>()).prop_map(|(role, number)| Command::DropAuthority(DropAuthority { role, number })),
-        certificates().prop_map(|certificates| Command::NoteCertificates(NoteCertificates { certificates })),
-        (some_text(), any::<bool>()).prop_map(|(certificate, trusted)| {
-            Command::ChangeClientAuthority(ChangeClientAuthority { certificate, trusted })
+        (certificates(), texts()).prop_map(|(certificates, adopted_client_cas)| {
+            Command::NoteCertificates(NoteCertificates { certificates, adopted_client_cas })
+        }),
+        (some_text(), any::<bool>(), texts()).prop_map(|(certificate, trusted, forgotten)| {
+            Command::ChangeClientAuthority(ChangeClientAuthority { certificate, trusted, forgotten })
         }),
     ]
 }
@@ -75,8 +81,8 @@ pub(super) fn record() -> impl Strategy<Value = (RecordKey, Record)> {
             let id = certificates.node.0;
             (key(RecordKind::NodeCertificates, id), Record::NodeCertificates(Arc::new(certificates)))
         }),
-        (vec(some_text(), 0..3), vec(some_text(), 0..3)).prop_map(move |(trusted, refused)| {
-            let authorities = ClientAuthorities { trusted, refused };
+        (texts(), texts(), texts(), any::<bool>()).prop_map(move |(trusted, refused, adopted, filled)| {
+            let authorities = ClientAuthorities { trusted, refused, adopted, filled };
             (key(RecordKind::ClientAuthorities, 0), Record::ClientAuthorities(Arc::new(authorities)))
         }),
     ]
