@@ -10,6 +10,6 @@ scrape_configs:
   - job_name: conclave
     scheme: https
     tls_config:
-      ca_file: client-ca.pem
+      ca_file: ca.pem
     static_configs:
       - targets: [node1.example.com:7400, node2.example.com:7400, node3.example.com:7400]

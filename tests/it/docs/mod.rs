@@ -80,7 +80,7 @@ fn every_page_with_commands_is_run_or_excluded() {
 fn follow_operator_login(cluster: &Cluster) {
     let home = tempfile::tempdir().unwrap();
     let as_root = format!(". {}/env; echo 'correct horse' |", cluster.dir().display());
-    let as_operator = "cp $CONCLAVE_CA client-ca.pem; nodes=$CONCLAVE_ENDPOINTS; unset ${!CONCLAVE_@} ${!AWS_@}; \
+    let as_operator = "cp $CONCLAVE_CA ca.pem; nodes=$CONCLAVE_ENDPOINTS; unset ${!CONCLAVE_@} ${!AWS_@}; \
                        echo 'correct horse' |";
     follow("deploy/docs/getting-started/install.md", &["5. Create an operator login"], bash(home.path()), |command| {
         command

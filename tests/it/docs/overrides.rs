@@ -219,7 +219,7 @@ pub(super) const GUIDE: &[Page] = &[
                     "conclave iam create-user olga",
                     "conclave iam attach-user-policy olga ConclaveOperator",
                     "conclave iam create-login-profile olga",
-                    "conclave login --cluster prod --user olga --ca client-ca.pem \
+                    "conclave login --cluster prod --user olga --ca ca.pem \
                      --endpoints node1.example.com:7400,node2.example.com:7400,node3.example.com:7400",
                     "conclave cluster status",
                 ],
@@ -244,7 +244,7 @@ pub(super) const GUIDE: &[Page] = &[
                 "apt install ./conclave_*.deb",
                 "runuser -u conclave -- conclave server --config /etc/conclave/conclave.toml --check",
                 "systemctl restart conclave",
-                "until curl -fsS --cacert /etc/conclave/tls/client-ca.pem https://node2.example.com:7400/readyz; \
+                "until curl -fsS --cacert /etc/conclave/tls/ca.pem https://node2.example.com:7400/readyz; \
                  do sleep 1; done",
             ],
         }],

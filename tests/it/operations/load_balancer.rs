@@ -122,7 +122,7 @@ impl Proxy {
             .replace("0.0.0.0:7402", &console)
             .replace("10.0.0.9", PROXY_SOURCE)
             .replace("/usr/lib", root.join("usr/lib").to_str().unwrap())
-            .replace("/etc/haproxy/client-ca.pem", cluster.variable("CONCLAVE_CA").unwrap());
+            .replace("/etc/haproxy/ca.pem", cluster.variable("CONCLAVE_CA").unwrap());
         let nodes: Vec<Value> = serde_json::from_slice(&fs::read(cluster.dir().join("nodes.json")).unwrap()).unwrap();
         for node in nodes {
             for (port, key) in [(7400, "client_addr"), (7402, "console_addr")] {

@@ -137,7 +137,7 @@ impl Prometheus {
         assert!(!config.contains("example.com"), "{config}");
         fs::write(home.join("prometheus.yml"), config).unwrap();
         fs::write(home.join("rules.yml"), file("rules.yml")).unwrap();
-        fs::copy(cluster.variable("CONCLAVE_CA").unwrap(), home.join("client-ca.pem")).unwrap();
+        fs::copy(cluster.variable("CONCLAVE_CA").unwrap(), home.join("ca.pem")).unwrap();
         let server = program("prometheus", home).args(["--config.file=prometheus.yml", "--storage.tsdb.path=data"]);
         let server = Running::start(&server.args(["--web.listen-address", &address]), home);
         let promtool = program("promtool", home).args(["query", "instant", &format!("http://{address}")]);

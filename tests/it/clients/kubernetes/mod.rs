@@ -114,14 +114,12 @@ fn run_pod(site: &Site<'_>) -> String {
         "--namespace",
         "shop",
         "-o",
-        r"jsonpath={.data.client-ca\.pem}",
+        r"jsonpath={.data.ca\.pem}",
     ]);
 
     let root = tempfile::tempdir().unwrap();
     let inside = |path: &str| root.path().join(path.trim_start_matches('/'));
-    for (path, content) in
-        [("/var/run/secrets/conclave/token", site.token("west")), ("/etc/conclave/client-ca.pem", ca)]
-    {
+    for (path, content) in [("/var/run/secrets/conclave/token", site.token("west")), ("/etc/conclave/ca.pem", ca)] {
         fs::create_dir_all(inside(path).parent().unwrap()).unwrap();
         fs::write(inside(path), content).unwrap();
     }

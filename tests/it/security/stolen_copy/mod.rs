@@ -2,6 +2,7 @@
 //! from [`SecretMaterial::ALL`], and the expected results from the manual's table.
 
 mod copy;
+mod planted;
 mod production;
 
 use std::fs;
@@ -12,6 +13,7 @@ use testkit::provision::source_root;
 use testkit::{WAIT_TIMEOUT, until_async};
 
 use self::copy::StolenCopy;
+use self::planted::FormerRoot;
 use self::production::Production;
 
 static MANUAL: LazyLock<String> =
@@ -83,6 +85,10 @@ async fn old_backup_works_only_until_the_procedure() {
         let ended = SecretMaterial::ALL.iter().filter(|material| documented(**material).step == Some(step_of(remedy)));
         for &material in ended.clone() {
             assert!(copy.works(material).await, "{material:?} before {remedy:?}");
+        }
+        // Nothing that the earlier steps do prevents root from planting trust.
+        if remedy == Remedy::ReplaceCredentials {
+            FormerRoot::new(&production).check_every_row();
         }
         production.apply(remedy).await;
         if remedy == Remedy::RotateCas {

@@ -46,8 +46,9 @@ impl Production {
             Remedy::ReplaceProviders => self.replace_keyfile(),
             Remedy::RotateKeyring => {
                 self.run("operator rotate-root");
+                let segments = self.cluster.node(1).unwrap().log_segments().unwrap();
                 assert_eq!(self.run("operator rotate-barrier --revoke-sessions")["sessions_revoked"], true);
-                self.run(&format!("key shred-status {} --compact", self.key_id("alias/encryption")));
+                assert!(!segments.iter().any(|segment| segment.exists()), "the log was not compacted");
             }
             Remedy::RotateCas => {
                 for role in ["node", "server", "server --drop"] {
@@ -107,11 +108,11 @@ impl Production {
         self.run_with(line, "")
     }
 
-    fn run_with(&self, line: &str, input: &str) -> Value {
+    pub(super) fn run_with(&self, line: &str, input: &str) -> Value {
         self.command(line).stdin(input).run().unwrap().json().unwrap()
     }
 
-    fn command(&self, line: &str) -> Program {
+    pub(super) fn command(&self, line: &str) -> Program {
         self.cluster.conclave(line.split(' ')).args(["--output", "json"])
     }
 
@@ -120,13 +121,13 @@ impl Production {
     }
 
     /// Writes a private file and returns its path.
-    fn file(&self, contents: &str) -> String {
+    pub(super) fn file(&self, contents: &str) -> String {
         let (_, path) = tempfile::NamedTempFile::new_in(self.cluster.dir()).unwrap().keep().unwrap();
         fs::write(&path, contents).unwrap();
         path.display().to_string()
     }
 
-    fn key_id(&self, alias: &str) -> String {
+    pub(super) fn key_id(&self, alias: &str) -> String {
         text(&self.run(&format!("key describe {alias}"))["KeyMetadata"]["KeyId"]).to_owned()
     }
 
