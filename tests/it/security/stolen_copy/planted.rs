@@ -210,7 +210,7 @@ impl<'a> FormerRoot<'a> {
             "Rotators" => (format!("rotator create planted --lambda-url {url}"), url, "planted"),
             "Subscriptions" => (format!("alarm subscribe planted {url}"), url, ""),
             "Audit sinks and other settings" => {
-                (format!("cluster config set audit.file.path={dir}/audit"), dir, "audit.file.path")
+                (format!("cluster config set audit.file.path={dir}/audit.log"), dir, "audit.file.path")
             }
             "Backup destinations" => (format!("backup schedule set --every 12h --to {dir}"), dir, ""),
             _ => panic!("no test plants {name}"),
