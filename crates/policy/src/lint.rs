@@ -221,7 +221,9 @@ fn check_resources(findings: &mut Findings, statement: &Statement) {
              resources instead.";
         findings.add(SecurityWarning, "ALLOW_WITH_NOT_RESOURCE", message);
     }
-    for pattern in patterns {
+    // Beside the pattern for a secret, its ARN without a suffix covers the requests that are made before it exists.
+    let covered: BTreeSet<_> = patterns.iter().filter_map(|pattern| pattern.text.strip_suffix(SUFFIX)).collect();
+    for pattern in patterns.iter().filter(|pattern| pattern.text.ends_with('*') || !covered.contains(&*pattern.text)) {
         check_resource(findings, &pattern.text);
     }
     if let (Actions::Are(actions), false) = (&statement.actions, patterns.iter().any(|pattern| pattern.text == "*")) {
