@@ -142,7 +142,7 @@ async fn other_accounts(
                     let allowed =
                         |action: &Action| cross_account_conditions(ctx, *action, (&object, &policy), (owner, &arn));
                     if let Some(access) = actions(level).iter().find_map(allowed) {
-                        let reach = Reach { access, is_partial: path.is_folder() };
+                        let reach = Reach { access, is_partial: path.is_folder(), example: None };
                         entries.insert((name.clone(), level.name()), Entry { name: name.clone(), level, reach });
                     }
                 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use policy::Context;
 use state::{LoadedPolicy, PrincipalPolicies, Secret};
-use types::{ApiError, ErrorCode, IamPath, Namespace, Principal, SessionName, UserName, UserPrincipal};
+use types::{ApiError, ErrorCode, IamPath, Namespace, Principal, SecretName, SessionName, UserName, UserPrincipal};
 
 use super::document::AccessLevel;
 use super::identity::Identity;
@@ -15,7 +15,7 @@ use super::path::SecretPath;
 use crate::pipeline::RequestContext;
 use crate::pipeline::authorize::access_analysis::{AccessConditions, Analysis};
 use crate::pipeline::authorize::object::secret_arn;
-use crate::pipeline::authorize::{Action, Object, SecretObject};
+use crate::pipeline::authorize::{Action, Object, RoleObject, SecretObject};
 use crate::pipeline::budget::budget_exceeded;
 
 /// Cost of preparing the analysis of one secret.
@@ -64,6 +64,8 @@ pub(super) struct Reach {
     pub(super) access: AccessConditions,
     /// True if it is limited to some of a folder's secrets.
     pub(super) is_partial: bool,
+    /// One of those secrets, if any exists.
+    pub(super) example: Option<SecretName>,
 }
 
 /// An identity with its policies loaded.
@@ -106,7 +108,7 @@ impl<'v> Holder<'v> {
         for action in actions(level) {
             for scope in scopes {
                 if let Some(access) = self.analyze(ctx, scope, *action, &scope.whole()).await? {
-                    return Ok(Some(Reach { access, is_partial: false }));
+                    return Ok(Some(Reach { access, is_partial: false, example: None }));
                 }
             }
         }
@@ -114,13 +116,33 @@ impl<'v> Holder<'v> {
             for scope in scopes {
                 for object in self.candidates(ctx, scope, *action)? {
                     if let Some(access) = self.analyze(ctx, scope, *action, &object).await? {
-                        return Ok(Some(Reach { access, is_partial: true }));
+                        let example = match object {
+                            Object::Secret(SecretObject { secret, .. }) => secret.map(|secret| secret.name.clone()),
+                            _ => None,
+                        };
+                        return Ok(Some(Reach { access, is_partial: true, example }));
                     }
                 }
                 ctx.work.yield_if_needed().await?;
             }
         }
         Ok(None)
+    }
+
+    /// Returns the roles of the account that the identity may assume directly.
+    pub(super) async fn assumable_roles(&self, caller: &RequestContext<'_>) -> Result<Vec<Identity>, ApiError> {
+        let ctx = caller.as_principal(self.principal.clone(), &caller.namespace);
+        let analysis = Analysis { ctx: &ctx, policies: &self.policies };
+        let mut assumable = Vec::new();
+        for role in Vec::from_iter(ctx.state().roles(ctx.namespace.account, None)) {
+            let object = Object::Role(RoleObject { arn: role.arn().into(), role: Some(role) });
+            if analysis.on(Action::AssumeRole, &object).is_some() && self.principal.unique_id() != Some(role.id) {
+                assumable.extend(Identity::with_id(ctx.state(), role.id));
+            }
+            ctx.work.steps.take(STEPS_PER_ANALYSIS);
+            ctx.work.yield_if_needed().await?;
+        }
+        Ok(assumable)
     }
 
     async fn analyze(

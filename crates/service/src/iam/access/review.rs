@@ -23,19 +23,19 @@ pub(super) async fn after_grant(
     level: AccessLevel,
 ) -> Result<Vec<String>, ApiError> {
     let holder = Holder::of(identity, ctx)?;
-    let may_list = must_be_allowed(ctx, Action::ListSecrets, &Object::Any, None).is_ok();
     let mut warnings = Vec::new();
     for path in paths {
         let scopes = Scope::in_all_regions(path, ctx);
-        if may_list && !path.is_folder() && scopes.iter().all(|scope| scope.secrets.is_empty()) {
-            warnings.push(format!("No secret is named {path} yet. If you meant the folder, grant {path}/ instead."));
+        if scopes.iter().all(|scope| scope.secrets.is_empty()) && may_list(ctx) {
+            let advice = if path.is_folder() { "" } else { " For a folder, add a trailing slash." };
+            warnings.push(format!("No secret matches {path} yet.{advice}"));
         }
         warnings.extend(Obstacles::find(ctx, &holder, &scopes, level).await?.describe(identity, path));
         if level == AccessLevel::Read
             && let Some(reach) = holder.reach(ctx, &scopes, AccessLevel::Write).await?
             && !reach.is_partial
         {
-            let also = describe(&reach, AccessLevel::Write, path);
+            let also = describe(&reach, AccessLevel::Write, path, ctx);
             warnings.push(format!("A grant never reduces access, and {identity} also has {also}."));
         }
     }
@@ -49,22 +49,40 @@ pub(super) async fn after_revocation(
     paths: &BTreeSet<SecretPath>,
 ) -> Result<Vec<String>, ApiError> {
     let holder = Holder::of(identity, ctx)?;
+    let roles = holder.assumable_roles(ctx).await?;
     let mut warnings = Vec::new();
     for path in paths {
         let scopes = Scope::in_all_regions(path, ctx);
         for level in AccessLevel::ALL {
             if let Some(reach) = holder.reach(ctx, &scopes, level).await? {
-                warnings.push(format!("{identity} still has {}.", describe(&reach, level, path)));
+                warnings.push(format!("{identity} still has {}.", describe(&reach, level, path, ctx)));
+                continue;
+            }
+            for role in &roles {
+                if let Some(reach) = Holder::of(role, ctx)?.reach(ctx, &scopes, level).await? {
+                    let access = describe(&reach, level, path, ctx);
+                    warnings.push(format!("{identity} can still assume {role}, which has {access}."));
+                    break;
+                }
             }
         }
     }
     Ok(warnings)
 }
 
-fn describe(reach: &Reach, level: AccessLevel, path: &SecretPath) -> String {
-    let extent = if reach.is_partial { "part of " } else { "" };
+/// Returns whether warnings may reveal which secrets exist.
+fn may_list(ctx: &RequestContext<'_>) -> bool {
+    must_be_allowed(ctx, Action::ListSecrets, &Object::Any, None).is_ok()
+}
+
+fn describe(reach: &Reach, level: AccessLevel, path: &SecretPath, ctx: &RequestContext<'_>) -> String {
+    let extent = match &reach.example {
+        Some(name) if may_list(ctx) => format!("part of {path}, such as {},", name.as_str()),
+        _ if reach.is_partial => format!("part of {path}"),
+        _ => path.to_string(),
+    };
     let conditional = if reach.access.conditions.is_empty() { "" } else { "conditional " };
-    format!("{conditional}{} access to {extent}{path} through {}", level.name(), reach.access.reason)
+    format!("{conditional}{} access to {extent} through {}", level.name(), reach.access.reason)
 }
 
 /// What keeps an identity from using the existing secrets at a granted path.

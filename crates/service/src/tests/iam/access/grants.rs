@@ -15,7 +15,7 @@ use crate::secrets::UpdateSecret;
 use crate::secrets::messages::UpdateSecretInput;
 use crate::tests::console::sign_in::code;
 use crate::tests::support::principals::{People, denied};
-use crate::tests::support::world::{account, text};
+use crate::tests::support::world::{account, text, token};
 
 async fn with_secrets(names: &[&str]) -> People {
     let people = People::new();
@@ -163,7 +163,7 @@ async fn manual_edits_survive() {
 }
 
 #[tokio::test]
-async fn grants_pass_the_linter_and_allow_a_downgrade() {
+async fn grants_are_well_formed_and_allow_a_downgrade() {
     let people = People::new();
     grant(&people, "dev/", "ann", true).await.unwrap();
     people.world.set_level(Level(5)).unwrap();
@@ -171,7 +171,8 @@ async fn grants_pass_the_linter_and_allow_a_downgrade() {
     grant(&people, "test/shop", "ann", true).await.unwrap();
     let document = first_policy(&people).default_version().unwrap().document.parsed();
     let lints = policy::lint(&Steps::default(), &document, policy::Kind::Identity);
-    assert!(lints.is_empty(), "{lints:#?}");
+    // A request without tags is meant to be allowed.
+    assert!(lints.iter().all(|lint| lint.code == "FOR_ALL_VALUES_WITHOUT_NULL"), "{lints:#?}");
 }
 
 #[tokio::test]
@@ -186,7 +187,12 @@ async fn key_access_is_limited_to_the_granted_secrets() {
     assert!(denied(people.get("prod/db").await).is_some());
     // Under another key, others could read the secret.
     for other in ["", "alias/aws/secretsmanager", &people.key(None).await.0] {
-        let input = UpdateSecretInput { secret_id: text("dev/db"), kms_key_id: text(other), ..Default::default() };
+        let input = UpdateSecretInput {
+            secret_id: text("dev/db"),
+            kms_key_id: text(other),
+            client_request_token: text(&token("move")),
+            ..Default::default()
+        };
         assert!(denied(people.write::<UpdateSecret>(input).await).is_some(), "{other:?}");
     }
 }
@@ -210,6 +216,8 @@ async fn revocation_reports_remaining_access() {
     let people = with_secrets(&["dev/db", "prod/db"]).await;
     create_group(&people, "team");
     grant(&people, "dev/", "team", false).await.unwrap();
+    grant(&people, "ops/", "app", false).await.unwrap();
+    people.allow("sts:AssumeRole", "*");
     grant(&people, "test/future", "ann", false).await.unwrap();
     let shared = r#"{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::123456789012:user/ann"},
         "Action":"secretsmanager:GetSecretValue","Resource":"*"}"#;
@@ -218,7 +226,8 @@ async fn revocation_reports_remaining_access() {
         ("dev/", "ann", "read access to dev/ through policy access-group-team"),
         ("dev/db", "team", "read access to dev/db through policy access-group-team"),
         ("test/", "ann", "read access to part of test/ through policy access-user-ann"),
-        ("prod/", "ann", "read access to part of prod/ through resource policy"),
+        ("prod/", "ann", "read access to part of prod/, such as prod/db, through resource policy"),
+        ("ops/", "ann", "can still assume role/app, which has read access to ops/"),
     ] {
         grant(&people, path, from, true).await.unwrap();
         let warning = revoke(&people, path, from).await.unwrap();

@@ -1,7 +1,8 @@
 //! Removing an identity.
 
 use api::access::RemoveIdentityInput;
-use types::{ApiError, ErrorCode};
+use state::{IdentityChange, Owner};
+use types::{AccessKeyId, ApiError, ErrorCode};
 
 use super::{create_group, grant};
 use crate::iam::BindCertificate;
@@ -9,12 +10,23 @@ use crate::iam::messages::BindCertificateInput;
 use crate::pipeline::caller::Caller;
 use crate::tests::console::sign_in::code;
 use crate::tests::sts::ancestors::{assume, create_role, is_valid, try_assume};
-use crate::tests::support::principals::{People, denied, put};
-use crate::tests::support::world::{Replication, account, text};
+use crate::tests::support::principals::{People, USER_KEY, USER_SECRET, denied, put};
+use crate::tests::support::world::{Replication, account, caller, seal_named_key, signed, text};
 
 async fn remove(people: &People, caller: &Caller, name: &str) -> Result<(), ApiError> {
     let input = RemoveIdentityInput { identity_name: text(name), dry_run: None };
     people.world.pipeline.remove_identity(caller, input).await.map(drop)
+}
+
+/// The fixture's own access key ID is too short for DeleteAccessKey.
+fn with_deletable_key() -> People {
+    const KEY: &str = "AKIAUSERUSERUSERUSER";
+    let people = People { ann: caller(signed(KEY, USER_SECRET), "us-east-1"), ..People::new() };
+    people.change(IdentityChange::DeleteAccessKey(AccessKeyId::parse(USER_KEY).unwrap())).unwrap();
+    let id = AccessKeyId::parse(KEY).unwrap();
+    let secret = seal_named_key(&people.world.barrier, KEY, USER_SECRET);
+    people.change(IdentityChange::CreateAccessKey { owner: Owner::User(people.user), id, secret }).unwrap();
+    people
 }
 
 #[tokio::test]
@@ -30,7 +42,7 @@ async fn removal_can_be_interrupted_at_every_step() {
 
 /// Removes the user or the first role of a chain of sessions, and loses the quorum after some calls.
 async fn is_interrupted_after(completed_calls: usize, name: &str) -> bool {
-    let people = People::new();
+    let people = with_deletable_key();
     let world = &people.world;
     let [role, _] = ["first", "second"].map(|name| create_role(&people, name));
     world.create("prod/db", Some("v")).await.unwrap();
