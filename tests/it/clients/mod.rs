@@ -1,5 +1,6 @@
 //! Conclave's own clients, and unmodified third-party tools.
 
+mod access;
 mod agent;
 mod alarm;
 mod ansible;
@@ -13,6 +14,7 @@ mod edit;
 mod expiry;
 mod failover;
 mod go_library;
+mod grants;
 mod import;
 mod interop;
 mod kms_tools;

@@ -50,8 +50,8 @@ pub(crate) enum AccessCommand {
     },
     /// Revoke all sessions of a person, service or group, delete it, and list the secrets to change.
     ///
-    /// The list has the secrets that the identity has read and that have not changed since. The command can be
-    /// interrupted and repeated, also to see that list again.
+    /// The list has the secrets that the identity has read or written and that have not changed since. The command
+    /// can be interrupted and repeated, also to see that list again.
     Remove {
         /// User, group or role. If the name is ambiguous, write user/NAME, group/NAME or role/NAME.
         name: String,

@@ -7,6 +7,7 @@ use client::access::{
     GrantAccessRequest, ListAccessGrantsRequest, ListPathAccessRequest, PathAccess, RevokeAccessRequest,
 };
 use serde_json::json;
+use types::ErrorCode;
 
 use crate::output::{Output, Table, note, stdio, warn};
 
@@ -52,7 +53,8 @@ pub(super) async fn revoke(
         json!({ "identity": identity, "revoked": revoked, "unchanged": unchanged, "warnings": response.warnings });
     output.print(&json, |out| revoked.iter().try_for_each(|path| writeln!(out, "Revoked {path} from {identity}")))?;
     for path in unchanged {
-        warn(&format!("{identity} has no grant of exactly {path} to revoke. `conclave access list` shows the grants"));
+        let advice = if path.ends_with('/') { "" } else { " For a folder, add a trailing slash." };
+        warn(&format!("{identity} has no grant of exactly {path} to revoke.{advice} See `conclave access list`"));
     }
     response.warnings.iter().for_each(|warning| warn(warning));
     Ok(())
@@ -95,6 +97,10 @@ pub(super) async fn list(client: &Client, output: Output) -> anyhow::Result<()> 
 
 pub(super) async fn list_path(client: &Client, path: String, output: Output) -> anyhow::Result<()> {
     let entries = client.access().list_path_access(ListPathAccessRequest { secret_path: path.clone() }).await?.entries;
+    let is_missing = |error: client::Error| error.code() == Some(ErrorCode::ResourceNotFound);
+    if !path.ends_with('/') && client.describe_secret(&path).await.is_err_and(is_missing) {
+        warn(&format!("no secret is named {path} in this region. For a folder, add a trailing slash"));
+    }
     let json = entries.iter().map(|entry| {
         json!({
             "identity": entry.identity_name,

@@ -10,12 +10,15 @@ mod remove;
 mod service;
 mod settings;
 
+use types::ErrorCode;
+
 use self::args::AccessCommand;
 use super::{block_on, connect};
+use crate::error::with_hint;
 use crate::output::Output;
 
 pub(crate) fn run(command: AccessCommand, output: Output) -> anyhow::Result<()> {
-    block_on(Box::pin(execute(command, output))).map_err(explain_old_node)
+    block_on(Box::pin(execute(command, output))).map_err(add_advice)
 }
 
 async fn execute(command: AccessCommand, output: Output) -> anyhow::Result<()> {
@@ -38,11 +41,17 @@ async fn execute(command: AccessCommand, output: Output) -> anyhow::Result<()> {
     }
 }
 
-fn explain_old_node(error: anyhow::Error) -> anyhow::Error {
+fn add_advice(error: anyhow::Error) -> anyhow::Error {
     match error.downcast_ref().and_then(client::Error::code) {
-        Some(types::ErrorCode::UnknownOperation) => {
+        Some(ErrorCode::UnknownOperation) => {
             error.context("this command needs a node of release 0.6.0 or later. Pass an upgraded one to --endpoints")
         }
+        Some(ErrorCode::EntityAlreadyExists) => with_hint(
+            error,
+            "to replace a credential, use `conclave iam update-login-profile` or `create-access-key`. To join a group, \
+             use `conclave iam add-user-to-group`"
+                .to_owned(),
+        ),
         _ => error,
     }
 }

@@ -41,12 +41,12 @@ pub(super) async fn add(args: &PersonArgs, output: Output) -> anyhow::Result<()>
     output.print(&json, |out| {
         created.groups.iter().try_for_each(|group| writeln!(out, "Created group/{group}"))?;
         let groups = if args.groups.is_empty() { String::new() } else { format!(" in {}", args.groups.join(", ")) };
-        writeln!(out, "Created user/{name}{groups}\n")?;
-        writeln!(out, "One-time password: {}\n", password.as_str())?;
-        writeln!(
-            out,
-            "Send it to {name} with this command. On another machine, --ca must name a copy of that file.\n"
-        )?;
+        writeln!(out, "Created user/{name}{groups}")?;
+        writeln!(out)?;
+        writeln!(out, "One-time password: {}", password.as_str())?;
+        writeln!(out)?;
+        writeln!(out, "Send it to {name} with this command. On another machine, --ca must name a copy of that file.")?;
+        writeln!(out)?;
         writeln!(out, "  {login}")
     })
 }

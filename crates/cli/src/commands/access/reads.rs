@@ -1,4 +1,4 @@
-//! Finds the secrets whose current values a removed identity has read.
+//! Finds the secrets whose current values a removed identity has read or written.
 //!
 //! An audit record names only the session that made the request. The identity's role sessions are therefore found by
 //! following its `AssumeRole` records, and are told apart from others of the same name by their access key IDs.
@@ -17,6 +17,9 @@ use crate::commands::audit::args::EventArgs;
 use crate::commands::audit::{Extent, check_coverage, for_each_event, record_fields};
 use crate::output::warn;
 
+/// The events in which the caller supplies the value of a new version.
+const WRITES: [&str; 3] = ["CreateSecret", "PutSecretValue", "UpdateSecret"];
+
 #[derive(Default)]
 pub(super) struct Exposure {
     pub(super) secrets: Vec<ExposedSecret>,
@@ -28,7 +31,7 @@ pub(super) struct ExposedSecret {
     pub(super) name: String,
     pub(super) region: String,
     arn: String,
-    pub(super) last_read: String,
+    pub(super) last_seen: String,
     /// False if the version that was read could not be compared with the current one.
     pub(super) certain: bool,
 }
@@ -44,20 +47,20 @@ pub(super) async fn unchanged_secrets(client: &Client, identity: &RemoveIdentity
     let age = search.age_of(identity).await?;
     let is_complete = check_coverage(client, age, search.extent).await? && activity.foreign_roles.is_empty();
     let mut secrets = Vec::new();
-    for (arn, versions) in activity.reads {
+    for (arn, versions) in activity.seen {
         secrets.extend(if_unchanged(client, arn, &versions).await);
     }
     Ok(Exposure { secrets, is_complete })
 }
 
-/// The time of the last read of each version. The version is `None` if a crash interrupted the read.
+/// The time of the last read or write of each version. The version is `None` if a crash interrupted the read.
 type Versions = BTreeMap<Option<String>, String>;
 
 /// What a caller has done.
 #[derive(Default)]
 struct Activity {
     /// Keyed by the secret's ARN.
-    reads: BTreeMap<String, Versions>,
+    seen: BTreeMap<String, Versions>,
     /// The role sessions that it has started: each one's ARN and, if it is known, access key ID.
     sessions: BTreeSet<(String, Option<String>)>,
     foreign_roles: BTreeSet<String>,
@@ -68,7 +71,12 @@ impl Activity {
         let text = |pointer| event.pointer(pointer).and_then(Value::as_str).map(str::to_owned);
         let arns = event["resources"].as_array().into_iter().flatten().filter_map(|resource| resource["ARN"].as_str());
         for arn in arns.filter(|arn| audit::is_read_of(event, arn)) {
-            self.add_read(arn, text("/additionalEventData/versionId"), text("/eventTime").unwrap_or_default());
+            self.add_version(arn, text("/additionalEventData/versionId"), text("/eventTime").unwrap_or_default());
+        }
+        if WRITES.iter().any(|name| event["eventName"] == *name)
+            && let Some((arn, version)) = text("/responseElements/arn").zip(text("/additionalEventData/versionId"))
+        {
+            self.add_version(&arn, Some(version), text("/eventTime").unwrap_or_default());
         }
         if let Some(session) = text("/responseElements/assumedRoleUser/arn") {
             if session.split(':').nth(4) == event["userIdentity"]["accountId"].as_str() {
@@ -83,16 +91,16 @@ impl Activity {
         }
     }
 
-    fn add_read(&mut self, arn: &str, version: Option<String>, time: String) {
-        let last = self.reads.entry(arn.to_owned()).or_default().entry(version).or_default();
+    fn add_version(&mut self, arn: &str, version: Option<String>, time: String) {
+        let last = self.seen.entry(arn.to_owned()).or_default().entry(version).or_default();
         if time > *last {
             *last = time;
         }
     }
 
     fn merge(&mut self, other: Self) {
-        for (arn, versions) in other.reads {
-            versions.into_iter().for_each(|(version, time)| self.add_read(&arn, version, time));
+        for (arn, versions) in other.seen {
+            versions.into_iter().for_each(|(version, time)| self.add_version(&arn, version, time));
         }
         self.sessions.extend(other.sessions);
         self.foreign_roles.extend(other.foreign_roles);
@@ -187,7 +195,7 @@ async fn if_unchanged(client: &Client, arn: String, versions: &Versions) -> Opti
     let region = arn.split(':').nth(3).unwrap_or_default().to_owned();
     let tail = arn.split_once(":secret:").map_or(arn.as_str(), |(_, tail)| tail);
     let name = tail.rsplit_once('-').map_or(tail, |(name, _)| name).to_owned();
-    let (last_read, certain) = match describe(client, &arn, &region, &name).await {
+    let (last_seen, certain) = match describe(client, &arn, &region, &name).await {
         Ok(secret) => {
             let is_live = |stage: &String| stage == "AWSCURRENT" || stage == "AWSPENDING";
             let live = secret?.version_ids_to_stages.into_iter().filter(|(_, stages)| stages.iter().any(is_live));
@@ -201,7 +209,7 @@ async fn if_unchanged(client: &Client, arn: String, versions: &Versions) -> Opti
             (versions.values().max()?, false)
         }
     };
-    Some(ExposedSecret { name, region, arn, last_read: last_read.clone(), certain })
+    Some(ExposedSecret { name, region, arn, last_seen: last_seen.clone(), certain })
 }
 
 /// Describes a secret. If it is gone, tries the caller's region, where the primary of a removed replica usually is.

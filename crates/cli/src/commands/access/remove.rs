@@ -25,10 +25,11 @@ pub(super) async fn remove(client: &Client, name: String, yes: bool, output: Out
     if output != Output::Json {
         let mut out = stdio::stdout();
         match (exists, is_group) {
-            (true, true) => writeln!(out, "Removed {identity}{}", items(&preview))?,
-            (true, false) => writeln!(out, "Removed {identity} and revoked its sessions{}", items(&preview))?,
+            (true, true) => writeln!(out, "Removed {identity}")?,
+            (true, false) => writeln!(out, "Removed {identity} and revoked its sessions")?,
             (false, _) => writeln!(out, "{identity} was already deleted. Its sessions are revoked")?,
         }
+        preview.items.iter().try_for_each(|item| writeln!(out, "  {}", item.description))?;
         out.flush()?;
     }
     let exposure = if is_group {
@@ -56,23 +57,20 @@ fn confirm(preview: &RemoveIdentityResponse) -> anyhow::Result<()> {
         return Err(Usage(format!("removing {identity} cannot be undone: pass --yes to confirm")).into());
     }
     let (_, name) = identity.split_once('/').unwrap_or_default();
-    prompt::confirm(&format!("Permanently remove {identity}?{}", items(preview)), name)
-}
-
-fn items(preview: &RemoveIdentityResponse) -> String {
-    preview.items.iter().map(|item| format!("\n  {}", stdio::escape(&item.description))).collect()
+    let items: String = preview.items.iter().map(|item| format!("\n  {}", stdio::escape(&item.description))).collect();
+    prompt::confirm(&format!("Permanently remove {identity}?{items}"), name)
 }
 
 fn write_exposure(out: &mut dyn Write, identity: &str, exposure: &Exposure) -> io::Result<()> {
     if !exposure.secrets.is_empty() {
-        writeln!(out, "\nChange these secrets. {identity} has read their current values:")?;
+        writeln!(out, "Change these secrets. {identity} has read or written their current values:")?;
         let rows = exposure.secrets.iter().map(|secret| {
             let name = if secret.certain { secret.name.clone() } else { format!("{} (may have changed)", secret.name) };
-            [name, secret.region.clone(), secret.last_read.clone()]
+            [name, secret.region.clone(), secret.last_seen.clone()]
         });
-        Table::new(["SECRET", "REGION", "LAST READ"]).with(rows).write(out)?;
+        Table::new(["SECRET", "REGION", "LAST SEEN"]).with(rows).write(out)?;
     } else if exposure.is_complete {
-        writeln!(out, "\n{identity} has not read the current value of any secret.")?;
+        writeln!(out, "{identity} has neither read nor written the current value of any secret.")?;
     }
     Ok(())
 }

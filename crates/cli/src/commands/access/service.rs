@@ -22,7 +22,7 @@ use crate::commands::operator::{OperatorDir, discard, ensure_empty_dir};
 use crate::commands::{builder_for, connect};
 use crate::connection::web_identity;
 use crate::input::read_certificates;
-use crate::output::Output;
+use crate::output::{Output, stdio};
 
 const ENV_FILE: &str = "env";
 const TOKEN_FILE: &str = "oidc-token";
@@ -169,7 +169,8 @@ impl Service<'_> {
             if let Some(arn) = &self.created.provider_arn {
                 writeln!(out, "Registered the identity provider {arn}")?;
             }
-            writeln!(out, "Created {identity} with {summary}\n")?;
+            writeln!(out, "Created {identity} with {summary}")?;
+            writeln!(out)?;
             if let Credential::Token { audience } = credential {
                 self.write_job_settings(out, audience)?;
             }
@@ -181,10 +182,12 @@ impl Service<'_> {
     }
 
     fn write_job_settings(&self, out: &mut dyn Write, audience: &str) -> io::Result<()> {
-        writeln!(out, "The job needs these variables, none of which is secret:\n\n{}", self.variables.text())?;
+        writeln!(out, "The job needs these variables, none of which is secret:")?;
+        stdio::write_document(out, self.variables.text())?;
         writeln!(out, "It also needs two files:")?;
         writeln!(out, "  {}: its OIDC token, with the audience {audience}", self.installed(TOKEN_FILE))?;
-        writeln!(out, "  {}: a copy of {}\n", self.installed(CA_FILE), self.cluster.ca_file.display())
+        writeln!(out, "  {}: a copy of {}", self.installed(CA_FILE), self.cluster.ca_file.display())?;
+        writeln!(out)
     }
 
     fn write_file_usage(&self, out: &mut dyn Write, directory: &Path) -> io::Result<()> {
@@ -195,6 +198,7 @@ impl Service<'_> {
         let unset = if self.args.connection.cert.is_some() { "unset CONCLAVE_CERT CONCLAVE_KEY; " } else { "" };
         writeln!(out, "  shell:    {unset}set -a; . {env}; set +a")?;
         writeln!(out, "  systemd:  EnvironmentFile={env}")?;
-        writeln!(out, "  Docker:   --env-file {env} --volume {installed}:{installed}:ro\n")
+        writeln!(out, "  Docker:   --env-file {env} --volume {installed}:{installed}:ro")?;
+        writeln!(out)
     }
 }
