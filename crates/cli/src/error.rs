@@ -33,6 +33,8 @@ const INCONCLUSIVE: u8 = 6;
 const DENIAL_HINT: &str = "forward this error to an administrator, who can find the cause with `conclave policy \
                            explain`. If a policy requires MFA, log in with a code: `conclave login --mfa-serial ARN`, \
                            or `conclave login --user NAME`";
+const BEYOND_GRANTS: &str = "grants do not cover tags, key changes, permanent deletion, resource policies, rotation, \
+                             replication, backups or the audit trail";
 
 /// The credential that this process used most recently.
 static CREDENTIAL: Mutex<Credential> = Mutex::new(Credential::Certificate);
@@ -104,7 +106,10 @@ pub(crate) fn with_denial_hint_for(error: anyhow::Error, need: Need) -> anyhow::
     };
     match error.downcast_ref::<client::Error>() {
         Some(denial) if is_general(denial) && !error.is::<Hint>() => {
-            let hint = grant::for_error(denial, need).unwrap_or_else(|| DENIAL_HINT.to_owned());
+            let hint = grant::for_error(denial, need).unwrap_or_else(|| match need {
+                Need::MoreThanGrant => format!("{BEYOND_GRANTS}. If you need that, {DENIAL_HINT}"),
+                _ => DENIAL_HINT.to_owned(),
+            });
             with_hint(error, hint)
         }
         _ => error,

@@ -71,6 +71,7 @@ const ESCALATIONS: &[&str] = &[
     "secret tag dev/db team=red",
     "secret tag dev/db conclave:expires=2999-01-01 team=red",
     "secret untag dev/db team",
+    "secret update dev/db --kms-key-id alias/aws/secretsmanager",
     "secret create dev/tagged --tag team=red",
     "secret create dev/replicated --replica-region us-west-2",
     "secret replicate dev/db us-west-2",

@@ -108,7 +108,10 @@ pub(crate) fn login(args: LoginArgs, output: Output) -> anyhow::Result<()> {
     if !aws::uses_login_of(&name, environment)
         && Connection::find(ConnectionOptions::default(), environment).details.cluster.as_ref() != Some(&name)
     {
-        warn(&format!("commands in this shell use this login only if you pass `--cluster {name}`"));
+        warn(&format!(
+            "commands in this shell use this login only if you pass `--cluster {name}`, or set \
+             CONCLAVE_CLUSTER={name} and unset CONCLAVE_ENDPOINTS"
+        ));
     }
     let until = session.map(|session| session.expiration.clone());
     output.print(&json!({ "Cluster": name, "Arn": arn, "Expiration": until }), |out| {

@@ -56,6 +56,7 @@ pub(super) fn need_of(command: &SecretCommand) -> Need {
             Need::MoreThanGrant
         }
         Command::Create { replica_regions, .. } if !replica_regions.is_empty() => Need::MoreThanGrant,
+        Command::Update { kms_key_id: Some(_), .. } => Need::MoreThanGrant,
         Command::Create { .. }
         | Command::Put { .. }
         | Command::Update { .. }
