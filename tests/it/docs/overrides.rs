@@ -250,7 +250,13 @@ pub(super) const GUIDE: &[Page] = &[
         }],
         ..Page::new("deploy/docs/operations/upgrades.md")
     },
-    Page::new("deploy/docs/operations/upgrade-notes.md"),
+    Page {
+        before: &[(
+            "conclave iam attach-role-policy shop AWSSecretsManagerClientReadOnlyAccess",
+            "conclave access add-service shop --issuer https://localhost:1 --subject shop",
+        )],
+        ..Page::new("deploy/docs/operations/upgrade-notes.md")
+    },
     Page {
         left: &[Skipped {
             heading: "Add a node",
