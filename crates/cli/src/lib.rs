@@ -11,6 +11,7 @@ mod input;
 mod interrupt;
 pub mod output;
 mod parser;
+pub mod period;
 mod prompt;
 mod tls_failure;
 

@@ -4,6 +4,7 @@ use crate::request::Visit;
 
 const FLASH_MESSAGES: &[(&str, &str)] = &[
     ("saved", "Changes saved."),
+    ("expiry-in-minutes", "Expiry date saved. The unit m means minutes. For months, enter days, such as 90d."),
     ("created", "Created."),
     ("deleted", "Deleted."),
     ("started", "Started. Refresh the page to see the progress."),

@@ -1,4 +1,4 @@
-//! Parses and formats expiry dates.
+//! Expiry dates and their canonical format.
 
 use std::fmt;
 use std::str::FromStr;
@@ -8,28 +8,12 @@ use jiff::civil::{DateTime, Time};
 use types::Timestamp;
 use types::format::rounded_duration;
 
+use crate::WrittenTime;
+
 /// Dates are civil times, because a `jiff::Timestamp` cannot hold 9999-12-31, which certificates use for "no expiry".
-const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
+pub(crate) const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
 /// 9999-12-31T23:59:59Z.
 const MAX_SECONDS: u64 = 253_402_300_799;
-const MAX_TEXT_BYTES: usize = 64;
-const UTC_SUFFIXES: [&str; 3] = ["Z", " UTC", " GMT"];
-/// The unambiguous formats besides ISO 8601. Those with a time come from HTTP, Terraform's `formatdate` and OpenSSL.
-const FORMATS: [&str; 11] = [
-    "%Y-%m-%d",
-    "%Y/%m/%d",
-    "%d %b %Y",
-    "%d %B %Y",
-    "%b %d, %Y",
-    "%B %d, %Y",
-    "%d-%b-%Y",
-    "%a, %d %b %Y %H:%M:%S",
-    "%d %b %Y %H:%M",
-    "%b %d %H:%M:%S %Y",
-    "notAfter=%b %d %H:%M:%S %Y",
-];
-/// The format of `git log --date=iso`.
-const FORMAT_WITH_OFFSET: &str = "%Y-%m-%d %H:%M:%S %z";
 
 /// A second between 1970 and 9999. It prints as a date if it is midnight UTC, and otherwise in RFC 3339.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -43,6 +27,10 @@ pub enum InvalidDate {
     OutOfRange,
     #[error("expected a valid date or time, such as 2027-06-30 or 2027-06-30T12:00:00Z")]
     Malformed,
+    #[error("the time zone is unknown or ambiguous; write UTC, an offset such as +02:00, or a name such as Asia/Tokyo")]
+    UnknownZone,
+    #[error("the weekday does not match the date")]
+    WrongWeekday,
 }
 
 impl ExpiryDate {
@@ -74,18 +62,15 @@ impl FromStr for ExpiryDate {
 
     /// A date means the start of that day, and a time without an offset is in UTC.
     fn from_str(text: &str) -> Result<Self, InvalidDate> {
-        let text = text.trim();
-        if text.len() > MAX_TEXT_BYTES {
-            return Err(InvalidDate::Malformed);
-        }
-        if is_ambiguous(text) {
-            return Err(InvalidDate::Ambiguous);
-        }
-        let seconds = match text.parse().or_else(|_| jiff::Timestamp::strptime(FORMAT_WITH_OFFSET, text)) {
-            Ok(moment) => moment.as_second(),
-            Err(_) => parse_utc(text).ok_or(InvalidDate::Malformed)?.duration_since(EPOCH).as_secs(),
-        };
-        Self::from_unix_seconds(seconds.try_into().map_err(|_| InvalidDate::OutOfRange)?)
+        text.parse::<WrittenTime>()?.timestamp.try_into()
+    }
+}
+
+impl TryFrom<Timestamp> for ExpiryDate {
+    type Error = InvalidDate;
+
+    fn try_from(timestamp: Timestamp) -> Result<Self, InvalidDate> {
+        Self::from_unix_seconds(timestamp.as_millis() / 1_000)
     }
 }
 
@@ -94,18 +79,6 @@ impl fmt::Display for ExpiryDate {
         let civil = self.civil();
         if civil.time() == Time::midnight() { write!(f, "{}", civil.date()) } else { f.write_str(&self.to_rfc3339()) }
     }
-}
-
-/// Returns whether `text` is a numeric date that does not start with a full year. Even `30/06/2027` counts, because a
-/// script that wrote such dates would work on some days only.
-fn is_ambiguous(text: &str) -> bool {
-    let is_short_number = |part: &&str| part.len() <= 2 && part.parse::<u8>().is_ok();
-    text.split(['/', '.', '-']).take_while(is_short_number).count() >= 2
-}
-
-fn parse_utc(text: &str) -> Option<DateTime> {
-    let text = UTC_SUFFIXES.iter().find_map(|suffix| text.strip_suffix(suffix)).unwrap_or(text);
-    text.parse().ok().or_else(|| FORMATS.iter().find_map(|format| DateTime::strptime(format, text).ok()))
 }
 
 #[cfg(test)]
@@ -142,6 +115,58 @@ mod tests {
         }
     }
 
+    /// The expected values are those of GNU `date -u -d`, with `TZ` for named zones.
+    #[test]
+    fn dates_times_and_zones_combine() {
+        for date in ["2027-06-30", "2027/6/30", "Jun 30 2027", "Wed, Jun 30 2027", "Wednesday, 30 June 2027"] {
+            assert_eq!(canonical(date).as_deref(), Ok("2027-06-30"), "{date}");
+            for time in [
+                "9:00",
+                "09:00:00.5",
+                "9:00 AM",
+                "9:00Z",
+                "9:00 utc",
+                "11:00:00 +02:00",
+                "11:00+02",
+                "4:00-0500",
+                "09:00:00 +0000 UTC",
+                "11:00:00 +0200 CEST",
+                "13:00:00 +0400 +04",
+                "2:30pm +05:30",
+                "11:00:00 GMT+0200",
+                "18:00 Asia/Tokyo",
+            ] {
+                assert_eq!(
+                    canonical(&format!("{date} {time}")).as_deref(),
+                    Ok("2027-06-30T09:00:00Z"),
+                    "{date} {time}"
+                );
+            }
+        }
+        for (text, expected) in [
+            ("Wed Jun 30 12:00:00 UTC 2027", "2027-06-30T12:00:00Z"),
+            ("Wed Jun 30 12:30:00 AM UTC 2027", "2027-06-30T00:30:00Z"),
+            ("Wed Jun 30 12:00:00 2027 -0700", "2027-06-30T19:00:00Z"),
+            ("20270630T1200 UTC", "2027-06-30T12:00:00Z"),
+            ("2027-06-30T12:00:00[Asia/Tokyo]", "2027-06-30T03:00:00Z"),
+            ("2027-06-30T12:00:00+09:00[Asia/Tokyo]", "2027-06-30T03:00:00Z"),
+            ("2027-06-30T12:00[+09:00]", "2027-06-30T03:00:00Z"),
+            ("2027-06-30[Europe/Berlin]", "2027-06-29T22:00:00Z"),
+            ("2027-01-30[Europe/Berlin]", "2027-01-29T23:00:00Z"),
+            ("9999-12-31T12:00+02:00", "9999-12-31T10:00:00Z"),
+        ] {
+            assert_eq!(canonical(text).as_deref(), Ok(expected), "{text}");
+        }
+    }
+
+    #[test]
+    fn no_part_is_ignored() {
+        for zone in [" CST", "[Mars/Olympus]", "+02:00 UTC", " UTC CET", " +0200 +0300", " UTC+2"] {
+            assert_eq!(canonical(&format!("2027-06-30T12:00{zone}")), Err(InvalidDate::UnknownZone), "{zone}");
+        }
+        assert_eq!(canonical("Tue, Jun 30 2027"), Err(InvalidDate::WrongWeekday));
+    }
+
     #[test]
     fn canonical_forms_round_trip() {
         for text in ["1970-01-01", "2028-02-29T12:00:00Z", "9999-12-31", "9999-12-31T23:59:59Z"] {
@@ -161,7 +186,18 @@ mod tests {
         for text in ["03/04/2027", "30.06.2027", "27-06-30", "3/4/2027 10:00", "06/27"] {
             assert_eq!(canonical(text), Err(InvalidDate::Ambiguous), "{text}");
         }
-        for text in ["", "2027", "2027-06", "2027-02-30", "1814313600", "90d", "never", "03 Jun 2027 00:00 CET", "é"] {
+        for text in [
+            "",
+            "2027",
+            "2027-06",
+            "2027-02-30",
+            "1814313600",
+            "90d",
+            "never",
+            "2027-06-30 13:00 PM",
+            "2027-06-30 12 9:00",
+            "é",
+        ] {
             assert_eq!(canonical(text), Err(InvalidDate::Malformed), "{text}");
         }
         for text in ["1969-12-31", "3 Jun 27", "0001-01-01T00:00:00Z"] {

@@ -242,7 +242,7 @@ fn parse_delay(text: &str) -> Result<Duration, String> {
 
 /// Parses a signed duration into seconds.
 fn parse_offset(text: &str) -> Result<i64, String> {
-    let duration = parse_duration(text.strip_prefix(['+', '-']).unwrap_or(text))?;
+    let duration = parse_duration(text.strip_prefix(['+', '-']).unwrap_or(text)).map_err(|error| error.to_string())?;
     let seconds = i64::try_from(duration.as_secs()).ok().filter(|seconds| *seconds <= MAX_CLOCK_OFFSET_DAYS * 86_400);
     let seconds = seconds.ok_or_else(|| format!("expected an offset of at most {MAX_CLOCK_OFFSET_DAYS}d"))?;
     Ok(if text.starts_with('-') { -seconds } else { seconds })

@@ -2,7 +2,6 @@
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
-use std::time::Duration;
 
 use clap::Args;
 use key_service::pkcs11::Token;
@@ -12,7 +11,8 @@ use zeroize::Zeroizing;
 
 use super::backup::store::StoreArgs;
 use super::seal::args::{AttendedArgs, TokenArgs};
-use crate::parser::values::{parse_duration, parse_timestamp};
+use crate::parser::values::parse_timestamp;
+use crate::period::AgeOrTime;
 use crate::prompt::{self, ShareReader};
 
 /// Configuration directory of the packaged system service.
@@ -27,16 +27,16 @@ pub struct RestoreArgs {
     pub from: String,
     #[command(flatten)]
     pub store: StoreArgs,
-    /// Restore secrets as of this time, such as 2026-12-24T02:00Z [default: the newest backup].
-    #[arg(long, value_name = "TIME", value_parser = parse_timestamp)]
+    /// Restore secrets as of this age or time, such as 2h or 2026-12-24T02:00Z [default: the newest backup].
+    #[arg(long, value_name = "AGE|TIME", value_parser = parse_timestamp)]
     pub at: Option<Timestamp>,
     /// History to continue if the backups have forked. `conclave backup list` shows the IDs.
     #[arg(long, value_name = "ID")]
     pub history: Option<String>,
-    /// Restore only the audit records from this period before the newest backup, such as 1h, to finish sooner. Older
-    /// records stay in the backup destination until they expire [default: all records].
-    #[arg(long, value_name = "AGE", value_parser = parse_duration, conflicts_with = "as_new_cluster")]
-    pub audit_since: Option<Duration>,
+    /// Restore only the audit records since this time, or from this period before the newest backup, such as 1h, to
+    /// finish sooner. Older records stay in the backup destination until they expire [default: all records].
+    #[arg(long, value_name = "AGE|TIME", conflicts_with = "as_new_cluster")]
+    pub audit_since: Option<AgeOrTime>,
     /// Keyfile that unsealed the cluster at the time of the backup. It is copied to the node, except for a clone.
     #[arg(long, value_name = "FILE")]
     pub keyfile: Option<PathBuf>,
@@ -179,7 +179,7 @@ mod tests {
     fn timestamp_requires_minutes_and_offset() {
         let at = Timestamp::from_millis(1_798_077_600_000);
         for text in ["2026-12-24T02:00Z", "2026-12-24T02:00:00Z", "2026-12-24T03:00+01:00"] {
-            assert_eq!(parse_timestamp(text), Ok(at), "{text}");
+            assert_eq!(parse_timestamp(text).unwrap(), at, "{text}");
         }
         for text in ["2026-12-24", "2026-12-24T02:00", "yesterday", "1969-12-31T00:00Z"] {
             assert!(parse_timestamp(text).is_err(), "{text}");

@@ -1,31 +1,21 @@
-//! Parsers for argument values that several commands accept: ages, timestamps, tags and provider ARNs.
+//! Parsers for argument values that several commands accept: durations, timestamps, tags and provider ARNs.
 
 use std::time::Duration;
 
+use expiry::{Age, AgeOrTime, InvalidAge};
 use types::report::Usage;
 use types::{AccountId, Timestamp};
 
 /// Parses a duration with a unit suffix.
-pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
-    let wrong = || "expected a whole number with a unit, such as 30m, 12h or 7d".to_owned();
-    let unit = text.chars().last().ok_or_else(wrong)?;
-    let seconds = match unit {
-        's' => 1,
-        'm' => 60,
-        'h' => 3_600,
-        'd' => 86_400,
-        _ => return Err(wrong()),
-    };
-    let count: u32 = text[..text.len() - 1].parse().map_err(|_| wrong())?;
-    Ok(Duration::from_secs(u64::from(count) * seconds))
+pub(crate) fn parse_duration(text: &str) -> Result<Duration, InvalidAge> {
+    text.parse().map(Age::duration)
 }
 
-/// Parses a timestamp that includes a UTC offset.
-pub(crate) fn parse_timestamp(text: &str) -> Result<Timestamp, String> {
-    let moment: jiff::Timestamp = text.parse().map_err(|_| "expected a time such as 2026-12-24T02:00Z".to_owned())?;
-    u64::try_from(moment.as_millisecond())
-        .map(Timestamp::from_millis)
-        .map_err(|_| "expected a time after 1970".to_owned())
+/// Parses the point to restore to. A time needs a zone, because a wrong guess would restore the wrong data.
+pub(crate) fn parse_timestamp(text: &str) -> anyhow::Result<Timestamp> {
+    let point: AgeOrTime = text.parse()?;
+    anyhow::ensure!(!point.assumes_utc(), "expected a time with a zone, such as 2026-12-24T02:00Z");
+    Ok(point.start(crate::period::now()))
 }
 
 /// Parses a `KEY=VALUE` argument.

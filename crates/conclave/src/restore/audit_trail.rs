@@ -15,6 +15,7 @@ use audit::{Anchor, Value};
 use backup_store::BackupDestination;
 use cli::RestoreArgs;
 use cli::output::note;
+use cli::period::{self, AgeOrTime};
 use key_service::Barrier;
 use server::{AUDIT_DIR, anchors};
 use state::State;
@@ -74,6 +75,7 @@ impl AuditRestore {
         let skip_unreadable = args.skip_unreadable;
         let mut report = AuditReport { details: details(states), ..AuditReport::default() };
         let mut reader = Reader { destination, skip_unreadable, report: &mut report };
+        period::announce_until_now(args.audit_since)?;
         let source = Box::pin(reader.select(states, args.audit_since, now)).await?;
         let days = source.as_ref().map_or(0, |source| source.series.days()).max(DEFAULT_DAYS);
         let mut anchors = anchors(&states.newest().state);
@@ -174,13 +176,13 @@ impl Reader<'_> {
     async fn select(
         &mut self,
         states: &RestoreInputs,
-        since: Option<Duration>,
+        since: Option<AgeOrTime>,
         now: Timestamp,
     ) -> anyhow::Result<Option<Source>> {
         let listed = self.destination.audit_files().await.map_err(anyhow::Error::from);
         let Some(files) = self.accept("", listed)? else { return Ok(None) };
         let Some((manifest, series)) = self.newest_series(states, files.keys()).await? else { return Ok(None) };
-        let is_old = |segment: &Segment| since.is_some_and(|age| series.at().since(segment.latest) > age);
+        let is_old = |segment: &Segment| since.is_some_and(|since| segment.latest < since.start(series.at()));
         let omitted: Vec<Segment> = series.all_segments().take_while(is_old).collect();
         self.report.until = Some(series.at());
         self.report.omission = Some(Omission { manifest, segments: omitted.len() });

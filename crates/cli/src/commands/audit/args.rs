@@ -1,13 +1,12 @@
 //! Arguments of `conclave audit`.
 
-use std::time::Duration;
-
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
 
 use super::verify::TrailCommand;
 use crate::connection::Connection;
-use crate::parser::values::{parse_duration, parse_provider_arn};
+use crate::parser::values::parse_provider_arn;
+use crate::period::AgeOrTime;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum AuditCommand {
@@ -15,9 +14,9 @@ pub(crate) enum AuditCommand {
     Lookup {
         #[command(flatten)]
         events: EventArgs,
-        /// Show only events older than this age, such as 30d.
-        #[arg(long, value_name = "AGE", value_parser = parse_duration)]
-        until: Option<Duration>,
+        /// Show only events up to this age or time, such as 30d or 2027-01-02T15:00 (UTC). A date includes that day.
+        #[arg(long, value_name = "AGE|TIME")]
+        until: Option<AgeOrTime>,
         /// Maximum number of events.
         #[arg(long, value_name = "N", default_value_t = 100)]
         max_items: usize,
@@ -63,23 +62,11 @@ pub(crate) struct EventArgs {
     /// Error code, as shown by a client or in an audit record, such as `AccessDeniedException`; `*` matches any error.
     #[arg(long, value_name = "CODE")]
     pub(crate) error: Option<String>,
-    /// Show only events newer than this age, such as 30m, 12h or 7d [default: all for `lookup`; `tail` shows only new
-    /// events].
-    #[arg(long, value_name = "AGE", value_parser = parse_duration)]
-    pub(crate) since: Option<Duration>,
+    /// Show only events since this age or time, such as 12h, 2w or 2027-01-02T14:00 (UTC) [default: all for `lookup`;
+    /// `tail` shows only new events].
+    #[arg(long, value_name = "AGE|TIME")]
+    pub(crate) since: Option<AgeOrTime>,
     /// Include events from all accounts (cluster operators only).
     #[arg(long)]
     pub(crate) all_accounts: bool,
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn duration_requires_a_unit() {
-        let seconds = |text| parse_duration(text).map(|age| age.as_secs()).ok();
-        assert_eq!(["45s", "30m", "12h", "7d"].map(seconds), [Some(45), Some(1_800), Some(43_200), Some(604_800)]);
-        assert_eq!(["", "7", "d", "-1d", "1.5h", "1ä"].map(seconds), [None; 6]);
-    }
 }

@@ -6,7 +6,7 @@ use client::audit::{LookupAttribute, SearchEventsRequest};
 use proto::to_wire_time;
 
 use super::args::EventArgs;
-use super::{before, to_timestamp};
+use super::to_timestamp;
 
 pub(super) fn search_request(args: &EventArgs, now: SystemTime) -> SearchEventsRequest {
     // Policies and denial messages prefix an operation with its service, so accept that form too.
@@ -28,7 +28,7 @@ pub(super) fn search_request(args: &EventArgs, now: SystemTime) -> SearchEventsR
     };
     SearchEventsRequest {
         lookup_attributes: attributes.into_iter().filter_map(attribute).collect(),
-        start_time: args.since.map(|age| to_wire_time(before(to_timestamp(now), age))),
+        start_time: args.since.map(|since| to_wire_time(since.start(to_timestamp(now)))),
         error_code: args.error.clone(),
         all_accounts: args.all_accounts,
         ..SearchEventsRequest::default()

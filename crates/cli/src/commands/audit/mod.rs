@@ -15,7 +15,6 @@ use proto::{from_wire_time, to_wire_time};
 use serde_json::{Value, json};
 use types::Timestamp;
 use types::format::counted;
-use types::report::Usage;
 
 use self::args::{AuditCommand, EventArgs};
 use self::filter::search_request;
@@ -23,6 +22,7 @@ use super::{block_on, connect};
 use crate::OpenBarrier;
 use crate::output::format::format_timestamp;
 use crate::output::{Output, Table, note, stdio, warn};
+use crate::period::{self, AgeOrTime};
 
 /// Events per page.
 const PAGE_SIZE: i32 = 1_000;
@@ -45,9 +45,7 @@ pub(crate) fn run(command: AuditCommand, output: Output, open: OpenBarrier) -> a
     block_on(async move {
         match command {
             AuditCommand::Lookup { events, until, max_items, connection } => {
-                if events.since.is_some_and(|since| until > Some(since)) {
-                    return Err(Usage("--since must be a greater age than --until".to_owned()).into());
-                }
+                period::announce(events.since, until)?;
                 let client = connect(&connection)?;
                 let (found, extent) = Box::pin(lookup(&client, &events, until, max_items)).await?;
                 let truncated = extent.is_truncated;
@@ -83,11 +81,11 @@ pub(crate) fn run(command: AuditCommand, output: Output, open: OpenBarrier) -> a
 async fn lookup(
     client: &Client,
     args: &EventArgs,
-    until: Option<Duration>,
+    until: Option<AgeOrTime>,
     max: usize,
 ) -> anyhow::Result<(Vec<Event>, Extent)> {
     let (mut found, now) = (Vec::new(), SystemTime::now());
-    let end_time = until.map(|age| to_wire_time(before(to_timestamp(now), age)));
+    let end_time = until.map(|until| to_wire_time(until.end(to_timestamp(now))));
     let request = |args: &EventArgs| SearchEventsRequest { end_time, ..search_request(args, now) };
     let mut extent = visit_events(client, request(args), max, |event| found.push(event)).await?;
     // Requests and denials may name a secret by its ARN without the random suffix.
@@ -110,14 +108,14 @@ pub(super) async fn for_each_event(
 }
 
 /// Warns if the trail cannot cover the whole period of a report that has seen `extent`. Returns true if it can.
-pub(super) async fn check_coverage(client: &Client, since: Duration, extent: Extent) -> anyhow::Result<bool> {
+pub(super) async fn check_coverage(client: &Client, since: AgeOrTime, extent: Extent) -> anyhow::Result<bool> {
     let has_evictions = warn_about(client, EVICTION, Some(since)).await?;
     let has_gap = warn_about(client, GAP, Some(since)).await?;
     Ok(extent.check(Some(since)) && !has_evictions && !has_gap)
 }
 
 /// Warns and returns true if an event that marks a loss of records has occurred in the period.
-async fn warn_about(client: &Client, (event, cause): (&str, &str), since: Option<Duration>) -> anyhow::Result<bool> {
+async fn warn_about(client: &Client, (event, cause): (&str, &str), since: Option<AgeOrTime>) -> anyhow::Result<bool> {
     let args = EventArgs { event: Some(event.to_owned()), since, ..EventArgs::default() };
     let mut has_happened = false;
     visit_events(client, search_request(&args, SystemTime::now()), 1, |_| has_happened = true).await?;
@@ -162,14 +160,15 @@ impl Extent {
         }
     }
 
-    /// Warns and returns false if records up to `age` may be missing from the result.
-    fn check(self, age: Option<Duration>) -> bool {
+    /// Warns and returns false if records back to `since` may be missing from the result.
+    fn check(self, since: Option<AgeOrTime>) -> bool {
         if self.lacks_records {
             warn(
                 "this result may be incomplete, because the node lacks audit records of this period. `conclave audit \
                  verify` shows which",
             );
         }
+        let age = since.map(|since| since.age(period::now()));
         !warn_if_too_old(age, self.covered_days) && !self.lacks_records
     }
 }
@@ -213,11 +212,12 @@ fn to_timestamp(at: SystemTime) -> Timestamp {
 ///
 /// Uses event timestamps rather than the local clock. If the local clock were ahead, no event would appear new.
 async fn tail(client: &Client, args: EventArgs, output: Output) -> anyhow::Result<()> {
+    period::announce(args.since, None)?;
     let mut request = search_request(&args, SystemTime::now());
     let mut unchecked_age = args.since;
     let mut printed = BTreeSet::new();
-    let since = args.since.unwrap_or_default();
-    let mut from = newest(client, args.all_accounts).await?.map(|newest| before(newest, since));
+    let mut from =
+        newest(client, args.all_accounts).await?.map(|newest| args.since.map_or(newest, |since| since.start(newest)));
     // Without `--since`, the first poll returns only past events, which are not printed.
     let mut is_new = args.since.is_some();
     loop {

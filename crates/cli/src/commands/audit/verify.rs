@@ -24,10 +24,11 @@ use crate::connection::Connection;
 use crate::error::{Different, Inconclusive};
 use crate::output::format::whole_seconds;
 use crate::output::{Output, stdio, warn};
-use crate::parser::values::parse_duration;
+use crate::period::{self, AgeOrTime};
 
 /// First word of an anchor line.
 const ANCHOR: &str = "conclave-anchor-1";
+const CLOCK_MARGIN: Duration = Duration::from_mins(5);
 const ANCHOR_WORDS: usize = 9;
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -47,9 +48,9 @@ pub(crate) enum TrailCommand {
 
 #[derive(Debug, Args)]
 pub(crate) struct VerifyArgs {
-    /// Verify only records newer than this age, such as 25h for a nightly check [default: the whole trail].
-    #[arg(long, value_name = "AGE", value_parser = parse_duration)]
-    pub(crate) since: Option<Duration>,
+    /// Verify only records since this age or time, such as 25h for a nightly check [default: the whole trail].
+    #[arg(long, value_name = "AGE|TIME")]
+    pub(crate) since: Option<AgeOrTime>,
     /// Verify a copy of a node's `audit` directory without contacting the cluster.
     #[arg(long, value_name = "DIR", requires = "config")]
     pub(crate) offline: Option<PathBuf>,
@@ -69,9 +70,20 @@ pub(crate) struct VerifyArgs {
     pub(crate) connection: Connection,
 }
 
+impl VerifyArgs {
+    /// Nodes count the period back from their own clocks, and a little later, so a time gets a margin.
+    fn age(&self) -> Option<Duration> {
+        self.since.map(|since| match since {
+            AgeOrTime::Age(age) => age.duration(),
+            AgeOrTime::Time(_) => since.age(period::now()) + CLOCK_MARGIN,
+        })
+    }
+}
+
 pub(crate) async fn run(command: TrailCommand, output: Output, open: OpenBarrier) -> anyhow::Result<()> {
     match command {
         TrailCommand::Verify(args) => {
+            period::announce_until_now(args.since)?;
             let nodes = match &args.offline {
                 Some(copy) => vec![offline(copy, &args, open, progress(output))?],
                 None => online(&args, progress(output)).await?,
@@ -106,7 +118,7 @@ fn progress(output: Output) -> impl FnMut(u64, u64) {
 }
 
 async fn online(args: &VerifyArgs, progress: impl FnMut(u64, u64)) -> anyhow::Result<Vec<NodeTrail>> {
-    let verified = connect(&args.connection)?.verify_trail_with(args.since, progress).await;
+    let verified = connect(&args.connection)?.verify_trail_with(args.age(), progress).await;
     verified.map_err(|error| match error {
         client::Error::Refused(_) => error.into(),
         _ => anyhow::Error::from(error).context(Inconclusive),
@@ -134,7 +146,7 @@ fn offline(
     };
     let failed = || format!("cannot verify {}", copy.display());
     let mut verification =
-        OfflineVerification::open(copy, Arc::new(barrier), anchors, days, args.since).with_context(failed)?;
+        OfflineVerification::open(copy, Arc::new(barrier), anchors, days, args.age()).with_context(failed)?;
     let chains = loop {
         match verification.step(&mut extract).with_context(failed)? {
             VerifyProgress::Unfinished { verified, total } => progress(verified, total),
@@ -281,13 +293,17 @@ fn lines(out: &mut dyn Write, node: &NodeTrail) -> std::io::Result<()> {
 }
 
 /// Summarizes a successful verification.
-fn summary(nodes: &[NodeTrail], period: Option<Duration>) -> String {
+fn summary(nodes: &[NodeTrail], period: Option<AgeOrTime>) -> String {
     let chains = nodes.iter().filter_map(|node| node.result.as_ref().ok()).flatten();
     let exception = match chains.filter(|chain| chain.fault.is_some()).count() {
         0 => "",
         _ => ", except for known gaps",
     };
-    let period = period.map(|period| format!(" of the last {}", exact_duration(period))).unwrap_or_default();
+    let period = match period {
+        Some(AgeOrTime::Age(age)) => format!(" of the last {}", exact_duration(age.duration())),
+        Some(AgeOrTime::Time(time)) => format!(" since {}", date(time.timestamp.as_millis())),
+        None => String::new(),
+    };
     format!("Verified {}: the audit trail{period} is intact{exception}.", counted(nodes.len(), "node"))
 }
 

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::time::Duration;
 
 use anyhow::Context as _;
 use clap::Args;
@@ -17,7 +16,7 @@ use crate::commands::connect;
 use crate::connection::Connection;
 use crate::input::read_policy;
 use crate::output::{Output, Table, note, stdio, warn};
-use crate::parser::values::parse_duration;
+use crate::period::{self, AgeOrTime};
 
 /// Condition keys whose values can be recovered from an audit record.
 const KNOWN_KEYS: [&str; 9] = [
@@ -44,9 +43,9 @@ pub(crate) struct ReplayArgs {
     /// Replay only calls by this user or role session.
     #[arg(long, value_name = "NAME")]
     pub(crate) user: Option<String>,
-    /// Replay only calls newer than this age, such as 12h or 30d.
-    #[arg(long, value_name = "AGE", value_parser = parse_duration, default_value = "30d")]
-    pub(crate) since: Duration,
+    /// Replay only calls since this age or time, such as 12h, 2w or 2027-01-02.
+    #[arg(long, value_name = "AGE|TIME", default_value = "30d")]
+    pub(crate) since: AgeOrTime,
 }
 
 /// A group of calls whose decision the policy would change.
@@ -57,6 +56,7 @@ struct DecisionChange {
 
 /// Reports the calls that a policy would decide differently if it were each caller's only policy.
 pub(crate) async fn replay(args: ReplayArgs, connection: &Connection, output: Output) -> anyhow::Result<()> {
+    period::announce_until_now(Some(args.since))?;
     let text = read_policy(Some(&args.document))?;
     let policy = Policy::parse(&text, Kind::Identity).context("cannot parse the policy")?;
     for key in policy.context_keys() {

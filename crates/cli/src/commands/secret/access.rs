@@ -12,6 +12,7 @@ use crate::commands::audit::args::EventArgs;
 use crate::commands::audit::{Extent, check_coverage, for_each_event, record_fields};
 use crate::output::format::{date, format_seconds};
 use crate::output::{Output, Table, stdio};
+use crate::period::{self, AgeOrTime};
 
 /// Shown when an audit record does not identify the version that was read.
 const UNKNOWN_VERSION: &str = "-";
@@ -27,7 +28,8 @@ struct Reader {
 
 /// Lists the callers that have read a secret, and the version each one last read. Callers without the current version
 /// are flagged, because invalidating the old password would lock them out.
-pub(crate) async fn access(client: &Client, secret_id: &str, since: Duration, output: Output) -> anyhow::Result<()> {
+pub(crate) async fn access(client: &Client, secret_id: &str, since: AgeOrTime, output: Output) -> anyhow::Result<()> {
+    period::announce_until_now(Some(since))?;
     let described = client.describe_secret(secret_id).await?;
     let mut readers = BTreeMap::new();
     // A search covers all regions, and a secret has the same name in each.

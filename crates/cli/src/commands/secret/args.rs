@@ -17,6 +17,7 @@ use super::rotation::{ProgressArgs, RotationArgs};
 use super::set::SetArgs;
 use crate::connection::Connection;
 use crate::parser::values;
+use crate::period::AgeOrTime;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SecretCommand {
@@ -117,9 +118,10 @@ pub(crate) enum SecretCommand {
         /// Search names, descriptions and tags for words that start with the given words.
         #[arg(long, value_name = "WORDS")]
         search: Option<String>,
-        /// List only secrets that expire within this time, such as 30d, have expired or have an unreadable expiry date.
-        #[arg(long, value_name = "AGE", value_parser = values::parse_duration)]
-        expiring: Option<Duration>,
+        /// List only secrets that expire within this period or by this date, such as 30d or 2027-06-30, have expired
+        /// or have an unreadable expiry date.
+        #[arg(long, value_name = "AGE|TIME")]
+        expiring: Option<AgeOrTime>,
         /// Also show each secret's modification time and description.
         #[arg(long, short)]
         long: bool,
@@ -275,9 +277,9 @@ pub(crate) enum SecretCommand {
     Access {
         /// Secret name or ARN.
         secret_id: String,
-        /// Show only reads newer than this age, such as 12h or 30d.
-        #[arg(long, value_name = "AGE", value_parser = values::parse_duration, default_value = "90d")]
-        since: Duration,
+        /// Show only reads since this age or time, such as 12h, 2w or 2027-01-02.
+        #[arg(long, value_name = "AGE|TIME", default_value = "90d")]
+        since: AgeOrTime,
         #[command(flatten)]
         connection: Connection,
     },
@@ -304,8 +306,8 @@ pub(crate) enum SecretCommand {
     Recover {
         /// Secret name or ARN.
         secret_id: String,
-        /// Point in time to recover, such as 2026-12-24T02:00Z; uses the last backup before that time.
-        #[arg(long, value_name = "TIME", value_parser = values::parse_timestamp)]
+        /// Age or time to recover, such as 2h or 2026-12-24T02:00Z; uses the last backup before that time.
+        #[arg(long, value_name = "AGE|TIME", value_parser = values::parse_timestamp)]
         at: Timestamp,
         /// Recover into a new secret with this name, leaving the original unchanged.
         #[arg(long = "as", value_name = "NEW")]

@@ -1,23 +1,22 @@
 //! The `--expires` option, and the display of expiry dates.
 
 use std::str::FromStr;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use anyhow::Context;
 use clap::Args;
 use client::console::ExplainOwnAccessRequest;
 use client::{Client, SecretDescription, SecretValue};
 use expiry::jwt::{self, JwtError};
-use expiry::{Expiry, ExpiryDate, InvalidDate, TAG};
+use expiry::{Expiry, ExpiryDate, InvalidAgeOrTime, TAG};
 use files::validity::seconds;
-use types::Timestamp;
 use types::limits::SECRET_VALUE_BYTES;
 use types::pem::{self, PemError};
 use types::report::Usage;
 use types::shell::quoted;
 
 use crate::output::{Output, note, warn};
-use crate::parser::values::parse_duration;
+use crate::period::{AgeOrTime, now};
 
 /// How long a reminder may delay a command that has already succeeded.
 const REMINDER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -44,7 +43,10 @@ impl ExpiresArgs {
         let date = match self.expires {
             None => return Ok(Change::Keep),
             Some(When::Never) => return Ok(Change::Remove),
-            Some(When::On(date)) => date,
+            Some(When::On(date, written)) => {
+                warn_about_minutes(written);
+                date
+            }
             Some(When::FromValue) => {
                 let value = value.ok_or_else(|| Usage("--expires from-value needs a value".to_owned()))?;
                 // Only the start of an oversized input has been read.
@@ -150,8 +152,10 @@ pub(super) fn of_secret(secret: &SecretDescription) -> Option<Expiry> {
     Expiry::from_tags(secret.tags.iter().flatten().map(|(key, value)| (key.as_str(), value.as_str())))
 }
 
-pub(super) fn now() -> Timestamp {
-    Timestamp::from_millis(seconds(SystemTime::now()).saturating_mul(1_000))
+pub(super) fn warn_about_minutes(when: AgeOrTime) {
+    if let Some(warning) = when.minutes_warning() {
+        warn(&warning);
+    }
 }
 
 /// Formats an expiry date as `2027-06-30 (in 12 days)`.
@@ -171,7 +175,7 @@ pub(super) fn columns(expiry: Expiry) -> [String; 2] {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum When {
-    On(ExpiryDate),
+    On(ExpiryDate, AgeOrTime),
     Never,
     FromValue,
 }
@@ -180,16 +184,16 @@ impl FromStr for When {
     type Err = Usage;
 
     fn from_str(text: &str) -> Result<Self, Usage> {
-        let date = match (text, parse_duration(text)) {
-            ("never", _) => return Ok(Self::Never),
-            ("from-value", _) => return Ok(Self::FromValue),
-            (_, Ok(duration)) => ExpiryDate::from_unix_seconds(seconds(SystemTime::now()) + duration.as_secs()),
-            (_, Err(_)) => text.parse(),
+        let written = match text {
+            "never" => return Ok(Self::Never),
+            "from-value" => return Ok(Self::FromValue),
+            _ => text.parse::<AgeOrTime>().map_err(|error| match error {
+                InvalidAgeOrTime::Malformed => Usage(format!("{error}; `never`; or `from-value`")),
+                InvalidAgeOrTime::Date(_) => Usage(error.to_string()),
+            })?,
         };
-        date.map(Self::On).map_err(|error| match error {
-            InvalidDate::Malformed => Usage(format!("{error}; a duration, such as 90d; `never`; or `from-value`")),
-            InvalidDate::Ambiguous | InvalidDate::OutOfRange => Usage(error.to_string()),
-        })
+        let date = ExpiryDate::try_from(written.future_start(now())).map_err(|error| Usage(error.to_string()))?;
+        Ok(Self::On(date, written))
     }
 }
 
@@ -233,6 +237,8 @@ fn earliest_expiry(chain: &str) -> Option<ExpiryDate> {
 
 #[cfg(test)]
 mod tests {
+    use std::time::SystemTime;
+
     use net::pki::CertificateAuthority;
 
     use super::*;
@@ -262,8 +268,8 @@ mod tests {
 
     #[test]
     fn duration_starts_now_and_is_bounded() {
-        let earliest = now().plus_days(90);
-        let Ok(When::On(date)) = "90d".parse::<When>() else { panic!("not a date") };
+        let earliest = ExpiryDate::try_from(now().plus_days(90)).unwrap().timestamp();
+        let Ok(When::On(date, _)) = "90d".parse::<When>() else { panic!("not a date") };
         assert!((earliest..=now().plus_days(90)).contains(&date.timestamp()));
         for text in ["4000000000d", "-1d", "90", ""] {
             assert!(text.parse::<When>().is_err(), "{text}");

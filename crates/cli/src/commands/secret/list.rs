@@ -1,7 +1,7 @@
 //! `conclave secret list`.
 
 use std::io::Write;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use client::console::FoundSecret;
 use client::{Client, SecretDescription};
@@ -14,18 +14,21 @@ use super::expires;
 use super::json::description_json;
 use crate::output::format::{day, format_seconds};
 use crate::output::{Output, Table, note, stdio};
+use crate::period::{self, AgeOrTime};
 
 pub(super) async fn list(
     client: &Client,
-    mut filter: Filter,
-    expiring: Option<Duration>,
+    filter: Filter,
+    expiring: Option<AgeOrTime>,
     long: bool,
     output: Output,
 ) -> anyhow::Result<()> {
-    let deadline = expiring.map(|period| expires::now().plus(period));
-    if deadline.is_some() {
-        filter.tags.push(expiry::TAG.to_owned());
+    if let Some(limit) = expiring {
+        expires::warn_about_minutes(limit);
     }
+    period::announce(None, expiring)?;
+    // The node cannot select by the tag, because a misspelled key counts too.
+    let deadline = expiring.map(|limit| limit.future_end(period::now()));
     let mut printer = Printer::new(long, deadline, output);
     let mut listing = open(client, filter).await?;
     while let Some(mut page) = listing.next_page().await? {

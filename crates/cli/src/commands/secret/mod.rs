@@ -6,7 +6,7 @@ mod copy;
 mod delete;
 mod edit;
 mod editor;
-mod expires;
+pub(crate) mod expires;
 mod hints;
 mod history;
 mod json;
@@ -259,6 +259,7 @@ fn execute(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output 
                 connection,
             } => {
                 let client = connect(&connection)?;
+                let changes_value = version_stage == "AWSCURRENT";
                 let mut request = UpdateSecretVersionStage::new(&secret_id, version_stage);
                 if let Some(version) = move_to_version_id {
                     request = request.move_to_version_id(history::version_id(&client, &secret_id, version).await?);
@@ -266,7 +267,12 @@ fn execute(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output 
                 if let Some(version) = remove_from_version_id {
                     request = request.remove_from_version_id(history::version_id(&client, &secret_id, version).await?);
                 }
-                print_changed(&client.update_secret_version_stage(request).await?, "label moved", output)
+                let changed = client.update_secret_version_stage(request).await?;
+                print_changed(&changed, "label moved", output)?;
+                if changes_value {
+                    Box::pin(expires::remind(&client, &changed.arn, output)).await;
+                }
+                Ok(())
             }
             SecretCommand::Restore { secret_id, connection } => {
                 print_changed(&connect(&connection)?.restore_secret(secret_id).await?, "restored", output)
@@ -413,7 +419,9 @@ async fn recover(
     let at = format_timestamp(Timestamp::from_millis(recovered.backup_at_ms));
     let sentence =
         format!("{}: saved as version {version}, with the value from the backup taken at {at}{policy}", recovered.name);
-    output.print_done(&json, &sentence, version)
+    output.print_done(&json, &sentence, version)?;
+    Box::pin(expires::remind(client, &recovered.arn, output)).await;
+    Ok(())
 }
 
 async fn update(client: &Client, request: UpdateSecret, change: Change, output: Output) -> anyhow::Result<()> {

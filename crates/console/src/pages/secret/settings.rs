@@ -8,7 +8,7 @@ use api::secrets::{
 };
 use askama::Template;
 use axum::response::Response;
-use expiry::ExpiryDate;
+use expiry::{AgeOrTime, ExpiryDate, InvalidAgeOrTime};
 use service::Action;
 use types::ApiError;
 
@@ -88,12 +88,7 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
             call!(visit, TagResourceInput { secret_id: name, tags: vec![tag] })
         }
         "untag" => call!(visit, UntagResourceInput { secret_id: name, tag_keys: vec![form.get("key").to_owned()] }),
-        "set-expiry" => {
-            let date = form.get("expires").parse::<ExpiryDate>();
-            let date = date.map_err(|error| form_error(format!("The expiry date was not saved: {error}.")))?;
-            let tag = input!(TagInput { key: expiry::TAG, value: date.to_string() });
-            call!(visit, TagResourceInput { secret_id: name, tags: vec![tag] })
-        }
+        "set-expiry" => return set_expiry(visit).await,
         "remove-expiry" => call!(visit, UntagResourceInput { secret_id: name, tag_keys: vec![expiry::TAG.to_owned()] }),
         "replicate" => {
             let region = input!(ReplicaRegionInput { region: form.get("to") });
@@ -110,6 +105,15 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
         _ => Err(unknown_action()),
     }?;
     Ok(visit.redirect_back("saved"))
+}
+
+async fn set_expiry(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let invalid = |error: InvalidAgeOrTime| form_error(format!("The expiry date was not saved: {error}."));
+    let when: AgeOrTime = visit.form.get("expires").parse().map_err(invalid)?;
+    let date = ExpiryDate::try_from(when.future_start(visit.service.now())).map_err(|error| invalid(error.into()))?;
+    let tag = input!(TagInput { key: expiry::TAG, value: date.to_string() });
+    call!(visit, TagResourceInput { secret_id: visit.name(), tags: vec![tag] })?;
+    Ok(visit.redirect_back(if when.minutes_warning().is_some() { "expiry-in-minutes" } else { "saved" }))
 }
 
 /// Returns the typed key if there is one, or else the one selected from the list.

@@ -3,9 +3,8 @@
 //! The lookup API matches whole, case-sensitive values, and searches quickly. A partial match is evaluated here
 //! instead, on the events that the other filters select.
 
-use std::time::Duration;
-
 use api::audit::{LookupAttributeInput, SearchEventsInput};
+use expiry::AgeOrTime;
 use types::shell::quoted;
 use types::{ApiError, Timestamp};
 
@@ -57,8 +56,8 @@ pub(super) struct Filter {
     pub(super) now: Timestamp,
     from: Option<Timestamp>,
     until: Option<Timestamp>,
-    /// The relative range, in the syntax of `--since`.
-    age: Option<&'static str>,
+    /// The range as options of `conclave audit lookup`.
+    range_options: Vec<(&'static str, String)>,
     only_changes: bool,
     /// Conditions from presets and known names, which are always exact.
     known: Vec<(Field, &'static str)>,
@@ -84,8 +83,18 @@ impl Filter {
         };
         let (typed, is_partial) = (Vec::new(), query.get("match") == PARTIAL);
         let (subject, provider) = (value_of(query, "subject")?, value_of(query, "provider")?);
-        let mut filter =
-            Self { now, from: None, until: None, age: None, only_changes, known, typed, is_partial, subject, provider };
+        let mut filter = Self {
+            now,
+            from: None,
+            until: None,
+            range_options: Vec::new(),
+            only_changes,
+            known,
+            typed,
+            is_partial,
+            subject,
+            provider,
+        };
         filter.set_time_range(query)?;
         for (name, field) in
             [("user", Field::User), ("secret", Field::Resource), ("event", Field::Event), ("outcome", Field::Error)]
@@ -111,16 +120,26 @@ impl Filter {
         match RANGES.iter().find(|(id, ..)| *id == range) {
             Some((id, _, Some(hours))) => {
                 self.from = Some(Timestamp::from_millis(self.now.as_millis().saturating_sub(hours * 3_600_000)));
-                self.age = Some(id);
+                self.range_options.push(("--since", (*id).to_owned()));
             }
             Some((ALL, ..)) => {}
             Some(_) => {
-                self.from = parse_date(query.get("from"))?;
-                self.until = parse_date(query.get("until"))?.map(|day| day.plus(Duration::from_secs(86_399)));
+                self.from = self.parse_bound("--since", query.get("from"))?.map(|from| from.start(self.now));
+                self.until = self.parse_bound("--until", query.get("until"))?.map(|until| until.end(self.now));
             }
             None => return Err(form_error("Choose one of the time ranges.")),
         }
         Ok(())
+    }
+
+    fn parse_bound(&mut self, option: &'static str, text: &str) -> Result<Option<AgeOrTime>, ApiError> {
+        let text = text.trim();
+        if text.is_empty() {
+            return Ok(None);
+        }
+        let bound = text.parse().map_err(|error| form_error(format!("The time range is invalid: {error}.")))?;
+        self.range_options.push((option, text.to_owned()));
+        Ok(Some(bound))
     }
 
     /// Returns the same search with partial matching, unless that would change nothing.
@@ -202,7 +221,7 @@ impl Filter {
             Field::Error => "--error",
         };
         let mut options: Vec<_> = self.split().0.into_iter().map(|(field, text)| (option(field), text)).collect();
-        options.extend(self.age.map(|age| ("--since", age)));
+        options.extend(self.range_options.iter().map(|(option, text)| (*option, text.as_str())));
         if let (Some(provider), Some(subject)) = (&self.provider, &self.subject) {
             options.extend([("--provider", provider.as_str()), ("--subject", subject.as_str())]);
         }
@@ -219,16 +238,6 @@ fn value_of(query: &Fields, name: &str) -> Result<Option<String>, ApiError> {
         }
         value => Ok(value),
     }
-}
-
-/// Parses a date such as 2026-12-24 as midnight UTC.
-fn parse_date(text: &str) -> Result<Option<Timestamp>, ApiError> {
-    if text.is_empty() {
-        return Ok(None);
-    }
-    let start = format!("{text}T00:00:00Z").parse::<jiff::Timestamp>().ok();
-    let millis = start.and_then(|start| u64::try_from(start.as_millisecond()).ok());
-    millis.map(|millis| Some(Timestamp::from_millis(millis))).ok_or_else(|| form_error("Enter dates as YYYY-MM-DD."))
 }
 
 #[cfg(test)]
@@ -253,6 +262,15 @@ mod tests {
     fn relative_range_is_fixed_across_pages() {
         assert_eq!(parse("range=1h").unwrap().from, Some(Timestamp::from_millis(99 * HOUR_MS)));
         assert_eq!(parse(&format!("range=1h&at={}", 2 * HOUR_MS)).unwrap().from, Some(Timestamp::from_millis(HOUR_MS)));
+    }
+
+    #[test]
+    fn range_accepts_ages_dates_and_times() {
+        let filter = parse("from=2d&until=1970-01-04").unwrap();
+        assert_eq!(filter.from, Some(Timestamp::from_millis(52 * HOUR_MS)));
+        assert_eq!(filter.until, Some(Timestamp::from_millis(96 * HOUR_MS - 1)));
+        assert_eq!(filter.command_options(), " --since 2d --until 1970-01-04");
+        assert_eq!(parse("from=1970-01-01T14:00-02:00").unwrap().from, Some(Timestamp::from_millis(16 * HOUR_MS)));
     }
 
     #[test]
