@@ -91,5 +91,8 @@ impl Agent {
 pub fn init_logging() {
     let logger = tracing_subscriber::fmt().with_max_level(tracing::Level::INFO).with_target(false);
     // This fails only if a logger is already installed.
-    let _installed = logger.with_ansi(io::stderr().is_terminal()).with_writer(io::stderr).try_init();
+    let _installed = logger
+        .with_ansi(io::stderr().is_terminal())
+        .with_writer(|| types::redact::RedactedLog(io::stderr()))
+        .try_init();
 }

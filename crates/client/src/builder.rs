@@ -7,7 +7,7 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use types::pem::PemError;
-use types::{Consistency, Region};
+use types::{Consistency, Region, redact};
 use zeroize::Zeroizing;
 
 use crate::cache::Cache;
@@ -222,7 +222,11 @@ impl Builder {
         let text = |name, value: OsString| value.into_string().map_err(|_| ConfigError::NotUtf8(name));
         let file = |variable, content| {
             let path = PathBuf::from(needed(variable)?);
-            Pem::from_file(content, path.clone()).map_err(|source| ConfigError::File { variable, path, source })
+            Pem::from_file(content, path.clone()).map_err(|source| ConfigError::File {
+                variable,
+                path: printable(path),
+                source,
+            })
         };
 
         let endpoints = text(ENDPOINTS, needed(ENDPOINTS)?)?;
@@ -239,7 +243,7 @@ impl Builder {
             let role_arn = text(ROLE_ARN, needed(ROLE_ARN)?)?;
             let name = optional(ROLE_SESSION_NAME)?.unwrap_or_else(|| DEFAULT_SESSION_NAME.to_owned());
             if let Err(source) = std::fs::metadata(&path) {
-                return Err(ConfigError::File { variable: TOKEN_FILE, path, source });
+                return Err(ConfigError::File { variable: TOKEN_FILE, path: printable(path), source });
             }
             builder.web_identity(role_arn, name, path)
         } else {
@@ -389,7 +393,9 @@ impl Builder {
         };
         let endpoints = self.endpoints.into_iter().map(endpoint).collect::<Result<Vec<_>, ConfigError>>()?;
         let region = match self.region {
-            Some(region) => Some(Region::parse(&region).map_err(|_| ConfigError::Region(region))?),
+            Some(region) => {
+                Some(Region::parse(&region).map_err(|_| ConfigError::Region(redact::setting(&region).to_owned()))?)
+            }
             None => None,
         };
         let deadline = self.deadline.unwrap_or(DEFAULT_DEADLINE);
@@ -424,7 +430,12 @@ impl fmt::Debug for Builder {
 }
 
 fn file(content: &'static str, path: PathBuf) -> Result<Pem, ConfigError> {
-    Pem::from_file(content, path.clone()).map_err(|source| ConfigError::Unreadable { path, source })
+    Pem::from_file(content, path.clone()).map_err(|source| ConfigError::Unreadable { path: printable(path), source })
+}
+
+/// Replaces a credential that was passed as a path. The error must not hold it, because `unwrap` prints every field.
+fn printable(path: PathBuf) -> PathBuf {
+    if redact::is_confidential(&path.to_string_lossy()) { redact::PLACEHOLDER.into() } else { path }
 }
 
 #[cfg(test)]
@@ -585,5 +596,25 @@ mod tests {
         assert!(!format!("{builder:?}").contains("hunter2"));
         let builder = Client::builder().access_key("AKIA", "hunter2", Some("hunter2"));
         assert!(!format!("{builder:?}").contains("hunter2"));
+    }
+
+    #[test]
+    fn errors_hold_no_misplaced_key() {
+        let key = KeyPair::generate().unwrap().serialize_pem();
+        let mut errors = vec![Builder::default().ca_file(&key).unwrap_err()];
+        for variable in [CA, CERTIFICATE, KEY, TOKEN_FILE, ENDPOINTS, REGION] {
+            let mut environment = Environment::good();
+            if variable == TOKEN_FILE {
+                environment.set(CERTIFICATE, "");
+                environment.set(KEY, "");
+                environment.set(ROLE_ARN, "arn");
+            }
+            environment.set(variable, &key);
+            errors.push(environment.client().unwrap_err());
+        }
+        for error in errors {
+            let text = format!("{error} {error:?}");
+            assert!(text.contains(redact::PLACEHOLDER) && !text.contains(key.lines().nth(1).unwrap()), "{text}");
+        }
     }
 }

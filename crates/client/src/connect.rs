@@ -43,7 +43,7 @@ pub(crate) enum DialError {
 /// channel connects lazily and reconnects after a lost connection.
 pub(crate) fn channel(address: &str, tls: &Arc<Tls>) -> Result<Channel, ConfigError> {
     let Target { address, server_name, origin, dialled } =
-        Target::parse(address).ok_or_else(|| ConfigError::Endpoint(address.to_owned()))?;
+        Target::parse(address).ok_or_else(|| ConfigError::Endpoint(types::redact::setting(address).to_owned()))?;
     let dialer = Arc::new(Dialer { address, server_name, tls: tls.clone(), handshake: Handshake::new() });
     let endpoint = Endpoint::from(dialled)
         .origin(origin)

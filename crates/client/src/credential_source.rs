@@ -89,7 +89,8 @@ impl Source {
             }
             Self::Web { base, identity } => {
                 let request = identity.request().await.map_err(|error| {
-                    let path = identity.token_file.display();
+                    let path = identity.token_file.to_string_lossy();
+                    let path = types::redact::setting(&path);
                     RenewalError::Local(format!("cannot read the token file {path}: {error}"))
                 })?;
                 self.session(base.call(RetryPolicy::Read, request).await?.credentials, DEFAULT_SESSION_DURATION)

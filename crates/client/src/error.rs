@@ -94,6 +94,8 @@ pub struct Refusal {
 impl Refusal {
     pub(crate) fn from_wire(error: WireError) -> Self {
         let WireError { code, reason, message, request_id } = error;
+        // Validation errors quote the rejected value, as AWS's do.
+        let message = types::redact::message(&message);
         Self { code, reason, message, request_id: Some(request_id).filter(|id| !id.is_empty()) }
     }
 

@@ -11,6 +11,7 @@ use tracing_subscriber::filter::dynamic_filter_fn;
 use tracing_subscriber::layer::Context as LogContext;
 use tracing_subscriber::prelude::*;
 use tracing_subscriber::{EnvFilter, Layer};
+use types::redact::RedactedLog;
 
 use crate::config::LogFormat;
 
@@ -26,7 +27,7 @@ thread_local! {
 }
 
 pub(crate) fn log_to_stderr(format: LogFormat, filter: EnvFilter) {
-    let lines = tracing_subscriber::fmt().with_env_filter(filter).with_writer(io::stderr);
+    let lines = tracing_subscriber::fmt().with_env_filter(filter).with_writer(|| RedactedLog(io::stderr()));
     // This fails only if the process already has a subscriber.
     let _installed = match format {
         LogFormat::Text => lines.with_ansi(false).finish().with(suppression()).try_init(),
