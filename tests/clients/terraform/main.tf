@@ -18,6 +18,7 @@ provider "aws" {
   skip_metadata_api_check = true
   max_retries             = 2
   default_tags { tags = { made-by = "terraform" } }
+  ignore_tags { keys = ["conclave:expires"] }
   endpoints {
     cloudwatch     = var.endpoint
     iam            = var.endpoint

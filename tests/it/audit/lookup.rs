@@ -75,6 +75,9 @@ fn unmodified_clients_find_secret_readers() {
     assert_eq!((&readers["readers"][0]["reads"], &readers["readers"][0]["is_current"]), (&json!(3), &json!(true)));
     let found = run_json(cluster.conclave(["audit", "lookup", "--event", "StopLogging", "--output", "json"]));
     assert_eq!(found["events"][0]["errorCode"], "UnsupportedOperationException");
+    let second = found["events"][0]["eventTime"].as_str().unwrap().trim_end_matches('Z');
+    let between = cluster.conclave(["audit", "lookup", "--since", second, "--until", second]).run().unwrap();
+    assert!(between.stdout.contains("StopLogging") && between.stderr.contains("(UTC)"), "{}", between.stderr);
     assert_eq!(run_json(cluster.conclave(["secret", "unused", "--output", "json"])), json!({"secrets": []}));
 }
 

@@ -72,12 +72,20 @@ fn due_secrets_are_listed(cluster: &Cluster) {
     run("secret create later --expires 2999-06-30");
     run("secret create past --expires from-value");
     run("secret create typo --tag conclave:expires=03/04/2999");
+    assert!(
+        conclave(cluster, "secret create wrong-key --tag Conclave:Expiry=2999-01-01")
+            .run()
+            .unwrap()
+            .stderr
+            .contains("did you mean")
+    );
     run("secret create deleted --expires 1d");
     run("secret delete deleted");
-    for line in ["secret list --expiring 30d", "secret list --expiring 30d --accessible"] {
+    for line in ["secret list --expiring 30d", "secret list --expiring 2999-06-29 --accessible"] {
         let listed = run(line);
         let names: Vec<_> = listed.lines().filter_map(|row| row.split('\t').next()).collect();
-        assert_eq!(names, ["typo", "past", "soon"]);
+        assert!(names[..2].contains(&"wrong-key"), "{listed}");
+        assert_eq!(names[2..], ["past", "soon"]);
         assert!(listed.contains("typo\tunreadable") && listed.contains("past\t1970-01-02\texpired"), "{listed}");
     }
     assert_eq!(run("secret get past").trim(), TOKEN);
@@ -85,9 +93,14 @@ fn due_secrets_are_listed(cluster: &Cluster) {
 
 fn new_value_keeps_the_date(cluster: &Cluster) {
     let run = |line: &str| conclave(cluster, line).run().unwrap();
-    for line in ["secret put later", "secret update later --from-file -"] {
+    for line in
+        ["secret put later", "secret update later --from-file -", "secret stage later AWSCURRENT --to 2 --from 3"]
+    {
         assert!(run(line).stderr.contains("still 2999-06-30"), "{line}");
     }
+    let imported = conclave(cluster, "import env - --to later --on-conflict update").stdin("A=1").run().unwrap();
+    assert!(imported.stdout.contains("still 2999-06-30"), "{}", imported.stdout);
+    assert!(run("secret update soon --expires 3m --output json").stderr.contains("3 minutes"));
     assert!(run("secret copy later plain").stderr.contains("was not copied"));
     assert_eq!(run("secret copy later whole --metadata").stderr, "");
     assert!(run("secret tag plain conclave:expires=soon").stderr.contains("unreadable"));

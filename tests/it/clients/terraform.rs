@@ -129,12 +129,15 @@ async fn plan_applies_updates_and_destroys() {
     ] {
         assert!(updated.contains(&format!("{resource} will be updated in-place")), "{resource}: {updated}");
     }
+    cluster.conclave(["secret", "update", "terraform/db", "--expires", "10d"]).run().unwrap().success().unwrap();
     // The policies still refer to the deleted user by unique ID. Terraform detects the drift and reapplies them.
     let applied = terraform.run("apply", "a longer password", &[]);
     for policy in ["aws_iam_role.app", "aws_kms_key.app", "aws_secretsmanager_secret_policy.db"] {
         assert!(applied.contains(&format!("{policy} will be updated in-place")), "{policy}: {applied}");
     }
     terraform.assert_no_changes("a longer password");
+    let expiring = cluster.conclave(["secret", "list", "--expiring", "30d"]).run().unwrap().success().unwrap();
+    assert!(expiring.starts_with("terraform/db"), "Terraform removed the expiry date");
     let output = terraform.program("output", "").args(["-json", "public_key"]).run().unwrap().json().unwrap();
     let export = cluster.conclave(["key", "public-key", output["arn"].as_str().unwrap()]);
     assert_eq!(output["public_key_pem"], export.run().unwrap().success().unwrap());

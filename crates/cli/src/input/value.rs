@@ -7,6 +7,7 @@ use std::fs::File;
 use std::io::{self, IsTerminal, Read};
 
 use anyhow::Context;
+use client::{ErrorCode, Refusal};
 use types::report::Usage;
 use types::{Plaintext, limits};
 use zeroize::Zeroizing;
@@ -19,8 +20,7 @@ const VALUE_IN_ARGUMENTS_MESSAGE: &str = "a value on the command line is refused
      history: pass it on stdin, with --from-file FILE, or at the prompt";
 const UTF16: &str = "the value is UTF-16 text, which few programs expect in a password: save it as UTF-8, or pass --binary to store \
      the bytes as they are";
-/// Maximum number of bytes to read. This is more than the maximum value size plus trailing line breaks, so that
-/// oversized input is still rejected by the server.
+/// Leaves room for line breaks that `--trim` removes from a value of the maximum size.
 const READ_BYTES: usize = limits::SECRET_VALUE_BYTES + 64;
 
 /// Names a source that held no bytes.
@@ -50,6 +50,7 @@ pub(crate) fn read(args: &ValueArgs) -> anyhow::Result<Plaintext> {
     };
     let value = if args.trim { Plaintext::copy_from(without_line_end(value.expose_secret())) } else { value };
     anyhow::ensure!(!value.is_empty(), EmptyValue(source));
+    anyhow::ensure!(value.len() <= limits::SECRET_VALUE_BYTES, too_large());
     if !args.binary {
         if is_utf16(value.expose_secret()) {
             return Err(Usage(UTF16.to_owned()).into());
@@ -67,18 +68,22 @@ pub(crate) fn refuse_on_command_line(rejected: &InlineValueArgs) -> anyhow::Resu
     Ok(())
 }
 
-fn read_bounded(source: impl Read) -> io::Result<Plaintext> {
+fn read_bounded(source: impl Read) -> anyhow::Result<Plaintext> {
     let mut bytes = Zeroizing::new(Vec::with_capacity(READ_BYTES));
     source.take(READ_BYTES as u64).read_to_end(&mut bytes)?;
+    anyhow::ensure!(bytes.len() < READ_BYTES, too_large());
     Ok(Plaintext::copy_from(&bytes))
+}
+
+/// Has the error code with which the cluster would reject the value.
+fn too_large() -> client::Error {
+    let code = ErrorCode::Validation;
+    let message = format!("the value exceeds the limit of {} bytes", limits::SECRET_VALUE_BYTES);
+    client::Error::Refused(Refusal { code: Some(code), reason: code.aws_name().to_owned(), message, request_id: None })
 }
 
 /// Removes the final line break and any blank lines after it. Keeps trailing spaces on the last line.
 fn without_line_end(value: &[u8]) -> &[u8] {
-    // The input was truncated. Leave it untrimmed so that it stays too long to be stored.
-    if value.len() >= READ_BYTES {
-        return value;
-    }
     let (content, blank) = value.split_at(value.trim_ascii_end().len());
     let spaces = blank.iter().take_while(|byte| !b"\r\n".contains(byte)).count();
     &value[..content.len() + spaces]
@@ -121,16 +126,21 @@ mod tests {
     use crate::parser::{Cli, Command};
 
     #[test]
-    fn oversized_value_stays_oversized_after_trim() {
-        let long = vec![b'x'; limits::SECRET_VALUE_BYTES * 2];
-        assert_eq!(read_bounded(long.as_slice()).unwrap().len(), READ_BYTES);
-        for at in [0, 1, 64, 100] {
-            let mut lines = long.clone();
-            lines[limits::SECRET_VALUE_BYTES..=limits::SECRET_VALUE_BYTES + at].fill(b'\n');
-            let read = read_bounded(lines.as_slice()).unwrap();
-            assert!(without_line_end(read.expose_secret()).len() > limits::SECRET_VALUE_BYTES, "{at}");
+    fn oversized_value_names_the_limit() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let read = |excess: &str| {
+            std::fs::write(&file, "é".repeat(limits::SECRET_VALUE_BYTES / 2) + excess).unwrap();
+            read(&ValueArgs {
+                from_file: Some(file.path().into()),
+                trim: true,
+                binary: false,
+                refused: InlineValueArgs::default(),
+            })
+        };
+        assert_eq!(read("\r\n").unwrap().len(), 65_536);
+        for excess in ["a", &"鍵".repeat(100), &format!("{}a", "\n".repeat(100))] {
+            assert!(format!("{:#}", read(excess).unwrap_err()).contains("limit of 65536 bytes"));
         }
-        assert_eq!(read_bounded(&b"with a line end\n"[..]).unwrap().expose_secret(), b"with a line end\n");
     }
 
     #[test]

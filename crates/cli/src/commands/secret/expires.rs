@@ -1,5 +1,7 @@
 //! The `--expires` option, and the display of expiry dates.
 
+mod from_value;
+
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -7,11 +9,7 @@ use anyhow::Context;
 use clap::Args;
 use client::console::ExplainOwnAccessRequest;
 use client::{Client, SecretDescription, SecretValue};
-use expiry::jwt::{self, JwtError};
 use expiry::{Expiry, ExpiryDate, InvalidAgeOrTime, TAG};
-use files::validity::seconds;
-use types::limits::SECRET_VALUE_BYTES;
-use types::pem::{self, PemError};
 use types::report::Usage;
 use types::shell::quoted;
 
@@ -23,8 +21,8 @@ const REMINDER_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct ExpiresArgs {
-    /// When the value expires: a date (2027-06-30), an RFC 3339 time, a duration (90d), `never`, or `from-value` for a
-    /// PEM certificate chain or a JWT. This is only a reminder: an expired secret can still be read.
+    /// When the value expires: a date (2027-06-30), an RFC 3339 time, a duration (90d, 1y), `never`, or `from-value`
+    /// for its earliest certificate or JWT. This is only a reminder: an expired secret can still be read.
     #[arg(long, value_name = "WHEN")]
     expires: Option<When>,
 }
@@ -49,13 +47,11 @@ impl ExpiresArgs {
             }
             Some(When::FromValue) => {
                 let value = value.ok_or_else(|| Usage("--expires from-value needs a value".to_owned()))?;
-                // Only the start of an oversized input has been read.
-                if value.expose_bytes().len() > SECRET_VALUE_BYTES {
-                    return Err(Usage(format!("the value exceeds {SECRET_VALUE_BYTES} bytes. Nothing was changed")));
-                }
-                date_in(value.expose_bytes()).map_err(|error| {
+                let found = from_value::earliest(value.expose_bytes()).map_err(|error| {
                     Usage(format!("cannot take the expiry date from the value: {error}. Nothing was changed"))
-                })?
+                })?;
+                note(&format!("taking the expiry date from {}", found.source));
+                found.date
             }
         };
         Ok(Change::Set(date))
@@ -121,8 +117,13 @@ pub(super) async fn mention_not_copied(client: &Client, arn: &str, output: Outpu
     }
 }
 
-/// Warns if a tag that the user has typed is an unreadable expiry date.
+/// Warns if a tag that the user has typed is an unreadable or misspelled expiry tag.
 pub(super) fn check_tag(key: &str, value: &str) {
+    if expiry::is_misspelled_tag(key) {
+        warn(&format!(
+            "the tag {key} sets no expiry date: did you mean {TAG}? Without it, the secret counts as expiring"
+        ));
+    }
     if key == TAG
         && let Err(error) = value.parse::<ExpiryDate>()
     {
@@ -166,7 +167,9 @@ pub(super) fn summary(expiry: Expiry) -> String {
 
 /// Returns the date and its status.
 pub(super) fn columns(expiry: Expiry) -> [String; 2] {
-    let Expiry::On(date) = expiry else { return ["unreadable".to_owned(), format!("the {TAG} tag is not a date")] };
+    let Expiry::On(date) = expiry else {
+        return ["unreadable".to_owned(), format!("the {TAG} tag is misspelled or not a date")];
+    };
     let now = now();
     let distance = date.relative_to(now);
     let status = if expiry.is_due_by(now) { format!("expired {distance}") } else { distance };
@@ -197,74 +200,9 @@ impl FromStr for When {
     }
 }
 
-/// Never quotes the value.
-#[derive(Debug, PartialEq, Eq, thiserror::Error)]
-enum ValueError {
-    #[error("it is neither a PEM certificate nor a JWT")]
-    UnknownFormat,
-    #[error("it is JSON, whose fields are not searched")]
-    Json,
-    #[error("a certificate is not valid X.509")]
-    Certificate,
-    #[error(transparent)]
-    Pem(PemError),
-    #[error(transparent)]
-    Jwt(JwtError),
-}
-
-fn date_in(value: &[u8]) -> Result<ExpiryDate, ValueError> {
-    if value.trim_ascii_start().starts_with(b"{") {
-        return Err(ValueError::Json);
-    }
-    match pem::certificates(value) {
-        // A skipped certificate might be the first to expire.
-        Ok(chain) => match pem::skipped_certificates(value) {
-            Some(error) => Err(ValueError::Pem(error)),
-            None => earliest_expiry(&chain.concat()).ok_or(ValueError::Certificate),
-        },
-        Err(PemError::NoBlock) => match str::from_utf8(value).map(jwt::expiry) {
-            Err(_) | Ok(Err(JwtError::NotAToken)) => Err(ValueError::UnknownFormat),
-            Ok(result) => result.map_err(ValueError::Jwt),
-        },
-        Err(error) => Err(ValueError::Pem(error)),
-    }
-}
-
-fn earliest_expiry(chain: &str) -> Option<ExpiryDate> {
-    let earliest = net::pki::validities(chain).ok()?.iter().map(|valid| *valid.end()).min()?;
-    ExpiryDate::from_unix_seconds(seconds(earliest)).ok()
-}
-
 #[cfg(test)]
 mod tests {
-    use std::time::SystemTime;
-
-    use net::pki::CertificateAuthority;
-
     use super::*;
-
-    #[test]
-    fn chain_expires_with_its_earliest_certificate() {
-        let issued = SystemTime::UNIX_EPOCH + Duration::from_hours(24);
-        let ca = CertificateAuthority::create("ca", issued).unwrap();
-        let leaf = ca.issue_client("spiffe://corp/a", "a", issued).unwrap();
-        let file = [leaf.key.expose_secret(), ca.to_pem().0, leaf.certificate.as_str()].concat();
-        for text in [format!("\u{feff}{}", file.replace('\n', "\r\n")), file] {
-            assert_eq!(date_in(text.as_bytes()).unwrap().to_string(), "1971-01-02");
-        }
-        let damaged = format!("{}{}", ca.to_pem().0, &leaf.certificate[1..]);
-        for text in [leaf.key.expose_secret(), damaged.as_str()] {
-            assert!(matches!(date_in(text.as_bytes()), Err(ValueError::Pem(_))));
-        }
-    }
-
-    #[test]
-    fn token_may_have_a_byte_order_mark_and_a_line_break() {
-        assert_eq!(date_in("\u{feff}e30.eyJleHAiOjg2NDAwfQ.c2ln\r\n".as_bytes()).unwrap().to_string(), "1970-01-02");
-        assert_eq!(date_in(b"e30.e30.c2ln"), Err(ValueError::Jwt(JwtError::NoExpiry)));
-        assert_eq!(date_in(br#"{"token": "e30.eyJleHAiOjg2NDAwfQ.c2ln"}"#), Err(ValueError::Json));
-        assert_eq!(date_in(b"password\xff"), Err(ValueError::UnknownFormat));
-    }
 
     #[test]
     fn duration_starts_now_and_is_bounded() {

@@ -142,12 +142,12 @@ fn add(request: &mut UpdateSettingsRequest, key: SettingKey, value: &str) -> any
 
 fn read_stdin() -> anyhow::Result<String> {
     // Allocate once, so that no partial copy of a secret is left in freed memory.
-    let mut text = Zeroizing::new(String::with_capacity(MAX_STDIN_BYTES + 1));
-    io::stdin().take(MAX_STDIN_BYTES as u64 + 1).read_to_string(&mut text).context("cannot read stdin")?;
-    if text.len() > MAX_STDIN_BYTES {
+    let mut bytes = Zeroizing::new(Vec::with_capacity(MAX_STDIN_BYTES + 1));
+    io::stdin().take(MAX_STDIN_BYTES as u64 + 1).read_to_end(&mut bytes).context("cannot read stdin")?;
+    if bytes.len() > MAX_STDIN_BYTES {
         return Err(Usage(format!("stdin is larger than {MAX_STDIN_BYTES} bytes")).into());
     }
-    Ok(text.trim().to_owned())
+    Ok(str::from_utf8(&bytes).context("stdin is not UTF-8 text")?.trim().to_owned())
 }
 
 /// Lists the valid keys of the closest section, or all sections.
