@@ -21,6 +21,7 @@ use serde_json::{Value, json};
 use types::report::Usage;
 
 use self::grant::Need;
+use crate::output::redact::redacted;
 use crate::output::{Output, note, stdio};
 use crate::tls_failure::TlsFailure;
 
@@ -227,10 +228,12 @@ impl ErrorReport {
     fn of(error: &anyhow::Error) -> Self {
         let own = error.downcast_ref::<Hint>().map(ToString::to_string);
         let causes = error.chain().map(ToString::to_string).filter(|cause| own.as_ref() != Some(cause));
-        let text = causes.collect::<Vec<_>>().join(": ");
+        let text = redacted(&causes.collect::<Vec<_>>().join(": "));
         let client = error.chain().find_map(|cause| cause.downcast_ref::<client::Error>());
         let refusal = match client {
-            Some(client::Error::Refused(refusal)) => Some(refusal.clone()),
+            Some(client::Error::Refused(refusal)) => {
+                Some(Refusal { message: redacted(&refusal.message), ..refusal.clone() })
+            }
             _ => None,
         };
         let reason = client.and_then(client::Error::reason);
@@ -243,7 +246,7 @@ impl ErrorReport {
         Self {
             text,
             reason,
-            hint,
+            hint: hint.as_deref().map(redacted),
             code: client.and_then(client::Error::code),
             refusal,
             request_id: client.and_then(client::Error::request_id).map(str::to_owned),

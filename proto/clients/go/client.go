@@ -81,7 +81,7 @@ func newClient(getenv func(string) string, timing timing) (*Client, error) {
 func (c *Client) Get(ctx context.Context, name string) (*Secret, error) {
 	request, err := proto.Marshal(&secretsv1.GetSecretValueRequest{SecretId: name})
 	if err != nil {
-		return nil, fmt.Errorf("conclave: invalid secret name %q: %w", name, err)
+		return nil, fmt.Errorf("conclave: invalid secret name %q: %w", redactSetting(name), err)
 	}
 	response := new(secretsv1.GetSecretValueResponse)
 	if err := c.read(ctx, c.keys, getSecretValue, request, response); err != nil {

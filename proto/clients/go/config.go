@@ -103,7 +103,7 @@ func parseEndpoints(list string) ([]string, error) {
 		}
 		host, port, splitErr := net.SplitHostPort(endpoint)
 		if _, err := strconv.ParseUint(port, 10, 16); splitErr != nil || err != nil || host == "" {
-			return nil, fmt.Errorf("CONCLAVE_ENDPOINTS contains %q, which is not in the form host:port", endpoint)
+			return nil, fmt.Errorf("CONCLAVE_ENDPOINTS contains %q, which is not in the form host:port", redactSetting(endpoint))
 		}
 		endpoints = append(endpoints, endpoint)
 	}
@@ -117,9 +117,9 @@ func parseEndpoints(list string) ([]string, error) {
 func readFile(variable, path string) ([]byte, error) {
 	file, err := os.Open(path)
 	if err != nil {
-		if strings.Contains(path, "-----BEGIN") || strings.HasPrefix(path, "eyJ") {
+		if isConfidential(path) {
 			// The error would quote a key or a token.
-			return nil, fmt.Errorf("%s must be the path of a file, not its contents", variable)
+			return nil, fmt.Errorf("%s must be the path of a file, not its contents: %w", variable, errors.Unwrap(err))
 		}
 		return nil, fmt.Errorf("cannot read %s: %w", variable, err)
 	}

@@ -75,7 +75,7 @@ func (e *Error) GRPCStatus() *status.Status { return status.New(e.status, e.Erro
 
 func fromStatus(node *node, err error) *Error {
 	s := status.Convert(err)
-	e := &Error{Code: s.Code().String(), Message: s.Message(), status: s.Code(), endpoint: node.address}
+	e := &Error{Code: s.Code().String(), Message: redactMessage(s.Message()), status: s.Code(), endpoint: node.address}
 	for _, detail := range s.Details() {
 		if info, ok := detail.(*errdetails.ErrorInfo); ok && info.Domain == "conclave" {
 			e.Code, e.RequestID, e.fromNode = info.Reason, info.Metadata["request_id"], true

@@ -36,6 +36,7 @@ async fn no_plaintext_on_disk_or_in_logs() {
     }
     needles.extend(sign_canaries(&cluster).await);
     needles.push(("AWS_SECRET_ACCESS_KEY".into(), cluster.variable("AWS_SECRET_ACCESS_KEY").unwrap().into()));
+    needles.extend(misplace_credentials(&cluster));
     let scanner = Canary::new(needles.clone()).unwrap();
 
     // Scan three times: with the data only in the Raft log, with it in checkpoints too, and after a restart from the
@@ -89,6 +90,38 @@ fn agent_leaks_no_names_values_or_credentials() {
         [("name", name), ("value", value), ("second", second), ("missing", missing), ("token", token), ("key", key)];
     let scan = Canary::new(needles).unwrap().scan([agent.dir()]).unwrap();
     assert!(scan.files == 2 && scan.findings.is_empty(), "{scan:?}");
+}
+
+/// Passes credentials where paths and other settings belong, and checks the output. Returns the canaries.
+fn misplace_credentials(cluster: &Cluster) -> Vec<(String, Vec<u8>)> {
+    let body = STANDARD.encode(canary("key"));
+    let key = format!("-----BEGIN PRIVATE KEY-----\n{body}\n-----END PRIVATE KEY-----\n");
+    let signature = canary("token");
+    let token = format!("eyJhbGciOiJIUzI1NiJ9.e30.{signature}");
+    let encoded = STANDARD.encode(&key);
+    let mut needles = Vec::new();
+    for (value, needle) in [(key.as_str(), body), (&token, signature), (&encoded, encoded.clone())] {
+        let web_identity = [
+            ("CONCLAVE_CERT", ""),
+            ("CONCLAVE_KEY", ""),
+            ("AWS_ACCESS_KEY_ID", ""),
+            ("AWS_SECRET_ACCESS_KEY", ""),
+            ("AWS_ROLE_ARN", "arn:aws:iam::123456789012:role/ci"),
+            ("AWS_WEB_IDENTITY_TOKEN_FILE", value),
+        ];
+        for command in [
+            cluster.conclave(["whoami"]).envs([("CONCLAVE_KEY", value)]),
+            cluster.conclave(["whoami", "--output", "json"]).envs(web_identity),
+            cluster.conclave(["probe", "--help"]).envs([("CONCLAVE_CA", value)]),
+            cluster.conclave(["secret", "create", "a", "--from-file", value]),
+        ] {
+            let output = command.run().unwrap();
+            let text = output.stdout + &output.stderr;
+            assert!(!text.is_empty() && !text.contains(needle.trim_end_matches('=')), "{text}");
+        }
+        needles.push(("misplaced credential".to_owned(), needle.into_bytes()));
+    }
+    needles
 }
 
 /// Puts a canary in every field while writing, reading and triggering errors. Returns the canaries.

@@ -8,6 +8,7 @@ pub(crate) mod fields;
 pub(crate) mod format;
 pub mod live;
 pub mod progress;
+pub(crate) mod redact;
 pub(crate) mod stdio;
 pub(crate) mod value;
 
@@ -170,7 +171,7 @@ pub fn note(text: &str) {
 
 fn print_to_stderr(what: &str, text: &str) {
     // A closed stderr must not fail the command.
-    let _unread = stdio::write_document(&mut stdio::stderr(), &format!("{what}{text}"));
+    let _unread = stdio::write_document(&mut stdio::stderr(), &format!("{what}{}", redact::redacted(text)));
 }
 
 #[cfg(test)]

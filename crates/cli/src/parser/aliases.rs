@@ -8,11 +8,23 @@ use clap::error::ErrorKind;
 use clap::{Error, FromArgMatches};
 
 use super::{Cli, groups, help, positionals, suggestions, tree};
+use crate::output::note;
+use crate::output::redact::redacted;
 
 /// Parses the process's arguments. Exits on a usage error or after printing help.
 pub(crate) fn parse() -> Cli {
     let words: Vec<OsString> = std::env::args_os().collect();
-    read(&words).unwrap_or_else(|error| error.exit())
+    read(&words).unwrap_or_else(|error| exit(&error))
+}
+
+/// clap quotes the arguments that it rejects.
+fn exit(error: &Error) -> ! {
+    let text = error.to_string();
+    if error.use_stderr() && redacted(&text) != text {
+        note(text.trim_end());
+        std::process::exit(error.exit_code());
+    }
+    error.exit()
 }
 
 fn read(words: &[OsString]) -> Result<Cli, Error> {

@@ -7,6 +7,7 @@ import re
 from dataclasses import dataclass, field
 from typing import Union
 
+from . import _redact
 from ._errors import ConfigError
 
 FilePath = Union[str, os.PathLike[str]]
@@ -20,6 +21,11 @@ class Certificate:
 
     certificate_file: FilePath
     key_file: FilePath
+
+    def __repr__(self) -> str:
+        certificate_file = _redact.setting(self.certificate_file)
+        key_file = _redact.setting(self.key_file)
+        return f"Certificate({certificate_file=}, {key_file=})"
 
 
 @dataclass(frozen=True)
@@ -44,6 +50,12 @@ class WebIdentity:
     role_arn: str
     token_file: FilePath
     session_name: str = "conclave-python"
+
+    def __repr__(self) -> str:
+        role_arn = _redact.message(self.role_arn)
+        token_file = _redact.setting(self.token_file)
+        session_name = _redact.message(self.session_name)
+        return f"WebIdentity({role_arn=}, {token_file=}, {session_name=})"
 
 
 Credentials = Union[Certificate, AccessKey, WebIdentity]
@@ -71,13 +83,9 @@ def read_file(path: FilePath, what: str) -> bytes:
                 raise ConfigError(f"the {what} in {path} is {'larger than 1 MiB' if size else 'empty'}")
             return file.read(size)
     except OSError as error:
-        raise ConfigError(f"cannot read the {what} in {_printable(path)}: {error.strerror}") from None
-
-
-def _printable(path: FilePath) -> str:
-    """Hides a key or token that was passed in place of its path."""
-    text = os.fspath(path)
-    return "the given path, which looks like a file's content" if "-----" in text or text.startswith("eyJ") else text
+        reason = error.strerror
+    # Raised outside the handler, so that it keeps no reference to the original error, which quotes the path.
+    raise ConfigError(f"cannot read the {what} in {_redact.setting(path)}: {reason}")
 
 
 def _pair(first: str, second: str) -> tuple[str, str] | None:

@@ -8,6 +8,7 @@ from typing import cast
 import grpc
 from google.protobuf.message import DecodeError
 
+from . import _redact
 from ._generated.status_pb2 import ErrorInfo, Status
 
 
@@ -79,7 +80,7 @@ _INCONCLUSIVE = {"InternalServiceError", "InvalidSignatureException", "RequestEn
 
 def from_status(status: grpc.RpcError, address: str) -> Error:
     """Converts the failure of a call to the node at `address`."""
-    message = status.details() or status.code().name
+    message = _redact.message(status.details() or status.code().name)
     info = _error_info(status)
     if info is None:
         # The status comes from the connection or a proxy, so it is no verdict on the request.

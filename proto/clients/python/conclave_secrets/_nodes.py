@@ -15,7 +15,7 @@ from typing import NamedTuple, TypeVar
 import grpc
 from google.protobuf.message import DecodeError, Message
 
-from . import _errors, _fork
+from . import _errors, _fork, _redact
 from ._credentials import AccessKey
 from ._errors import ConfigError, Error, UnauthenticatedError, UnavailableError
 from ._signer import sign
@@ -77,9 +77,9 @@ class Nodes(_fork.Participant):
         for endpoint in endpoints:
             match = re.fullmatch(r"(?:[\w.-]+|\[[0-9A-Fa-f:.]+\]):(\d{1,5})", endpoint, re.ASCII)
             if not match or not 0 < int(match[1]) < 1 << 16:
-                raise ConfigError(f"the endpoint {endpoint!r} is not host:port")
+                raise ConfigError(f"the endpoint {_redact.setting(endpoint)!r} is not host:port")
         if region is not None and not re.fullmatch(r"[a-z0-9-]{1,64}", region):
-            raise ConfigError(f"{region!r} is not a valid region")
+            raise ConfigError(f"{_redact.setting(region)!r} is not a valid region")
         self.addresses = tuple(endpoints)
         self._tls = tls
         self._metadata = {"conclave-region": region} if region else {}

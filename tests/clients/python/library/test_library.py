@@ -1,6 +1,7 @@
 """Tests the Python library against fake nodes, for the orders of events that a real cluster cannot be made to show."""
 
 import ast
+import base64
 import copy
 import importlib.metadata
 import inspect
@@ -452,7 +453,12 @@ class Credentials(Fixture):
             ({"CONCLAVE_CA": valid["CONCLAVE_KEY"]}, "is not a PEM certificate"),
             ({"CONCLAVE_KEY": ""}, "CONCLAVE_KEY is not set"),
             ({"CONCLAVE_KEY": str(self.file("other", issue("other")[1]))}, "must match"),
-            ({"CONCLAVE_KEY": fake_node.KEY.decode()}, "^[^-]*looks like a file's content[^-]*$"),
+            ({"CONCLAVE_KEY": fake_node.KEY.decode()}, "^[^-]*looks like a credential[^-]*$"),
+            ({"CONCLAVE_KEY": base64.b64encode(fake_node.KEY).decode()}, r"in \[not shown"),
+            ({"CONCLAVE_KEY": '"eyJhbGciOiJIUzI1NiJ9.e30.c2ln"'}, r"in \[not shown"),
+            ({"CONCLAVE_KEY": "Production/PaymentsService/surveyJanuaryToMarch2027.key"}, "March2027.key"),
+            ({"CONCLAVE_ENDPOINTS": "https://app:password@node:7400"}, r"endpoint '\[not shown"),
+            ({"AWS_REGION": "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY"}, r"^'\[not shown"),
             ({"AWS_REGION": "EU West"}, "not a valid region"),
             (no_certificate, "no credentials"),
             (no_certificate | {"AWS_ACCESS_KEY_ID": "AKIA1"}, "AWS_SECRET_ACCESS_KEY is not set"),
