@@ -192,7 +192,7 @@ impl<'de> Visitor<'de> for StatementReader {
                     set_once(&mut actions, read, "Action or NotAction")?;
                 }
                 "Resource" | "NotResource" => {
-                    let read = patterns(members.next_value_seed(StringList)?, ResourcePattern::parse, "a resource")?;
+                    let read = resource_patterns(&members.next_value_seed(StringList)?)?;
                     let read = if element == "Resource" { Resources::Are(read) } else { Resources::AreNot(read) };
                     set_once(&mut resources, read, "Resource or NotResource")?;
                 }
@@ -247,6 +247,25 @@ fn patterns<T, E: Error>(texts: Vec<String>, parse: fn(&str) -> Option<T>, what:
     let read =
         |text: &String| parse(text).ok_or_else(|| E::custom(format_args!("{} is not {what}", quote_truncated(text))));
     texts.iter().map(read).collect()
+}
+
+fn resource_patterns<E: Error>(texts: &[String]) -> Result<Vec<ResourcePattern>, E> {
+    const MAX_EXAMPLE_BYTES: usize = 64;
+    let invalid = |text: &str| {
+        let is_name = (1..=MAX_EXAMPLE_BYTES).contains(&text.len())
+            && text.chars().all(|c| c.is_ascii_alphanumeric() || "/_+=.@-*?".contains(c));
+        let name = if is_name { text } else { "NAME" };
+        let suffix = match name.chars().next_back() {
+            Some('*' | '?') => "",
+            Some('/') => "*",
+            _ => "-??????",
+        };
+        E::custom(format_args!(
+            "{} is not a resource: write an ARN, such as \"arn:aws:secretsmanager:*:*:secret:{name}{suffix}\"",
+            quote_truncated(text)
+        ))
+    };
+    texts.iter().map(|text| ResourcePattern::parse(text).ok_or_else(|| invalid(text))).collect()
 }
 
 /// Deserializes `"*"`, or an object that maps principal types to lists.

@@ -102,6 +102,9 @@ fn grammar_violations_are_rejected() {
         (&statement(r#""Effect":"Allow","Principal":"*","Action":"Get","Resource":"*""#), "\"Get\" is not an action"),
         (&statement(r#""Effect":"Allow","Principal":"*","Action":7,"Resource":"*""#), "invalid type"),
         (&statement(r#""Effect":"Allow","Principal":"*","Action":"*","Resource":"prod""#), "not a resource"),
+        (&statement(r#""Effect":"Allow","Principal":"*","Action":"*","Resource":"db""#), ":secret:db-??????"),
+        (&statement(r#""Effect":"Allow","Principal":"*","Action":"*","Resource":"dev/*""#), ":secret:dev/*\""),
+        (&statement(r#""Effect":"Allow","Principal":"*","Action":"*","Resource":"dev/""#), ":secret:dev/*\""),
         (&statement(r#""Effect":"Allow","Principal":{},"Action":"*","Resource":"*""#), "Principal is empty"),
         (
             &statement(r#""Effect":"Allow","Principal":{"AWS":"*","AWS":"*"},"Action":"*","Resource":"*""#),
