@@ -44,6 +44,36 @@ pub enum Warning {
     SeveralAssignments,
     #[error("has spaces, quotes or operators that are kept, but that a shell would interpret: quote the whole value")]
     ShellSyntax,
+    #[error("has backticks that are kept, but whose content a shell would run: use single quotes")]
+    Command,
+    #[error("has \\n, \\r or \\t, which becomes a control character, but which a shell would keep: check the value")]
+    Escape,
+    #[error("ends at its closing quote, but a shell would include the # after it: put a space before a comment")]
+    AttachedComment,
+    #[error("has a space after the =, so a shell would leave it empty: remove the space")]
+    LeadingSpace,
+}
+
+/// What the text before the `=` reveals about a line's intended reader.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Dialect {
+    /// The line starts with `export`.
+    Shell,
+    /// No shell would take the line for an assignment.
+    Dotenv,
+    Either,
+}
+
+impl Dialect {
+    fn of(left: &str, name: &str) -> Self {
+        if left.trim_matches(BLANKS) != name {
+            Self::Shell
+        } else if left.ends_with(BLANKS) || !crate::name::is_valid(name) {
+            Self::Dotenv
+        } else {
+            Self::Either
+        }
+    }
 }
 
 type Value = (Zeroizing<String>, Option<Warning>);
@@ -158,21 +188,24 @@ fn statement<'t>(rest: &mut &'t str, variables: &mut Variables) -> Result<Option
     }
     let (left, unquoted) = line.split_once('=').ok_or(Problem::NotAnAssignment)?;
     let name = name(left)?;
-    let is_exported = left.trim_matches(BLANKS) != name;
+    let dialect = Dialect::of(left, name);
     let right = start[left.len() + 1..].trim_start_matches(BLANKS);
-    let (value, after) = match right.split_at_checked(1) {
+    let ((value, warning), after) = match right.split_at_checked(1) {
         Some(("'", quoted)) => single_quoted(quoted)?,
-        Some(("\"", quoted)) => double_quoted(quoted, variables)?,
+        Some(("\"", quoted)) => double_quoted(quoted, dialect, variables)?,
         Some(("`", quoted)) if unquoted.matches('`').count() > 1 => {
             let (value, after) = quoted.split_once('`').ok_or(Problem::UnclosedQuote)?;
             ((value.to_owned().into(), Some(Warning::Backticks)), after)
         }
-        _ => return Ok(Some((name, bare(unquoted, is_exported, variables)?))),
+        _ => return Ok(Some((name, bare(unquoted, dialect, variables)?))),
     };
     *rest = after;
     let trailer = take_line(rest);
-    check_reference(&value.0, trailer)?;
-    if is_blank_or_comment(trailer) { Ok(Some((name, value))) } else { Err(Problem::TextAfterQuote) }
+    check_reference(&value, trailer)?;
+    let warning = warning.or(trailer.starts_with('#').then_some(Warning::AttachedComment));
+    let is_detached = dialect != Dialect::Dotenv && unquoted.starts_with(BLANKS);
+    let warning = warning.or(is_detached.then_some(Warning::LeadingSpace));
+    if is_blank_or_comment(trailer) { Ok(Some((name, (value, warning)))) } else { Err(Problem::TextAfterQuote) }
 }
 
 /// Rejects `conclave://NAME #KEY`, which would refer to the whole secret instead of one key.
@@ -201,7 +234,7 @@ fn name(text: &str) -> Result<&str, Problem> {
     if is_valid { Ok(name) } else { Err(Problem::InvalidName) }
 }
 
-fn bare(text: &str, is_exported: bool, variables: &mut Variables) -> Result<Value, Problem> {
+fn bare(text: &str, dialect: Dialect, variables: &mut Variables) -> Result<Value, Problem> {
     let comment = text.match_indices('#').map(|(at, _)| at).find(|at| text[..*at].ends_with(char::is_whitespace));
     let (uncommented, comment) = text.split_at(comment.unwrap_or(text.len()));
     let value = uncommented.trim_matches(BLANKS);
@@ -226,14 +259,19 @@ fn bare(text: &str, is_exported: bool, variables: &mut Variables) -> Result<Valu
     }
     expanded.push_str(rest);
     literals.push(rest);
-    let has_shell_syntax = value.starts_with('~') || literals.iter().any(|text| text.contains(SHELL_SYNTAX));
+    let has_shell_syntax = literals.iter().any(|text| text.contains(SHELL_SYNTAX))
+ // These also apply within `${NAME:-default}`.
+ || value.contains(['\'', '`'])
+ || has_home_directory(value)
+ || dialect == Dialect::Shell && literals.iter().any(|text| has_brace_expansion(text));
+    let words = if dialect == Dialect::Dotenv { value } else { uncommented };
     let warnings = [
-        (has_assignment(if is_exported { uncommented } else { value }), Warning::SeveralAssignments),
+        (has_assignment(words), Warning::SeveralAssignments),
         (value.match_indices('$').any(|(at, _)| is_expanded_elsewhere(&value[at + 1..])), Warning::Dollar),
         (value.contains('\\'), Warning::Backslash),
         (value.contains('#') && !value.starts_with(REFERENCE), Warning::Hash),
-        // Without `export`, the file is probably not for a shell, and such values are common.
-        (is_exported && has_shell_syntax, Warning::ShellSyntax),
+        (dialect != Dialect::Dotenv && has_shell_syntax, Warning::ShellSyntax),
+        (dialect != Dialect::Dotenv && !value.is_empty() && text.starts_with(BLANKS), Warning::LeadingSpace),
     ];
     Ok((expanded, warnings.into_iter().find_map(|(applies, warning)| applies.then_some(warning))))
 }
@@ -243,9 +281,19 @@ fn has_assignment(text: &str) -> bool {
     text.split(BLANKS).skip(1).filter_map(|word| word.split_once('=')).any(|(name, _)| crate::name::is_valid(name))
 }
 
+fn has_home_directory(value: &str) -> bool {
+    value.starts_with('~') || [":~", ":-~", ":+~"].iter().any(|start| value.contains(start))
+}
+
+/// Bash expands `{a,b}` and `{1..3}` in the arguments of `export`.
+fn has_brace_expansion(text: &str) -> bool {
+    let braced = text.split_once('{').and_then(|(_, rest)| rest.rsplit_once('}'));
+    braced.is_some_and(|(inside, _)| inside.contains(',') || inside.contains(".."))
+}
+
 /// Returns whether other readers interpret a `$` that is followed by `text`.
 fn is_expanded_elsewhere(text: &str) -> bool {
-    text.starts_with(|c: char| c.is_ascii_alphabetic() || "_($".contains(c))
+    text.starts_with(|c: char| c.is_ascii_alphanumeric() || "_([$?!#*@-".contains(c))
 }
 
 /// Returns the value and the text after the closing quote. Accepts the shell's spelling of a single quote, `'\''`.
@@ -282,10 +330,14 @@ fn python_quoted(text: &str) -> Result<(Value, &str), Problem> {
 }
 
 /// Returns the value and the text after the closing quote.
-fn double_quoted<'t>(text: &'t str, variables: &mut Variables) -> Result<(Value, &'t str), Problem> {
+fn double_quoted<'t>(text: &'t str, dialect: Dialect, variables: &mut Variables) -> Result<(Value, &'t str), Problem> {
     let (mut value, mut warning) = (Zeroizing::new(String::new()), None);
     let mut chars = text.chars();
     loop {
+        // Without `export`, these escapes are the usual way to write a line break.
+        if dialect == Dialect::Shell && [r"\n", r"\r", r"\t"].iter().any(|escape| chars.as_str().starts_with(escape)) {
+            warning = Some(Warning::Escape);
+        }
         match chars.next().ok_or(Problem::UnclosedQuote)? {
             '"' => return Ok(((value, warning), chars.as_str())),
             '$' if chars.as_str().starts_with('{') => {
@@ -295,6 +347,10 @@ fn double_quoted<'t>(text: &'t str, variables: &mut Variables) -> Result<(Value,
             '$' if is_expanded_elsewhere(chars.as_str()) => {
                 warning = Some(Warning::Dollar);
                 value.push('$');
+            }
+            '`' => {
+                warning = Some(Warning::Command);
+                value.push('`');
             }
             '\\' => match chars.next().ok_or(Problem::UnclosedQuote)? {
                 'n' => value.push('\n'),
@@ -437,10 +493,66 @@ mod tests {
             ("export A='one B=two'", "one B=two", None),
             ("export A=${B:-a b} # C=c", "a b", None),
             ("A = Server=db;Database=shop", "Server=db;Database=shop", None),
-            ("A=-Xmx1g -Da=b", "-Xmx1g -Da=b", None),
+            ("A=one; export A", "one; export A", Some(Warning::ShellSyntax)),
         ] {
             let entry = parse(line).unwrap().remove(0);
             assert_eq!((entry.value.as_str(), entry.warning), (value, warning), "{line}");
+        }
+    }
+
+    #[test]
+    fn line_has_a_warning_exactly_if_bash_reads_it_differently() {
+        let values = [
+            "one",
+            "one # c",
+            "'a; b'",
+            "\"a; b\"",
+            "pg://u:p@h/d?a=1",
+            "a*b!",
+            "a~b",
+            "5$",
+            "{a}",
+            "${B:-a b}",
+            r#""\`""#,
+            "one; export A",
+            "one;",
+            "one;B=two",
+            "one && true",
+            "one || true",
+            "a&b=c",
+            "one | true",
+            "one >out",
+            "one true",
+            "(a b)",
+            "a'b'",
+            r#"{"a":1}"#,
+            "~/key",
+            "a:~/key",
+            "${B:-~}",
+            "${B:-'a'}",
+            "{a,b}",
+            "{1..3}",
+            "a`true`",
+            "\"a`true`\"",
+            "$'a'",
+            "$2b$10",
+            "\"$1\"",
+            "a$?",
+            "a$@",
+            "a$-",
+            "$[1+1]",
+            "$((1+1))",
+            "'a'#b",
+            " true",
+            " 'true'",
+        ];
+        let lines = values.iter().flat_map(|value| [format!("A={value}"), format!("export A={value}")]);
+        let dir = tempfile::tempdir().unwrap();
+        for line in lines.chain([r#"export A="a\nb""#.to_owned()]) {
+            let mut bash = std::process::Command::new("bash");
+            bash.args(["-c", &format!("unset A B\n{line}\nprintf %s \"$A\"")]).current_dir(&dir);
+            let entry = parse(&line).unwrap().remove(0);
+            assert_eq!(entry.warning.is_some(), bash.output().unwrap().stdout != entry.value.as_bytes(), "{line}");
         }
     }
 

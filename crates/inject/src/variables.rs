@@ -139,6 +139,17 @@ pub fn traffic_warnings<'a>(variables: impl IntoIterator<Item = &'a Variable>) -
     variables.into_iter().filter(|variable| name::redirects_traffic(&variable.name)).map(warning).collect()
 }
 
+/// Returns a warning if a secret holds a dotenv file as text, whose lines do not become variables.
+pub fn dotenv_warning(secret: &str, value: &SecretValue) -> Option<String> {
+    value.expose_str().is_some_and(env_file::looks_like_dotenv).then(|| {
+        let quoted = types::shell::quoted(secret);
+        format!(
+            "the value of {secret} looks like a dotenv file, but a program gets all of it as one variable. To convert it: \
+             conclave secret get {quoted} | conclave import env - --to {quoted} --on-conflict update"
+        )
+    })
+}
+
 /// Returns the text of a secret, or an error if it is binary.
 pub fn text<'v>(secret: &str, value: &'v SecretValue) -> anyhow::Result<&'v str> {
     value.expose_str().with_context(|| {

@@ -136,6 +136,9 @@ fn to_variables(args: &ExportArgs, secrets: &[Secret]) -> anyhow::Result<Vec<Var
     let naming = Naming::from(&args.naming);
     let variables = naming.of_path(&args.path, values)?;
     naming.check(&variables)?;
+    for message in secrets.iter().filter_map(|secret| variables::dotenv_warning(&secret.name, &secret.value)) {
+        warn(&message);
+    }
     variables::traffic_warnings(&variables).iter().for_each(|message| warn(message));
     Ok(variables)
 }

@@ -88,6 +88,11 @@ impl Plan {
         for source in &self.secrets {
             derived.push(self.naming.of_secret(&secrets[source].name, &secrets[source].value)?);
         }
+        let listed = listed.iter().flatten().map(Source::current);
+        for source in listed.chain(self.secrets.iter().cloned()) {
+            let secret = &secrets[&source];
+            warnings.extend(variables::dotenv_warning(&secret.name, &secret.value));
+        }
         for (group, old) in derived.iter_mut().zip(previous.iter().flat_map(|previous| &previous.derived)) {
             warnings.extend(keep_missing(group, old));
         }
