@@ -1,9 +1,15 @@
 //! Human-readable diffs of secret values: field by field for JSON objects, otherwise line by line.
 //!
+//! [`KeyChanges`] and [`folder`] name what differs without holding any value.
+//!
 //! Fields keep their order. Numbers and nested values keep their original formatting.
 //!
 //! The console computes diffs on a node's request threads, so the work and the number of changes are bounded. Beyond
 //! those limits the diff is coarser, but still covers every difference.
+
+pub mod folder;
+mod keys;
+
 use std::fmt;
 use std::ops::Range;
 use std::time::{Duration, Instant};
@@ -13,6 +19,8 @@ use serde_json::value::RawValue;
 use similar::algorithms::{Capture, Replace, diff_slices_deadline};
 use similar::{Algorithm, DiffTag};
 use zeroize::Zeroizing;
+
+pub use crate::keys::KeyChanges;
 
 /// Time after which the line diff stops searching for the minimal edit script and accepts a longer one.
 const TIMEOUT: Duration = Duration::from_millis(50);
