@@ -107,11 +107,15 @@ fn usage(error: ConfigError) -> Usage {
     Usage(format!("{:#}", anyhow::Error::from(error)))
 }
 
-/// Warns once per process if an ignored environment variable points to a different cluster.
+/// Warns once per process if an environment variable points to a different cluster or region.
 pub(super) fn warn_ignored_env(connection: &Connection) {
     static WARNED: Once = Once::new();
+    static WARNED_OF_REGION: Once = Once::new();
     if let Some(ignored_setting) = &connection.details.ignored_setting {
         WARNED.call_once(|| warn(ignored_setting));
+    }
+    if let Some(overridden_region) = &connection.details.overridden_region {
+        WARNED_OF_REGION.call_once(|| warn(overridden_region));
     }
 }
 

@@ -125,6 +125,8 @@ pub(crate) struct Details {
     pub(crate) web_identity: Option<WebIdentity>,
     /// Warning about an ignored setting that may point to a different cluster.
     pub(crate) ignored_setting: Option<String>,
+    /// Warning that the environment overrides the saved cluster's region.
+    pub(crate) overridden_region: Option<String>,
     /// Why settings are missing, if the reason is more specific than "not provided".
     pub(crate) problem: Option<String>,
 }
@@ -278,10 +280,23 @@ impl Connection {
             Ok(access_key) => (access_key, None),
             Err(problem) => (None, Some(problem)),
         };
+        let overridden_region = match (&options.region, environment.text(REGION), &cluster.region) {
+            (None, Some(used), Some(saved)) if used != *saved => Some(format!(
+                "{REGION} selects the region {used}, but the cluster {name} was saved with {saved}: unset it, or \
+                 choose with --region"
+            )),
+            _ => None,
+        };
         let region = options.region.or_else(|| environment.text(REGION)).or(cluster.region);
         let web_identity = WebIdentity::from_env(environment).filter(|_| problem.is_none());
-        let details =
-            Details { cluster: Some(name.to_owned()), access_key, web_identity, ignored_setting: None, problem };
+        let details = Details {
+            cluster: Some(name.to_owned()),
+            access_key,
+            web_identity,
+            ignored_setting: None,
+            overridden_region,
+            problem,
+        };
         Self {
             endpoints: options.endpoints.or(Some(cluster.endpoints)),
             ca: options.ca.or(Some(cluster.ca)),
@@ -474,6 +489,23 @@ pub(crate) mod tests {
         let other = ConnectionOptions { cluster: Some("prdo".to_owned()), ..none() };
         let reason = home.connection(other).endpoints_and_ca().unwrap_err().to_string();
         assert!(reason.contains("prdo") && reason.contains("prod"), "{reason}");
+    }
+
+    #[test]
+    fn variable_overrides_the_saved_region_with_a_warning() {
+        for (variable, option, region, warns) in [
+            ("us", None, "us", true),
+            ("eu", None, "eu", false),
+            ("", None, "eu", false),
+            ("us", Some("us"), "us", false),
+        ] {
+            let home = Home::new(&[(REGION, variable)]);
+            home.file(".config/conclave/clusters/prod.toml", "endpoints = 'prod:1'\nca = '/ca'\nregion = 'eu'\n");
+            let connection =
+                home.connection(ConnectionOptions { region: option.map(str::to_owned), ..Default::default() });
+            assert_eq!(connection.region.as_deref(), Some(region));
+            assert_eq!(connection.details.overridden_region.is_some(), warns);
+        }
     }
 
     #[test]
