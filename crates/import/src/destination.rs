@@ -1,11 +1,13 @@
 //! Reads and writes secrets in the cluster.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use client::{
     Client, CreateSecret, Error, ErrorCode, GetSecretValue, ListSecretVersionIds, PutResourcePolicy, PutSecretValue,
     SecretDescription, SecretValue, UpdateSecret, UpdateSecretVersionStage,
 };
+use inject::listing::predict_denial;
 
 use crate::backoff::{Retry, THROTTLE_TIMEOUT};
 use crate::decide::{Existing, Step, Versions, may_be_unfinished};
@@ -30,7 +32,7 @@ impl Destination<'_> {
         if existing.is_deleted {
             return Ok(Some(existing));
         }
-        existing.is_current = self.is_current(&existing).await?;
+        existing.is_current = self.compare_current(&mut existing).await?;
         let is_complete = self.secret.versions().all(|version| existing.versions.ids.contains(&version.id));
         if self.secret.lineage.has_stable_ids() && !is_complete {
             let request = ListSecretVersionIds::new(&existing.arn).include_deprecated();
@@ -45,7 +47,8 @@ impl Destination<'_> {
         Ok(Some(existing))
     }
 
-    async fn is_current(&self, existing: &Existing) -> Result<bool, Error> {
+    /// Returns whether the current version matches the source's. If not, records its value.
+    async fn compare_current(&self, existing: &mut Existing) -> Result<bool, Error> {
         let (id, wanted) = match (existing.versions.current(), self.secret.current()) {
             (Some(id), Some(wanted)) => (id, wanted),
             (id, wanted) => return Ok(id.is_none() && wanted.is_none()),
@@ -54,6 +57,7 @@ impl Destination<'_> {
         let has_same_id = *id == wanted.id;
         // Two versions of one secret can have the same value, and both must be imported.
         if lineage.has_stable_ids() && lineage.contains(id) && !has_same_id {
+            existing.value = self.read_if_possible(&existing.arn, id).await?.map(Arc::new);
             return Ok(false);
         }
         if has_same_id && matches!(lineage, Lineage::Versioned(_)) {
@@ -62,7 +66,25 @@ impl Destination<'_> {
         let request = GetSecretValue::new(&existing.arn).version_id(id);
         match retry_throttled(|| self.client.get_secret_value(request.clone())).await {
             Err(error) if has_same_id && error.code() == Some(ErrorCode::AccessDenied) => Ok(true),
-            read => Ok(are_equivalent(&read?.value, &wanted.value)),
+            read => {
+                let value = read?.value;
+                let is_current = are_equivalent(&value, &wanted.value);
+                existing.value = (!is_current).then(|| Arc::new(value));
+                Ok(is_current)
+            }
+        }
+    }
+
+    /// Reads a value that an update can do without. The plan reports it if there is none.
+    async fn read_if_possible(&self, arn: &str, version_id: &str) -> Result<Option<SecretValue>, Error> {
+        if retry_throttled(|| predict_denial(self.client, "secretsmanager:GetSecretValue", arn)).await?.is_some() {
+            return Ok(None);
+        }
+        let request = GetSecretValue::new(arn).version_id(version_id);
+        match retry_throttled(|| self.client.get_secret_value(request.clone())).await {
+            Ok(secret) => Ok(Some(secret.value)),
+            Err(error) if is_fatal(&error) => Err(error),
+            Err(_) => Ok(None),
         }
     }
 

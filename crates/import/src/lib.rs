@@ -10,6 +10,7 @@
 mod backoff;
 mod decide;
 mod destination;
+mod merge;
 mod plan;
 mod prepare;
 mod progress;
@@ -18,6 +19,7 @@ mod resource_policy;
 mod secret;
 pub mod source;
 mod value;
+mod variables;
 
 pub use crate::decide::OnConflict;
 pub use crate::plan::{Options, Plan};
@@ -25,3 +27,4 @@ pub use crate::prepare::Naming;
 pub use crate::progress::Progress;
 pub use crate::report::{Action, Outcome, Report};
 pub use crate::secret::Entry;
+pub use crate::variables::Layout;

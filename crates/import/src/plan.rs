@@ -5,15 +5,19 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use client::sessions::GetCallerIdentityRequest;
 use client::{Client, Error, ErrorCode};
+use diff::KeyChanges;
 use futures_util::{StreamExt, TryStreamExt, stream};
+use inject::json::JsonObject;
 
-use crate::decide::{Decision, OnConflict, Step, decide};
+use crate::decide::{Decision, Existing, OnConflict, Step, decide};
 use crate::destination::{Destination, is_fatal, retry_throttled};
+use crate::merge::merge;
 use crate::prepare::{Naming, prepare};
 use crate::progress::Progress;
 use crate::report::{Action, Outcome, Report};
 use crate::resource_policy::{check_denials, expected_arn, only_allows};
 use crate::secret::{Content, Entry, Secret};
+use crate::variables::{Layout, VariableCheck};
 
 /// Maximum number of secrets that are compared or written concurrently. Concurrent writes share a disk sync.
 const MAX_IN_FLIGHT: usize = 64;
@@ -27,6 +31,8 @@ pub struct Options {
     pub drops_tags: bool,
     /// The KMS key for new secrets, or `None` for the default key.
     pub kms_key_id: Option<String>,
+    /// Set if the source is a file, whose keys are meant to become variables.
+    pub layout: Option<Layout>,
 }
 
 /// The writes that an import requires.
@@ -63,6 +69,10 @@ impl Plan {
         let items = items.buffer_unordered(MAX_IN_FLIGHT).inspect(|_| progress.advance(1));
         let mut items: Vec<Item> = items.try_collect().await?;
         items.sort_by(|a, b| a.outcome.source.cmp(&b.outcome.source));
+        if let Some(layout) = options.layout {
+            let mut check = VariableCheck::new(layout, options.naming.folder());
+            items.iter_mut().for_each(|item| item.check_variables(&mut check));
+        }
         Ok(Self { items, kms_key_id: options.kms_key_id })
     }
 
@@ -94,7 +104,9 @@ impl Plan {
         let (kms_key_id, first_error) = (self.kms_key_id.as_deref(), &fatal);
         let writes = stream::iter(items).for_each_concurrent(MAX_IN_FLIGHT, |item| async move {
             if stop.load(Ordering::Relaxed) || first_error.get().is_some() {
-                (item.outcome.action, item.outcome.versions) = (Action::Pending, 0);
+                item.outcome.action = Action::Pending;
+                item.outcome.versions = 0;
+                item.outcome.keys = KeyChanges::default();
             } else if let Err(error) = item.write(client, kms_key_id).await {
                 first_error.get_or_init(|| error);
             }
@@ -109,20 +121,22 @@ impl Item {
     async fn new(client: &Client, name: String, entry: Entry, on_conflict: OnConflict) -> Result<Self, Error> {
         let Entry { source, content, mut warnings } = entry;
         let mut error = None;
-        let (secret, arn, mut decision) = match content {
+        let (secret, existing, mut decision) = match content {
             Content::Skipped(reason) => (Box::default(), None, Decision::leave(Action::Skip, reason)),
             Content::Failed(reason) => (Box::default(), None, Decision::leave(Action::Fail, reason)),
-            Content::Secret(secret) => {
-                let inspected = Destination { client, name: &name, secret: &secret }.inspect().await;
-                let decision = match &inspected {
+            Content::Secret(mut secret) => {
+                let mut inspected = Destination { client, name: &name, secret: &secret }.inspect().await;
+                let decision = match &mut inspected {
+                    Ok(Some(existing)) if on_conflict == OnConflict::Merge => decide_merge(&mut secret, existing),
                     Ok(existing) => decide(&secret, existing.as_ref(), on_conflict),
                     Err(error) if is_fatal(error) => return Err(error.clone()),
                     Err(error) => Decision::leave(Action::Fail, format!("cannot compare with the cluster: {error}")),
                 };
                 error = inspected.as_ref().err().cloned();
-                (secret, inspected.ok().flatten().map(|existing| existing.arn), decision)
+                (secret, inspected.ok().flatten(), decision)
             }
         };
+        let arn = existing.as_ref().map(|existing| existing.arn.clone());
         if decision.steps.iter().any(|step| matches!(step, Step::SetPolicy))
             && let Err(reason) = check_denials(&secret, &arn.clone().unwrap_or_else(|| expected_arn(&secret, &name)))
         {
@@ -131,8 +145,22 @@ impl Item {
         let Decision { action, steps, reason, warnings: more } = decision;
         warnings.extend(more);
         let versions = steps.iter().filter(|step| step.adds_version()).count();
-        let outcome = Outcome { source, name, action, versions, reason, warnings, error };
+        let keys = if steps.iter().any(Step::changes_value) {
+            key_changes(&secret, existing.as_ref(), &mut warnings)
+        } else {
+            KeyChanges::default()
+        };
+        let outcome = Outcome { source, name, action, versions, keys, reason, warnings, error };
         Ok(Self { outcome, secret, arn: arn.unwrap_or_default(), steps })
+    }
+
+    fn check_variables(&mut self, check: &mut VariableCheck) {
+        let Outcome { source, name, action, warnings, .. } = &mut self.outcome;
+        if matches!(action, Action::Create | Action::Update | Action::Same)
+            && let Some(current) = self.secret.current()
+        {
+            warnings.extend(check.warnings(source, name, &current.value));
+        }
     }
 
     async fn validate_policy(&mut self, client: &Client) -> Result<(), Error> {
@@ -162,7 +190,10 @@ impl Item {
         let name = outcome.name.clone();
         let destination = Destination { client, name: &name, secret };
         outcome.versions = 0;
-        for step in &*steps {
+        // The keys have changed only once the last value is written.
+        let mut keys = std::mem::take(&mut outcome.keys);
+        let last_value = steps.iter().rposition(Step::changes_value);
+        for (index, step) in steps.iter().enumerate() {
             // The plan could only predict the ARN.
             if matches!(step, Step::SetPolicy)
                 && let Err(reason) = check_denials(secret, arn)
@@ -172,6 +203,9 @@ impl Item {
             }
             let Err(error) = destination.write(step, arn, kms_key_id).await else {
                 outcome.versions += usize::from(step.adds_version());
+                if Some(index) == last_value {
+                    outcome.keys = std::mem::take(&mut keys);
+                }
                 continue;
             };
             if matches!(step, Step::SetPolicy) && is_invalid_policy(&error) {
@@ -189,6 +223,37 @@ impl Item {
     }
 }
 
+fn decide_merge(secret: &mut Secret, existing: &mut Existing) -> Decision {
+    match merge(secret, existing) {
+        Ok(warning) => {
+            let mut decision = decide(secret, Some(existing), OnConflict::Merge);
+            decision.warnings.extend(warning);
+            decision
+        }
+        Err(error) => {
+            let reason = format!("cannot merge: {error:#}; pass --on-conflict update to replace the whole value");
+            Decision::leave(Action::Fail, reason)
+        }
+    }
+}
+
+/// Returns the keys that writing the secret changes, and warns if more than these may be lost.
+fn key_changes(secret: &Secret, existing: Option<&Existing>, warnings: &mut Vec<String>) -> KeyChanges {
+    let new = secret.current().and_then(|version| version.value.expose_str()).unwrap_or_default();
+    let Some(existing) = existing.filter(|existing| existing.versions.current().is_some()) else {
+        return KeyChanges::between("", new);
+    };
+    let Some(old) = &existing.value else {
+        warnings.push("the value in the cluster cannot be read, so any keys that it loses are not listed".to_owned());
+        return KeyChanges::default();
+    };
+    let old = old.expose_str().unwrap_or_default();
+    if JsonObject::parse(old).is_err() && (JsonObject::parse(new).is_ok() || env_file::looks_like_dotenv(old)) {
+        warnings.push("the value in the cluster is not a JSON object, and is replaced as a whole".to_owned());
+    }
+    KeyChanges::between(old, new)
+}
+
 /// Fails the secret, unless there are other steps and omitting the policy cannot grant access to anyone.
 fn record_rejected_policy(outcome: &mut Outcome, secret: &Secret, steps: &[Step], problem: &str) {
     if steps.len() > 1 && secret.policy.as_deref().is_some_and(only_allows) {
@@ -196,6 +261,7 @@ fn record_rejected_policy(outcome: &mut Outcome, secret: &Secret, steps: &[Step]
     } else {
         let advice = "correct it, or pass --no-policies --on-conflict update";
         outcome.action = Action::Fail;
+        outcome.keys = KeyChanges::default();
         outcome.reason = Some(format!("the resource policy was rejected; {advice}: {problem}"));
     }
 }

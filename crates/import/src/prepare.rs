@@ -17,6 +17,13 @@ pub struct Naming {
 }
 
 impl Naming {
+    /// Returns the folder that contains all imported secrets.
+    pub(crate) fn folder(&self) -> String {
+        let mut prefix = self.name("");
+        prefix.truncate(prefix.rfind('/').map_or(0, |slash| slash + 1));
+        prefix
+    }
+
     fn name(&self, source: &str) -> String {
         let separator = if self.prefix.ends_with(|c: char| c.is_ascii_alphanumeric()) { "/" } else { "" };
         let path = source.chars().map(|c| if self.replaces_invalid && !is_name_char(c) { '-' } else { c });
@@ -84,7 +91,7 @@ fn check_metadata(secret: &Secret) -> Result<(), String> {
     }
 }
 
-fn size_problem(version: &Version) -> Option<String> {
+pub(crate) fn size_problem(version: &Version) -> Option<String> {
     let size = version.value.expose_bytes().len();
     let limit = limits::SECRET_VALUE_BYTES;
     (!(1..=limit).contains(&size)).then(|| format!("has {size} bytes, but a value must have 1 to {limit}"))

@@ -1,5 +1,6 @@
 //! What an import did, or would do, to each secret.
 
+use diff::KeyChanges;
 use serde::Serialize;
 
 /// The result for one secret.
@@ -42,10 +43,13 @@ pub struct Outcome {
     pub action: Action,
     /// The number of versions that were, or would be, written.
     pub versions: usize,
+    /// The JSON keys that were, or would be, added, changed and removed.
+    #[serde(skip_serializing_if = "KeyChanges::is_empty")]
+    pub keys: KeyChanges,
     /// Why the secret was skipped or failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// The parts that were not imported.
+    /// The parts that were not imported, and the variables that a program would not get as they were.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
     /// The error behind `reason`, if a request to the cluster failed.

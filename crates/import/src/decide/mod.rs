@@ -9,6 +9,8 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use client::SecretValue;
+
 use crate::report::Action;
 use crate::secret::{CURRENT, Lineage, PENDING, PREVIOUS, Secret, Version};
 use crate::value::are_equivalent_texts;
@@ -23,6 +25,8 @@ pub enum OnConflict {
     Skip,
     /// Add the source's value as a new version, and overwrite metadata that differs.
     Update,
+    /// Like `Update`, but keep the JSON keys that only the cluster has.
+    Merge,
 }
 
 /// A secret in the cluster.
@@ -32,6 +36,8 @@ pub(crate) struct Existing {
     pub(crate) versions: Versions,
     /// Whether its current version matches the source's.
     pub(crate) is_current: bool,
+    /// The current value, if it differs from the source's and is readable.
+    pub(crate) value: Option<Arc<SecretValue>>,
     /// The version that already holds the value of an unversioned source, if it is no longer current.
     pub(crate) rolled_back: Option<String>,
     pub(crate) description: Option<String>,
@@ -97,6 +103,16 @@ pub(crate) enum Step {
 }
 
 impl Step {
+    /// Returns whether the step makes another version current.
+    pub(crate) fn changes_value(&self) -> bool {
+        match self {
+            Self::Create(first) => first.is_some(),
+            Self::Put { labels, .. } => labels.iter().any(|label| label == CURRENT),
+            Self::MoveLabel { label, .. } => label == CURRENT,
+            Self::SetDescription | Self::SetTags | Self::SetPolicy => false,
+        }
+    }
+
     pub(crate) const fn adds_version(&self) -> bool {
         matches!(self, Self::Create(Some(_)) | Self::Put { .. })
     }
@@ -118,7 +134,7 @@ impl Decision {
 
 pub(crate) fn decide(secret: &Secret, existing: Option<&Existing>, on_conflict: OnConflict) -> Decision {
     let Some(existing) = existing else { return create(secret) };
-    update(secret, existing, on_conflict == OnConflict::Update).unwrap_or_else(|conflict| {
+    update(secret, existing, matches!(on_conflict, OnConflict::Update | OnConflict::Merge)).unwrap_or_else(|conflict| {
         Decision::leave(if on_conflict == OnConflict::Skip { Action::Skip } else { Action::Fail }, conflict.to_owned())
     })
 }
@@ -256,7 +272,8 @@ impl Writes {
         } else if !overwrites && self.versions.current().is_none() {
             return Err("the secret exists without a value: pass --on-conflict update or --on-conflict skip");
         } else if !overwrites {
-            return Err("the secret exists with a different value: pass --on-conflict update or --on-conflict skip");
+            return Err("the secret exists with a different value: pass --on-conflict merge to keep its other keys, \
+                 --on-conflict update to replace the whole value, or --on-conflict skip");
         } else if let Some(copy) = copy {
             self.move_label(CURRENT, copy);
         } else if self.versions.current().is_none() {

@@ -116,7 +116,9 @@ impl Document {
             let text = serde_json::from_str::<String>(&json).map_or_else(|_| json.clone(), Zeroizing::new);
             let entry = match json.as_str() {
                 _ if is_reference => Entry::skipped(key, "it is a reference to a secret"),
-                "null" | "\"\"" => Entry::skipped(key, "it has no value, and a secret cannot be empty"),
+                "null" | "\"\"" => {
+                    Entry::skipped(key, "it has no value, and a secret cannot be empty: omit --each to keep it")
+                }
                 _ => Entry::new(key, Secret::from_text(&text), Vec::new()),
             };
             Entry { warnings: warning.into_iter().collect(), ..entry }

@@ -23,6 +23,9 @@ pub(crate) enum ImportCommand {
     /// Keeps version IDs, staging labels, descriptions, tags and resource policies.
     Aws(AwsArgs),
     /// Import a dotenv file.
+    ///
+    /// Use one JSON secret per application and environment, such as `--to prod/shop`. `conclave run --secret prod/shop`
+    /// then sets the variables as the file spells them. The import names any that would be changed or refused.
     Env(FileArgs),
     /// Import a JSON object, or a list of objects with `key` and `value` fields.
     Json(FileArgs),
@@ -78,7 +81,8 @@ pub(crate) struct FileArgs {
     /// Name of the secret or, with --each, the path to put before each key.
     #[arg(long, value_name = "NAME", required_unless_present = "each", value_parser = name)]
     pub(super) to: Option<String>,
-    /// Create one secret per key instead of one JSON secret with all keys.
+    /// Create one secret per key instead of one JSON secret with all keys. `run --path` converts their names to
+    /// upper case, and splits JSON values.
     #[arg(long)]
     pub(super) each: bool,
     #[command(flatten)]
@@ -130,7 +134,9 @@ pub(super) enum OnConflict {
     Fail,
     /// Leave the secret unchanged.
     Skip,
-    /// Add the source's value as a new version, and overwrite metadata that differs.
+    /// Like update, but keep the JSON keys that the source lacks.
+    Merge,
+    /// Replace the whole value in a new version, and overwrite metadata that differs.
     Update,
 }
 
@@ -139,6 +145,7 @@ impl From<OnConflict> for import::OnConflict {
         match choice {
             OnConflict::Fail => Self::Fail,
             OnConflict::Skip => Self::Skip,
+            OnConflict::Merge => Self::Merge,
             OnConflict::Update => Self::Update,
         }
     }

@@ -14,7 +14,7 @@ use anyhow::{Context, anyhow};
 use client::Client;
 use import::source::Server;
 use import::source::file::Document;
-use import::{Action, Entry, Naming, Options, Plan, Report};
+use import::{Action, Entry, Layout, Naming, Options, Plan, Report};
 use tokio::signal::unix::{SignalKind, signal};
 use types::report::Usage;
 use zeroize::Zeroizing;
@@ -36,9 +36,7 @@ pub(crate) fn run(command: &ImportCommand, output: Output) -> anyhow::Result<()>
     let (common, options) = match command {
         ImportCommand::Vault(args) => (&args.common, server_options(&args.common, &args.scope)),
         ImportCommand::Aws(args) => (&args.common, server_options(&args.common, &args.scope)),
-        ImportCommand::Env(args) | ImportCommand::Json(args) => {
-            (&args.common, options(&args.common, args.to.as_deref().filter(|_| args.each)))
-        }
+        ImportCommand::Env(args) | ImportCommand::Json(args) => (&args.common, file_options(args)),
     };
     block_on(async {
         let client = connect(&common.connection)?;
@@ -57,8 +55,14 @@ fn options(args: &CommonArgs, prefix: Option<&str>) -> Options {
         naming: Naming { prefix: prefix.unwrap_or_default().to_owned(), replaces_invalid: args.replace_invalid },
         on_conflict: args.on_conflict.into(),
         drops_tags: false,
+        layout: None,
         kms_key_id: args.kms_key_id.clone(),
     }
+}
+
+fn file_options(args: &FileArgs) -> Options {
+    let layout = if args.each { Layout::SecretPerKey } else { Layout::OneSecret };
+    Options { layout: Some(layout), ..options(&args.common, args.to.as_deref().filter(|_| args.each)) }
 }
 
 fn server_options(args: &CommonArgs, scope: &ScopeArgs) -> Options {
@@ -81,18 +85,19 @@ async fn import_entries(
     if args.dry_run {
         Box::pin(plan.validate_policies(client)).await?;
     }
+    let region = args.connection.region.as_deref();
     let preview = plan.preview();
     // Saving the preview also shows that the file is writable, before anything changes.
-    report::save(&preview, true, args.report.as_deref())?;
+    report::save(&preview, true, region, args.report.as_deref())?;
     if args.dry_run {
-        return finish(preview, true, output);
+        return finish(preview, true, region, output);
     }
     if !args.yes && prompt::is_interactive() && preview.count(Action::Create) + preview.count(Action::Update) > 0 {
-        prompt::confirm(&report::question(&preview)?, "yes")?;
+        prompt::confirm(&report::question(&preview, region)?, "yes")?;
     }
     let report = with_progress("Writing", async |progress| apply(plan, client, progress).await).await?;
-    let saved = report::save(&report, false, args.report.as_deref());
-    finish(report, false, output).and(saved)
+    let saved = report::save(&report, false, region, args.report.as_deref());
+    finish(report, false, region, output).and(saved)
 }
 
 /// Applies the plan. The first SIGINT or SIGTERM lets the secrets in progress finish, so that none is left with an
@@ -114,9 +119,9 @@ async fn apply(plan: Plan, client: &Client, progress: &import::Progress) -> anyh
 }
 
 /// Prints the report, and fails unless every secret was imported or skipped.
-fn finish(mut report: Report, is_dry_run: bool, output: Output) -> anyhow::Result<()> {
+fn finish(mut report: Report, is_dry_run: bool, region: Option<&str>, output: Output) -> anyhow::Result<()> {
     // A closed stdout must not hide a failure.
-    let printed = report::print(&report, is_dry_run, output);
+    let printed = report::print(&report, is_dry_run, region, output);
     let (failed, total) = (report.count(Action::Fail), report.secrets.len());
     if let Some(error) = report.error.take() {
         return Err(with_hint(anyhow::Error::new(error).context("the import stopped"), RESUME.to_owned()));

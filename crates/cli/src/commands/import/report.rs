@@ -3,6 +3,7 @@
 use std::io::{self, Write};
 use std::path::Path;
 
+use diff::KeyChanges;
 use import::{Action, Outcome, Report};
 use inject::file::{self, FileOptions};
 use serde_json::{Value, json};
@@ -11,13 +12,16 @@ use types::format::counted;
 use crate::output::Output;
 use crate::output::stdio::Escaped;
 
-/// Maximum number of problems that precede the confirmation prompt.
-const MAX_PROMPT_PROBLEMS: usize = 20;
+/// Maximum number of secrets that precede the confirmation prompt, apart from those that lose keys.
+const MAX_PROMPT_SECRETS: usize = 20;
 
-pub(super) fn print(report: &Report, is_dry_run: bool, output: Output) -> anyhow::Result<()> {
-    output.print(&to_json(report, is_dry_run), |out| {
+pub(super) fn print(report: &Report, is_dry_run: bool, region: Option<&str>, output: Output) -> anyhow::Result<()> {
+    output.print(&to_json(report, is_dry_run, region), |out| {
+        write_region(out, region)?;
         for secret in &report.secrets {
-            if is_dry_run && matches!(secret.action, Action::Create | Action::Update) {
+            if shows_keys(report, secret) {
+                write_keys(out, secret)?;
+            } else if is_dry_run && matches!(secret.action, Action::Create | Action::Update) {
                 write_change(out, secret)?;
             }
             write_problems(out, secret)?;
@@ -28,23 +32,58 @@ pub(super) fn print(report: &Report, is_dry_run: bool, output: Output) -> anyhow
 }
 
 /// Writes the JSON report to `path`, if there is one.
-pub(super) fn save(report: &Report, is_dry_run: bool, path: Option<&Path>) -> anyhow::Result<()> {
+pub(super) fn save(report: &Report, is_dry_run: bool, region: Option<&str>, path: Option<&Path>) -> anyhow::Result<()> {
     let Some(path) = path else { return Ok(()) };
-    let text = format!("{:#}\n", to_json(report, is_dry_run));
+    let text = format!("{:#}\n", to_json(report, is_dry_run, region));
     file::replace(path, text.as_bytes(), FileOptions::default()).map(drop)
 }
 
 /// Returns the text that precedes the confirmation prompt.
-pub(super) fn question(preview: &Report) -> anyhow::Result<String> {
+pub(super) fn question(preview: &Report, region: Option<&str>) -> anyhow::Result<String> {
     let mut text = Escaped(Vec::new());
-    let mut problems = preview.secrets.iter().filter(|secret| secret.reason.is_some() || !secret.warnings.is_empty());
-    problems.by_ref().take(MAX_PROMPT_PROBLEMS).try_for_each(|secret| write_problems(&mut text, secret))?;
-    let more = problems.count();
+    write_region(&mut text, region)?;
+    let is_notable =
+        |secret: &&Outcome| shows_keys(preview, secret) || secret.reason.is_some() || !secret.warnings.is_empty();
+    let mut more = 0;
+    for (index, secret) in preview.secrets.iter().filter(is_notable).enumerate() {
+        if index >= MAX_PROMPT_SECRETS && secret.keys.removed.is_empty() {
+            more += 1;
+            continue;
+        }
+        if shows_keys(preview, secret) {
+            write_keys(&mut text, secret)?;
+        }
+        write_problems(&mut text, secret)?;
+    }
     if more > 0 {
         writeln!(text, "... and {more} more; --dry-run lists them all")?;
     }
     write!(text, "{}", summary(preview, true))?;
     Ok(String::from_utf8(text.0)?)
+}
+
+fn write_region(out: &mut dyn Write, region: Option<&str>) -> io::Result<()> {
+    region.map_or(Ok(()), |region| writeln!(out, "{:<8} {region}", "region"))
+}
+
+/// The keys of many new secrets would bury the changes to existing ones.
+fn shows_keys(report: &Report, secret: &Outcome) -> bool {
+    match secret.action {
+        Action::Update => true,
+        Action::Create => report.secrets.len() == 1,
+        _ => !secret.keys.is_empty(),
+    }
+}
+
+fn write_keys(out: &mut dyn Write, secret: &Outcome) -> io::Result<()> {
+    write_change(out, secret)?;
+    let KeyChanges { added, changed, removed } = &secret.keys;
+    for (label, keys) in [("+ add", added), ("~ change", changed), ("- remove", removed)] {
+        if !keys.is_empty() {
+            writeln!(out, "  {label} {}: {}", counted(keys.len(), "key"), keys.join(", "))?;
+        }
+    }
+    Ok(())
 }
 
 fn write_change(out: &mut dyn Write, secret: &Outcome) -> io::Result<()> {
@@ -73,12 +112,20 @@ fn summary(report: &Report, is_preview: bool) -> String {
         .map(|(action, future, past)| format!("{} {}", report.count(action), if is_preview { future } else { past }))
         .collect();
     let versions = counted(report.versions(), "version");
-    format!("{}; {versions} {}", counts.join(", "), if is_preview { "to write" } else { "written" })
+    let summary = format!("{}; {versions} {}", counts.join(", "), if is_preview { "to write" } else { "written" });
+    match report.secrets.iter().map(|secret| secret.keys.removed.len()).sum::<usize>() {
+        0 => summary,
+        removed if is_preview => {
+            format!("{summary}; {} to remove, unless you pass --on-conflict merge", counted(removed, "key"))
+        }
+        removed => format!("{summary}; {} removed, which `conclave secret rollback` undoes", counted(removed, "key")),
+    }
 }
 
-fn to_json(report: &Report, is_dry_run: bool) -> Value {
+fn to_json(report: &Report, is_dry_run: bool, region: Option<&str>) -> Value {
     json!({
         "DryRun": is_dry_run,
+        "Region": region,
         "Counts": {
             "Create": report.count(Action::Create),
             "Update": report.count(Action::Update),
@@ -90,4 +137,29 @@ fn to_json(report: &Report, is_dry_run: bool) -> Value {
         "Versions": report.versions(),
         "Secrets": report.secrets,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn prompt_never_omits_a_removed_key() {
+        let update = |before| Outcome {
+            source: "app".to_owned(),
+            name: "app".to_owned(),
+            action: Action::Update,
+            versions: 1,
+            keys: KeyChanges::between(before, r#"{"NEW":1}"#),
+            reason: None,
+            warnings: Vec::new(),
+            error: None,
+        };
+        let mut secrets = vec![update("{}"); MAX_PROMPT_SECRETS + 2];
+        secrets.push(update(r#"{"OLD\n":1}"#));
+        let text = question(&Report { secrets, error: None }, Some("eu-west-1")).unwrap();
+        for part in ["eu-west-1", "+ add 1 key: NEW", r"- remove 1 key: OLD\n", "2 more", "--on-conflict merge"] {
+            assert!(text.contains(part), "{part}: {text}");
+        }
+    }
 }

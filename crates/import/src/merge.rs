@@ -1,0 +1,132 @@
+//! Adds the keys that only the cluster has to the value that is imported.
+
+use std::collections::HashMap;
+
+use anyhow::{Context, bail, ensure};
+use inject::json::{JsonObject, quote};
+use uuid::Uuid;
+use zeroize::Zeroizing;
+
+use crate::decide::Existing;
+use crate::prepare::size_problem;
+use crate::secret::{Lineage, Secret, Version};
+use crate::value::are_equivalent_texts;
+
+/// Maximum number of nested objects that both values have in common.
+const MAX_DEPTH: usize = 32;
+
+/// Makes the merged value the secret's only version, unless the cluster has no keys to contribute. Returns a warning if
+/// that omits other versions.
+pub(crate) fn merge(secret: &mut Secret, existing: &mut Existing) -> anyhow::Result<Option<String>> {
+    let has_other_value = !existing.is_current && !existing.is_deleted && existing.versions.current().is_some();
+    let Some(new) = secret.current().filter(|_| has_other_value) else { return Ok(None) };
+    let old = existing.value.as_ref().context("the value in the cluster cannot be read")?;
+    let old = old.expose_str().unwrap_or_default();
+    let new = new.value.expose_str().unwrap_or_default();
+    let Some(merged) = merge_values(old, new)? else { return Ok(None) };
+    if are_equivalent_texts(&merged, new) {
+        return Ok(None);
+    }
+    // Under the source's ID, the next import would take the version for its own, and replace it without a conflict.
+    let version = Version::text(Uuid::new_v4().to_string(), &merged);
+    if let Some(problem) = size_problem(&version) {
+        bail!("the result {problem}");
+    }
+    existing.is_current = are_equivalent_texts(&merged, old);
+    existing.rolled_back = None;
+    let omits_more = secret.versions().count() > 1 || secret.versions().any(|version| version.labels.len() > 1);
+    secret.history = vec![version];
+    secret.staged.clear();
+    secret.lineage = Lineage::Unknown;
+    Ok(omits_more.then(|| "only the current value is merged: other versions and labels are not imported".to_owned()))
+}
+
+/// Returns `None` if neither value has keys, so that the new one simply wins.
+fn merge_values(old: &str, new: &str) -> anyhow::Result<Option<Zeroizing<String>>> {
+    ensure!(!env_file::looks_like_dotenv(old), "the value in the cluster is a dotenv file, not a JSON object");
+    let old = JsonObject::detect(old).context("the value in the cluster")?;
+    match (old, JsonObject::parse(new)) {
+        (Some(old), new) => merge_objects(&old, &new.context("the new value")?, MAX_DEPTH).map(Some),
+        (None, Ok(_)) => bail!("the value in the cluster is not a JSON object"),
+        (None, Err(_)) => Ok(None),
+    }
+}
+
+fn merge_objects(old: &JsonObject<'_>, new: &JsonObject<'_>, depth: usize) -> anyhow::Result<Zeroizing<String>> {
+    ensure!(depth > 0, "the objects are nested more than {MAX_DEPTH} levels deep");
+    let mut unused: HashMap<&str, &str> = new.fields().map(|(key, field)| (key, field.raw())).collect();
+    let mut fields = Zeroizing::new(Vec::new());
+    let mut push = |key: &str, raw: &str| fields.push([&quote(key), ":", raw].concat());
+    for (key, field) in old.fields() {
+        match unused.remove(key) {
+            Some(raw) if field.raw().starts_with('{') => {
+                let nested = JsonObject::parse(raw).with_context(|| format!("the new value of {key:?}"))?;
+                push(key, &merge_objects(&JsonObject::parse(field.raw())?, &nested, depth - 1)?);
+            }
+            raw => push(key, raw.unwrap_or(field.raw())),
+        }
+    }
+    for (key, field) in new.fields().filter(|(key, _)| unused.contains_key(key)) {
+        push(key, field.raw());
+    }
+    let fields = Zeroizing::new(fields.join(","));
+    Ok(Zeroizing::new(["{", &fields, "}"].concat()))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::secret::CURRENT;
+
+    fn existing(value: Option<&str>) -> Existing {
+        let mut existing = Existing { value: value.map(|text| Arc::new(text.into())), ..Existing::default() };
+        existing.versions.labels.insert(CURRENT.to_owned(), "local".to_owned());
+        existing
+    }
+
+    #[test]
+    fn merge_keeps_every_key() {
+        // For objects, these are the results of `jq -c -s '.[0] * .[1]'`.
+        for (old, new, expected) in [
+            (r#"{"z": 1, "a": 2}"#, r#"{"b":3,"a":null}"#, r#"{"z":1,"a":null,"b":3}"#),
+            (r#"{"db":{"a":1,"l":[1]}}"#, r#"{"db":{"l":[2]}}"#, r#"{"db":{"a":1,"l":[2]}}"#),
+            (r#"{"a":1,"b":2}"#, r#"{"b":2}"#, r#"{"a":1,"b":2}"#),
+            ("old", "new", "new"),
+        ] {
+            let mut secret = Secret::from_text(new);
+            let mut existing = existing(Some(old));
+            merge(&mut secret, &mut existing).unwrap();
+            assert_eq!(secret.history[0].value.expose_str(), Some(expected));
+            assert_eq!(existing.is_current, old == expected);
+        }
+    }
+
+    #[test]
+    fn merge_fails_rather_than_lose_data() {
+        let large = |key| format!(r#"{{"{key}":"{}"}}"#, "hunter2".repeat(5_000));
+        for (old, new) in [
+            (None, "{}"),
+            (Some("hunter2"), "{}"),
+            (Some("A=hunter2\nB=2"), "text"),
+            (Some(r#"{"a":"hunter2",}"#), "text"),
+            (Some(r#"{"a":1}"#), "hunter2"),
+            (Some(r#"{"db":{"a":1}}"#), r#"{"db":"hunter2"}"#),
+            (Some(large("a").as_str()), large("b").as_str()),
+        ] {
+            let error = merge(&mut Secret::from_text(new), &mut existing(old)).unwrap_err();
+            assert!(!format!("{error:#}").contains("hunter2"));
+        }
+    }
+
+    #[test]
+    fn only_the_sources_value_has_the_sources_version_id() {
+        for (old, keeps_id) in [(r#"{"a":0}"#, true), (r#"{"b":0}"#, false)] {
+            let mut secret =
+                Secret { history: vec![Version::text("v-1".to_owned(), r#"{"a":1}"#)], ..Secret::default() };
+            merge(&mut secret, &mut existing(Some(old))).unwrap();
+            assert_eq!(secret.history[0].id == "v-1", keeps_id);
+        }
+    }
+}
