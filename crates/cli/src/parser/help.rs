@@ -108,9 +108,10 @@ const EXAMPLES: &[(&str, &[&str])] = &[
     (
         "run",
         &[
+            "conclave run --secret prod/app -- ./server",
             "conclave run --secret prod/db --env 'API_KEY=prod/api#key' -- ./server --port 80",
             "conclave run --env-file .env -- npm start",
-            "conclave run --path prod/app/ --on-change restart -- ./server",
+            "conclave run --secret prod/app --on-change restart -- ./server",
         ],
     ),
     (
@@ -121,9 +122,15 @@ const EXAMPLES: &[(&str, &[&str])] = &[
         ],
     ),
     ("import aws", &["conclave import aws --profile production --source-region eu-west-1 --dry-run"]),
-    ("import env", &["conclave import env .env --to prod/app", "conclave import env .env --each --to prod/app/"]),
-    ("import json", &["conclave import json secrets.json --each", "sops -d db.json | conclave import json - --to db"]),
-    ("export", &["conclave export prod/app/ --format dotenv --out .env", "conclave export prod/ > secrets.json"]),
+    (
+        "import env",
+        &["conclave import env .env --to prod/app", "conclave import env new.env --to prod/app --on-conflict merge"],
+    ),
+    (
+        "import json",
+        &["conclave import json secrets.json --to prod/app", "sops -d db.json | conclave import json - --to db"],
+    ),
+    ("export", &["conclave export prod/app --format dotenv --out .env", "conclave export prod/ > secrets.json"]),
     (
         "render",
         &[
@@ -151,8 +158,15 @@ const EXAMPLES: &[(&str, &[&str])] = &[
     ),
     ("secret access", &["conclave secret access prod/db", "conclave secret access prod/db --since 7d --output json"]),
     ("secret history", &["conclave secret history prod/db"]),
-    ("secret diff", &["conclave secret diff prod/db 6 7", "conclave secret diff stage/db prod/db --exit-code"]),
-    ("secret rollback", &["conclave secret rollback prod/db --to 6"]),
+    (
+        "secret diff",
+        &[
+            "conclave secret diff prod/db 6 7",
+            "conclave secret diff stage/db prod/db --exit-code",
+            "conclave secret diff staging/ prod/ --keys-only --exit-code",
+        ],
+    ),
+    ("secret rollback", &["conclave secret rollback prod/db", "conclave secret rollback prod/db --to 6"]),
     ("secret unused", &["conclave secret unused --days 180"]),
     ("secret update", &["conclave secret update prod/db --description 'the second database' --kms-key-id alias/app"]),
     ("secret stage", &["conclave secret stage prod/db blue --move-to-version-id 6c155336-210f-43ee-9d2d-57a29a32e31c"]),

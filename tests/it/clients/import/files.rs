@@ -55,6 +55,8 @@ fn files_give_the_right_values_or_an_error() {
     let exported = conclave(&cluster, "export app").run().unwrap().success().unwrap();
     Imported::run(&conclave(&cluster, "import json - --each --to copy/").stdin(exported)).expect(0, [1, 0, 0, 0, 0]);
     assert_eq!(get(&cluster, "copy/app"), STORED);
+
+    super::environments::check(&cluster);
 }
 
 #[ignore = "needs `cargo xtask test`"]

@@ -1,6 +1,7 @@
 //! Tests `conclave import`: every secret in the source is imported exactly once, or the report says why not.
 
 mod aws;
+mod environments;
 mod files;
 mod vault;
 

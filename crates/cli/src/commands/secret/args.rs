@@ -9,6 +9,7 @@ use inject::Version;
 use types::Timestamp;
 use types::report::Usage;
 
+use super::compare::DiffArgs;
 use super::copy::CopyArgs;
 use super::edit::EditArgs;
 use super::expires::ExpiresArgs;
@@ -224,30 +225,18 @@ pub(crate) enum SecretCommand {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Compare two versions or two secrets, by JSON key or by line.
-    Diff {
-        /// Secret name or ARN.
-        secret_id: String,
-        /// Two versions to compare (numbers, IDs or staging labels), or a second secret to compare with [default: the
-        /// previous and current versions].
-        #[arg(value_name = "FROM TO | OTHER", num_args = 0..=2)]
-        others: Vec<String>,
-        /// Show the secret values, which are hidden by default.
-        #[arg(long)]
-        reveal: bool,
-        /// Exit 3 if there are differences.
-        #[arg(long)]
-        exit_code: bool,
-        #[command(flatten)]
-        connection: Connection,
-    },
+    /// Compare two versions, secrets or folders, by JSON key or by line.
+    ///
+    /// For two folders, such as staging/ and prod/, lists the secrets and keys that differ or that only one side has.
+    /// Exits 6 if some of them cannot be read.
+    Diff(DiffArgs),
     /// Make an earlier version current.
     Rollback {
         /// Secret name or ARN.
         secret_id: String,
-        /// Version number, ID or staging label, as shown by `secret history`.
+        /// Version number, ID or staging label, as shown by `secret history` [default: one version back].
         #[arg(long, value_name = "VERSION")]
-        to: Version,
+        to: Option<Version>,
         /// Move the AWSCURRENT label even if rotation is enabled. This does not change the password in the database.
         #[arg(long)]
         label_only: bool,
@@ -423,7 +412,7 @@ impl SecretCommand {
             | Self::Update { secret_id, connection, .. }
             | Self::Versions { secret_id, connection, .. }
             | Self::History { secret_id, connection }
-            | Self::Diff { secret_id, connection, .. }
+            | Self::Diff(DiffArgs { secret_id, connection, .. })
             | Self::Rollback { secret_id, connection, .. }
             | Self::Access { secret_id, connection, .. }
             | Self::Stage { secret_id, connection, .. }

@@ -2,10 +2,14 @@
 
 use anyhow::Context;
 use clap::Args;
-use client::{Client, CreateSecret, ErrorCode, PutSecretValue, Secret, SecretDescription, SecretValue};
+use client::{Client, CreateSecret, ErrorCode, GetSecretValue, PutSecretValue, Secret, SecretDescription, SecretValue};
+use diff::KeyChanges;
+use inject::listing::predict_denial;
 use inject::{Source, Version, fetch};
+use types::format::counted;
 use types::report::Usage;
 
+use super::compare::has_hidden_keys;
 use super::expires::{self, Change};
 use super::set::ensure_not_rotated;
 use super::{create, put};
@@ -13,7 +17,7 @@ use crate::commands::connect;
 use crate::connection::{Connection, ConnectionOptions, Environment};
 use crate::error::grant::Need;
 use crate::error::{with_denial_hint_for, with_hint};
-use crate::output::Output;
+use crate::output::{Output, stdio, warn};
 
 #[derive(Debug, Args)]
 pub(crate) struct CopyArgs {
@@ -31,7 +35,7 @@ pub(crate) struct CopyArgs {
     /// Destination region.
     #[arg(long, value_name = "R")]
     to_region: Option<String>,
-    /// If the destination exists, store the value as its new version.
+    /// If the destination exists, replace its whole value in a new version, and name the keys that this removes.
     #[arg(long)]
     overwrite: bool,
     /// Overwrite the destination even if it has rotation enabled.
@@ -73,7 +77,9 @@ pub(super) async fn copy(args: CopyArgs, output: Output) -> anyhow::Result<()> {
     }
     written.with_context(|| format!("cannot copy to {name}")).map_err(|error| {
         match error.downcast_ref::<client::Error>().and_then(client::Error::code) {
-            Some(ErrorCode::ResourceExists) => with_hint(error, "pass --overwrite to add a version to it".to_owned()),
+            Some(ErrorCode::ResourceExists) => {
+                with_hint(error, "pass --overwrite to replace its whole value".to_owned())
+            }
             _ => with_denial_hint_for(error, Need::Write),
         }
     })
@@ -125,10 +131,45 @@ async fn overwrite(
     if !force {
         ensure_not_rotated(existing)?;
     }
-    let mut request = PutSecretValue::new(&existing.arn, value);
     let mut versions = existing.version_ids_to_stages.iter();
-    if let Some((current, _)) = versions.find(|(_, labels)| labels.iter().any(|label| label == "AWSCURRENT")) {
+    let current = versions.find(|(_, labels)| labels.iter().any(|label| label == "AWSCURRENT")).map(|(id, _)| id);
+    if let Some(current) = current {
+        Box::pin(warn_about_lost_keys(client, existing, current, &value)).await;
+    }
+    let mut request = PutSecretValue::new(&existing.arn, value);
+    if let Some(current) = current {
         request = request.expected_current_version_id(current);
     }
     put(client, request, Change::Keep, output).await
+}
+
+/// Never fails, because copying needs no permission to read the destination.
+async fn warn_about_lost_keys(client: &Client, existing: &SecretDescription, version_id: &str, new: &SecretValue) {
+    let name = &existing.name;
+    let message = match read_version(client, &existing.arn, version_id).await {
+        Ok(old) => {
+            let old = old.expose_str().unwrap_or_default();
+            let removed = KeyChanges::between(old, new.expose_str().unwrap_or_default()).removed;
+            match removed.len() {
+                0 if has_hidden_keys(old) => {
+                    format!("{name} is not a JSON object, so any keys that it loses are not listed")
+                }
+                0 => return,
+                count => format!(
+                    "the copy removes {} from {name}: {}. `conclave secret rollback` undoes it",
+                    counted(count, "key"),
+                    removed.join(", ")
+                ),
+            }
+        }
+        Err(error) => format!("cannot read {name}, so any keys that it loses are not listed: {error:#}"),
+    };
+    warn(&stdio::escape(&message));
+}
+
+async fn read_version(client: &Client, arn: &str, version_id: &str) -> anyhow::Result<SecretValue> {
+    if let Some(denial) = predict_denial(client, "secretsmanager:GetSecretValue", arn).await? {
+        anyhow::bail!(denial);
+    }
+    Ok(client.get_secret_value(GetSecretValue::new(arn).version_id(version_id)).await?.value)
 }

@@ -39,6 +39,8 @@ impl Target {
             SecretCommand::Put { .. } | SecretCommand::Set(_) | SecretCommand::Edit(_) => {
                 (command.secret()?, Intent::StoreValue)
             }
+            // The error can be about either of the two.
+            SecretCommand::Diff(args) if args.others.len() == 1 => return None,
             _ => (command.secret()?, Intent::Other),
         };
         Some(Self { secret_id: secret_id.clone(), connection: connection.clone(), intent })

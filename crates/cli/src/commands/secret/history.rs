@@ -1,22 +1,22 @@
-//! `conclave secret history`, `diff` and `rollback`.
+//! `conclave secret history` and `rollback`.
 
 use std::time::SystemTime;
 
+use anyhow::Context;
 use client::console::{ExplainOwnAccessRequest, NumberedVersion};
 use client::identity::Timestamp;
 use client::{Client, ErrorCode, UpdateSecretVersionStage};
-use diff::{Change, Part};
-use inject::fetch::{self, find_version, history};
-use inject::{Source, Version};
+use inject::Version;
+use inject::fetch::{find_version, history};
 use serde_json::json;
-use types::report::Usage;
 use types::shell::quoted;
 
-use crate::error::Different;
 use crate::output::format::format_seconds;
-use crate::output::{Output, Table};
+use crate::output::{Output, Table, note};
 
 const CURRENT: &str = "AWSCURRENT";
+const PREVIOUS: &str = "AWSPREVIOUS";
+const PENDING: &str = "AWSPENDING";
 
 /// Resolves a version to its ID. An ID needs no permission to list versions.
 pub(crate) async fn version_id(client: &Client, secret_id: &str, version: Version) -> anyhow::Result<String> {
@@ -51,7 +51,7 @@ pub(super) async fn number(client: &Client, secret_id: &str, version_id: &str) -
 }
 
 /// Makes an unknown version number exit 1 instead of 4, as `diff` and `rollback` did in release 0.2.0.
-fn with_released_exit_code(error: anyhow::Error, version: Option<&Version>) -> anyhow::Error {
+pub(super) fn with_released_exit_code(error: anyhow::Error, version: Option<&Version>) -> anyhow::Error {
     match (error.downcast_ref::<client::Error>(), version) {
         (Some(client::Error::Refused(refusal)), Some(Version::Number(_)))
             if refusal.code == Some(ErrorCode::ResourceNotFound) && refusal.request_id.is_none() =>
@@ -85,6 +85,18 @@ pub(crate) async fn list(client: &Client, secret_id: String, output: Output) -> 
             [Some(version.number.to_string()), date(version.created_date), version.created_by.clone(), labels, read];
         cells.map(|cell| cell.unwrap_or_else(|| "-".to_owned()))
     };
+    if output != Output::Json
+        && let Some((current, previous)) = labeled(&versions, CURRENT).zip(labeled(&versions, PREVIOUS))
+        && previous.number > current.number
+    {
+        note(&format!(
+            "note: rolled back from version {} to {}. The audit trail shows by whom: conclave audit lookup --event \
+             UpdateSecretVersionStage --resource {}",
+            previous.number,
+            current.number,
+            quoted(&secret_id)
+        ));
+    }
     output.print_table(
         &json!({ "Versions": json.collect::<Vec<_>>() }),
         || Table::new(["VERSION", "CREATED", "BY", "LABELS", "USE"]).with(versions.iter().map(row)),
@@ -92,52 +104,25 @@ pub(crate) async fn list(client: &Client, secret_id: String, output: Output) -> 
     )
 }
 
-/// Compares two versions of a secret, or the current values of two secrets.
-pub(crate) async fn changes(client: &Client, secret_id: &str, others: &[String]) -> anyhow::Result<Vec<Change>> {
-    let own = |version| Source { secret_id: secret_id.to_owned(), version: Some(version) };
-    let (from, to) = match others {
-        [] => (own(Version::Label("AWSPREVIOUS".to_owned())), Source::current(secret_id)),
-        [other] => (Source::current(secret_id), Source::current(other)),
-        [from, to, ..] => (own(from.parse().map_err(Usage)?), own(to.parse().map_err(Usage)?)),
-    };
-    Ok(diff::between(&text(client, from).await?, &text(client, to).await?))
-}
-
-/// Fetches a value as text, hex-encoding binary values.
-async fn text(client: &Client, source: Source) -> anyhow::Result<Part> {
-    let read = fetch::read(client, &source).await;
-    let value = read.map_err(|error| with_released_exit_code(error, source.version.as_ref()))?.value;
-    Ok(value.expose_str().map_or_else(|| hex::encode(value.expose_bytes()), str::to_owned).into())
-}
-
-pub(crate) fn print_changes(changes: &[Change], reveal: bool, exit_code: bool, output: Output) -> anyhow::Result<()> {
-    let shown = |part: &Option<Part>| part.as_ref().filter(|_| reveal).map(|part| part.to_string());
-    let json = changes.iter().map(|change| {
-        json!({ "Place": change.location, "Change": change.kind().1, "Before": shown(&change.before), "After": shown(&change.after) })
-    });
-    let row = |change: &Change| {
-        let (sign, word) = change.kind();
-        let parts: Vec<_> =
-            [&change.before, &change.after].into_iter().filter_map(shown).map(|part| json!(part).to_string()).collect();
-        [format!("{sign} {}", change.location), if reveal { parts.join(" -> ") } else { word.to_owned() }]
-    };
-    let table = Table::new([""; 2]).with(changes.iter().map(row));
-    output.print(&json!({ "Changes": json.collect::<Vec<_>>() }), |out| table.write_rows(out))?;
-    if exit_code && !changes.is_empty() { Err(Different.into()) } else { Ok(()) }
-}
-
 /// Moves AWSCURRENT to a version. Fails if the label was moved concurrently.
 pub(crate) async fn roll_back(
     client: &Client,
     secret_id: &str,
-    to: &Version,
+    to: Option<&Version>,
     label_only: bool,
     output: Output,
 ) -> anyhow::Result<()> {
     let versions = history(client, secret_id).await?;
-    let wanted = find_version(&versions, secret_id, to).map_err(|error| with_released_exit_code(error, Some(to)))?;
+    let wanted = match to {
+        Some(version) => {
+            find_version(&versions, secret_id, version).map_err(|error| with_released_exit_code(error, to))?
+        }
+        None => one_back(&versions).with_context(|| {
+            format!("{secret_id} has no earlier version: see `conclave secret history {}`", quoted(secret_id))
+        })?,
+    };
     let to = wanted.number;
-    let current = versions.iter().find(|version| version.version_stages.iter().any(|label| label == CURRENT));
+    let current = labeled(&versions, CURRENT);
     let mut request = UpdateSecretVersionStage::new(secret_id, CURRENT).move_to_version_id(&wanted.version_id);
     if let Some(current) = current.filter(|current| current.number != to) {
         let is_rotated =
@@ -153,8 +138,74 @@ pub(crate) async fn roll_back(
         request = request.remove_from_version_id(&current.version_id);
     }
     let changed = client.update_secret_version_stage(request).await?;
-    let json = json!({ "ARN": changed.arn, "Name": changed.name, "Number": to, "VersionId": wanted.version_id });
-    output.print_done(&json, &format!("version {to} of {} is now current", changed.name), &wanted.version_id)?;
+    let from = current.map(|current| current.number);
+    let json = json!({
+        "ARN": changed.arn,
+        "Name": changed.name,
+        "Number": to,
+        "VersionId": wanted.version_id,
+        "PreviousNumber": from,
+    });
+    let sentence = describe_rollback(&changed.name, from, to);
+    // Scripts read the version ID from stdout.
+    if output == Output::Text && !output.is_human_readable() {
+        note(&sentence);
+    }
+    output.print_done(&json, &sentence, &wanted.version_id)?;
     Box::pin(super::expires::remind(client, &changed.arn, output)).await;
     Ok(())
+}
+
+/// Returns the version that the current one replaced. After a rollback that is a newer one, so this continues with the
+/// next older version instead.
+fn one_back(versions: &[NumberedVersion]) -> Option<&NumberedVersion> {
+    let current = labeled(versions, CURRENT)?;
+    let is_older = |version: &&NumberedVersion| version.number < current.number;
+    let older = versions.iter().filter(is_older).filter(|version| !has_label(version, PENDING));
+    labeled(versions, PREVIOUS).filter(is_older).or_else(|| older.max_by_key(|version| version.number))
+}
+
+fn labeled<'v>(versions: &'v [NumberedVersion], label: &str) -> Option<&'v NumberedVersion> {
+    versions.iter().find(|version| has_label(version, label))
+}
+
+fn has_label(version: &NumberedVersion, label: &str) -> bool {
+    version.version_stages.iter().any(|own| own == label)
+}
+
+fn describe_rollback(name: &str, from: Option<u64>, to: u64) -> String {
+    match from {
+        Some(from) if from == to => format!("version {to} of {name} is already current"),
+        Some(from) => format!(
+            "version {to} of {name} is now current, instead of version {from}. To see what changed: conclave secret \
+             diff {} {from} {to}",
+            quoted(name)
+        ),
+        None => format!("version {to} of {name} is now current"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rollback_goes_back_one_version() {
+        for (labels, expected) in [
+            (&["", PREVIOUS, CURRENT][..], Some(2)),
+            (&["", CURRENT, PREVIOUS], Some(1)),
+            (&[PREVIOUS, "", CURRENT], Some(1)),
+            (&["", PENDING, CURRENT, PREVIOUS], Some(1)),
+            (&[CURRENT, PREVIOUS], None),
+            (&[], None),
+        ] {
+            let version = |(label, number): (&&str, u64)| NumberedVersion {
+                number,
+                version_stages: vec![(*label).to_owned()],
+                ..Default::default()
+            };
+            let versions: Vec<_> = labels.iter().zip(1..).map(version).collect();
+            assert_eq!(one_back(&versions).map(|version| version.number), expected, "{labels:?}");
+        }
+    }
 }

@@ -2,6 +2,7 @@
 
 mod access;
 pub(crate) mod args;
+mod compare;
 mod copy;
 mod delete;
 mod edit;
@@ -26,7 +27,7 @@ use client::{
     Secret, SecretDescription, SecretValue, SecretVersion, UpdateSecret, UpdateSecretVersionStage,
 };
 use inject::listing::Filter;
-use inject::{Source, fetch};
+use inject::{Source, fetch, variables};
 use serde_json::{Value, json};
 use types::report::Usage;
 use types::{Plaintext, Timestamp};
@@ -40,7 +41,7 @@ use crate::error::with_denial_hint_for;
 use crate::input::{json_field, value};
 use crate::output::format::{day, format_seconds, format_timestamp};
 use crate::output::value::print_value;
-use crate::output::{Output, Table};
+use crate::output::{Output, Table, warn};
 use crate::parser::values::parse_key_value;
 use crate::prompt;
 
@@ -76,7 +77,7 @@ fn execute(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output 
                 value,
                 connection,
             } => {
-                let mut request = CreateSecret::new(name);
+                let mut request = CreateSecret::new(&name);
                 if let Some(description) = description {
                     request = request.description(description);
                 }
@@ -98,7 +99,7 @@ fn execute(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output 
                     request = request.client_request_token(token);
                 }
                 value::refuse_on_command_line(&value.refused)?;
-                let value = if no_value { None } else { Some(read_value(&value)?) };
+                let value = if no_value { None } else { Some(read_whole_value(&name, &value)?) };
                 let change = expires.resolve(value.as_ref())?;
                 if let Change::Set(date) = change {
                     request = request.tag(expiry::TAG, date.to_string());
@@ -138,7 +139,7 @@ fn execute(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output 
                 if expires.is_given() && !is_current {
                     return Err(Usage(EXPIRY_OF_OTHER_VERSION.to_owned()).into());
                 }
-                let value = read_value(&value)?;
+                let value = read_whole_value(&secret_id, &value)?;
                 let change = expires.resolve(Some(&value))?;
                 let mut request = PutSecretValue::new(secret_id, value);
                 for label in version_stages {
@@ -178,12 +179,9 @@ fn execute(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output 
             SecretCommand::History { secret_id, connection } => {
                 history::list(&connect(&connection)?, secret_id, output).await
             }
-            SecretCommand::Diff { secret_id, others, reveal, exit_code, connection } => {
-                let changes = history::changes(&connect(&connection)?, &secret_id, &others).await?;
-                history::print_changes(&changes, reveal, exit_code, output)
-            }
+            SecretCommand::Diff(args) => Box::pin(compare::run(args, output)).await,
             SecretCommand::Rollback { secret_id, to, label_only, connection } => {
-                history::roll_back(&connect(&connection)?, &secret_id, &to, label_only, output).await
+                history::roll_back(&connect(&connection)?, &secret_id, to.as_ref(), label_only, output).await
             }
             SecretCommand::Unused { days, connection } => access::unused(&connect(&connection)?, days, output).await,
             SecretCommand::Watch { secret_ids, prefixes, after, values, metadata, connection } => {
@@ -222,7 +220,7 @@ fn execute(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output 
                     return Err(Usage(NOTHING_TO_CHANGE.to_owned()).into());
                 }
                 let source = ValueArgs { from_file, binary, trim, refused };
-                let value = source.from_file.is_some().then(|| read_value(&source)).transpose()?;
+                let value = source.from_file.is_some().then(|| read_whole_value(&secret_id, &source)).transpose()?;
                 let client = connect(&connection)?;
                 let change = if value.is_none() && expires.needs_value() {
                     let current = client.get_secret_value(GetSecretValue::new(&secret_id)).await?;
@@ -316,6 +314,15 @@ fn execute(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output 
             }
         }
     })
+}
+
+/// Reads a value that is to replace all of a secret, rather than one key.
+fn read_whole_value(secret_id: &str, args: &ValueArgs) -> anyhow::Result<SecretValue> {
+    let value = read_value(args)?;
+    if let Some(warning) = variables::dotenv_warning(secret_id, &value) {
+        warn(&warning);
+    }
+    Ok(value)
 }
 
 fn read_value(args: &ValueArgs) -> anyhow::Result<SecretValue> {

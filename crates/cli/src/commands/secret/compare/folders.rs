@@ -1,0 +1,143 @@
+//! Reads two folders for a comparison, and tells a missing secret from an unreadable one.
+
+use std::collections::BTreeSet;
+
+use anyhow::Context;
+use client::{Client, Error, ErrorCode, Reason, SecretValue};
+use diff::folder::{self, Content, Finding, Side, Status};
+use futures_util::{StreamExt, TryStreamExt, stream};
+use inject::listing::{Filter, Listing, predict_denial};
+use types::SecretName;
+
+use super::has_hidden_keys;
+use crate::error::not_found;
+use crate::output::warn;
+
+/// Maximum number of secrets that are compared concurrently.
+const MAX_IN_FLIGHT: usize = 16;
+
+pub(super) struct Folder {
+    pub(super) path: String,
+    /// The listed secrets, without the path.
+    names: BTreeSet<String>,
+    /// Whether the listing omits the secrets that the caller may not describe.
+    pub(super) is_limited: bool,
+    /// The cluster's denial, if the caller has access to only a part of the folder.
+    pub(super) denial: Option<String>,
+}
+
+/// A finding about the secret with this name in both folders.
+pub(super) struct Row {
+    pub(super) name: String,
+    pub(super) finding: Finding,
+    /// Why the secret is unreadable.
+    pub(super) reason: Option<String>,
+}
+
+pub(super) async fn compare(
+    client: &Client,
+    first: &Folder,
+    second: &Folder,
+    keys_only: bool,
+) -> anyhow::Result<Vec<Row>> {
+    if first.names.is_empty() && second.names.is_empty() {
+        let message =
+            format!("there are no secrets in {} or {}: check the names and the region", first.path, second.path);
+        return Err(not_found(ErrorCode::ResourceNotFound, message).into());
+    }
+    let rows = stream::iter(first.names.union(&second.names)).map(|name| async move {
+        let in_first = first.read(client, name).await?;
+        let in_second = second.read(client, name).await?;
+        let mut findings = folder::compare(in_first.content(), in_second.content());
+        if keys_only {
+            if !findings.is_empty() && (in_first.has_hidden_keys() || in_second.has_hidden_keys()) {
+                warn(&format!("{name} looks like a dotenv file or invalid JSON, so its keys are not compared"));
+            }
+            findings.retain(|finding| finding.status != Status::ValueDiffers);
+        }
+        let row = |finding: Finding| {
+            let stored = if finding.status == Status::UnreadableIn(Side::First) { &in_first } else { &in_second };
+            Row { name: name.clone(), finding, reason: stored.reason() }
+        };
+        anyhow::Ok(findings.into_iter().map(row).collect::<Vec<_>>())
+    });
+    rows.buffered(MAX_IN_FLIGHT).try_concat().await
+}
+
+impl Folder {
+    pub(super) async fn list(client: &Client, path: &str) -> anyhow::Result<Self> {
+        Box::pin(Self::list_pages(client, path)).await.with_context(|| format!("cannot list the secrets in {path}"))
+    }
+
+    /// Returns whether the path is only the name of a secret, which may also end with a slash.
+    pub(super) fn is_one_secret(&self) -> bool {
+        self.names.len() == 1 && self.names.contains("")
+    }
+
+    async fn list_pages(client: &Client, path: &str) -> Result<Self, Error> {
+        let mut listing = Listing::open(client, Filter::prefix(path)).await?;
+        let mut names = BTreeSet::new();
+        while let Some(page) = listing.next_page().await? {
+            names.extend(page.iter().filter_map(|secret| secret.name().strip_prefix(path)).map(str::to_owned));
+        }
+        let is_limited = listing.is_limited();
+        // A policy for `prod/*` also covers the name `prod/`.
+        let denial =
+            if is_limited { predict_denial(client, "secretsmanager:DescribeSecret", path).await? } else { None };
+        Ok(Self { path: path.to_owned(), names, is_limited, denial })
+    }
+
+    async fn read(&self, client: &Client, name: &str) -> anyhow::Result<Stored> {
+        let secret = format!("{}{name}", self.path);
+        let may_be_hidden = self.is_limited && SecretName::parse(&secret).is_ok();
+        if !self.names.contains(name) && !may_be_hidden {
+            return Ok(Stored::Missing);
+        }
+        Box::pin(Stored::read(client, &secret)).await.with_context(|| format!("cannot read {secret}"))
+    }
+}
+
+enum Stored {
+    Missing,
+    Unreadable(String),
+    NoValue,
+    Value(SecretValue),
+}
+
+impl Stored {
+    async fn read(client: &Client, secret: &str) -> Result<Self, Error> {
+        if let Some(denial) = predict_denial(client, "secretsmanager:GetSecretValue", secret).await? {
+            return Ok(Self::Unreadable(denial));
+        }
+        let error = match client.get_secret_value(secret).await {
+            Ok(secret) => return Ok(Self::Value(secret.value)),
+            Err(error) => error,
+        };
+        match (error.reason(), error) {
+            (Some(Reason::SecretNotFound | Reason::SecretPendingDeletion), _) => Ok(Self::Missing),
+            (Some(Reason::VersionNotFound), _) => Ok(Self::NoValue),
+            (_, Error::Refused(refusal)) => Ok(Self::Unreadable(refusal.message)),
+            (_, error) => Err(error),
+        }
+    }
+
+    fn content(&self) -> Content<'_> {
+        match self {
+            Self::Missing => Content::Missing,
+            Self::Unreadable(_) => Content::Unreadable,
+            Self::NoValue => Content::NoValue,
+            Self::Value(value) => value.expose_str().map_or(Content::Binary(value.expose_bytes()), Content::Text),
+        }
+    }
+
+    fn has_hidden_keys(&self) -> bool {
+        matches!(self.content(), Content::Text(text) if has_hidden_keys(text))
+    }
+
+    fn reason(&self) -> Option<String> {
+        match self {
+            Self::Unreadable(reason) => Some(reason.clone()),
+            _ => None,
+        }
+    }
+}

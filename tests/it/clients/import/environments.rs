@@ -1,0 +1,116 @@
+//! A developer who has only grants imports, runs, changes and compares environments, and is never shown a value.
+
+use std::fs;
+
+use serde_json::json;
+use testkit::{Cluster, Program};
+
+use super::{Imported, conclave, get, write};
+
+const CANARY: &str = "canary-7f3a";
+const DOTENV: &str = "TF_VAR_db=canary-7f3a\nGCP='{\"type\":\"canary-7f3a\"}'\nEMPTY=\n";
+
+pub(super) fn check(cluster: &Cluster) {
+    write(cluster, "access add-service developer --out developer", "");
+    write(cluster, "access grant dev/ staging/ prod/shop --to developer --write", "");
+    let developer = Developer(cluster);
+    import_names_changed_variables(&developer);
+    removed_keys_are_named(&developer);
+    folders_are_compared(&developer);
+}
+
+fn import_names_changed_variables(developer: &Developer<'_>) {
+    let printed =
+        developer.expect("import env - --to dev/shop", DOTENV, 0, &["add 3 keys: EMPTY, GCP, TF_VAR_db", "region"]);
+    assert!(!printed.contains("warning"), "{printed}");
+    let show = "printenv TF_VAR_db GCP EMPTY";
+    let by_shell = developer.0.program("sh").args(["-ac", &format!("{DOTENV}{show}")]).run().unwrap();
+    let by_run = developer.command(&format!("run --secret dev/shop -- {show}")).run().unwrap();
+    assert_eq!(by_run.success().unwrap(), by_shell.success().unwrap());
+
+    developer.expect(
+        "import env - --each --to dev/each --dry-run",
+        DOTENV,
+        0,
+        &["renamed to TF_VAR_DB", "split into GCP_TYPE", "EMPTY"],
+    );
+    for line in ["secret create dev/text", "secret put dev/text"] {
+        developer.expect(line, DOTENV, 0, &["looks like a dotenv file"]);
+    }
+    for line in
+        ["run --secret dev/text -- true", "run --path dev/ -- true", "export dev/text --format shell --out text.sh"]
+    {
+        developer.expect(line, "", 0, &["looks like a dotenv file"]);
+    }
+    developer.expect("import env - --to dev/text --on-conflict merge", DOTENV, 1, &["cannot merge"]);
+}
+
+fn removed_keys_are_named(developer: &Developer<'_>) {
+    let import = "import env - --to staging/shop";
+    let new = "NEW=canary-7f3a\nEMPTY=canary-7f3a";
+    developer.expect(import, DOTENV, 0, &[]);
+    developer.expect(import, new, 1, &["pass --on-conflict merge"]);
+    for options in ["update --dry-run", "update"] {
+        developer.expect(&format!("{import} --on-conflict {options}"), new, 0, &["remove 2 keys: GCP, TF_VAR_db"]);
+    }
+    developer.expect("secret rollback staging/shop", "", 0, &["version 1 of staging/shop is now current"]);
+    developer.expect("secret rollback staging/shop", "", 1, &["no earlier version"]);
+    developer.expect("secret history staging/shop", "", 0, &["rolled back from version 2 to 1"]);
+
+    let merge = developer.command(&format!("{import} --on-conflict merge")).stdin(new);
+    let merged = Imported::run(&merge).expect(0, [0, 1, 0, 0, 0]);
+    let keys = json!({ "Added": ["NEW"], "Changed": ["EMPTY"], "Removed": [] });
+    assert_eq!(merged.report["Secrets"][0]["Keys"], keys);
+    assert!(!merged.output.contains(CANARY));
+    Imported::run(&merge).expect(0, [0, 0, 1, 0, 0]);
+    assert_eq!(get(developer.0, "staging/shop --field TF_VAR_db"), CANARY);
+
+    developer.expect("secret copy staging/shop prod/", "", 0, &[]);
+    developer.expect("secret copy dev/shop prod/ --overwrite", "", 0, &["removes 1 key from prod/shop: NEW"]);
+}
+
+fn folders_are_compared(developer: &Developer<'_>) {
+    developer.expect(
+        "secret diff dev/ staging/",
+        "",
+        0,
+        &["+ shop#NEW only in staging/ ~ shop#EMPTY differs - text only in dev/"],
+    );
+    developer.expect("secret diff dev/ staging/ --keys-only --exit-code -o json", "", 3, &[r#""Key": "NEW""#]);
+    developer.expect("secret diff dev/shop staging/shop --keys-only --exit-code", "", 3, &["+ NEW"]);
+    developer.expect(
+        "secret diff dev/ prod/ --exit-code",
+        "",
+        6,
+        &["? text unreadable in prod/", "access grant prod/"],
+    );
+    developer.expect("secret diff dev/ other/", "", 1, &["access grant other/"]);
+    developer.expect("secret diff dev/a/ dev/b/", "", 4, &["no secrets"]);
+    developer.expect("secret diff dev/ staging/ --reveal", "", 2, &[]);
+
+    developer.expect("secret delete dev/text", "", 0, &[]);
+    developer.expect("secret diff dev/ prod/ --exit-code", "", 6, &["only a part of prod/"]);
+    developer.expect("secret set dev/shop NEW", "other", 0, &[]);
+    developer.expect("secret diff dev/ staging/ --keys-only --exit-code", "", 0, &[]);
+    developer.expect("secret diff dev/ staging/ --exit-code", "", 3, &["~ shop#NEW"]);
+}
+
+struct Developer<'c>(&'c Cluster);
+
+impl Developer<'_> {
+    fn command(&self, line: &str) -> Program {
+        let settings = fs::read_to_string(self.0.dir().join("developer/env")).unwrap();
+        let program = conclave(self.0, line).envs([("CONCLAVE_CERT", ""), ("CONCLAVE_KEY", "")]);
+        program.envs(settings.lines().filter_map(|line| line.split_once('=')))
+    }
+
+    /// Returns everything that the command printed, with single spaces between its words.
+    #[track_caller]
+    fn expect(&self, line: &str, input: &str, code: i32, parts: &[&str]) -> String {
+        let output = self.command(line).stdin(input).run().unwrap();
+        let printed = (output.stdout + &output.stderr).split_whitespace().collect::<Vec<_>>().join(" ");
+        assert_eq!(output.code, Some(code), "{line}: {printed}");
+        assert!(parts.iter().all(|part| printed.contains(part)) && !printed.contains(CANARY), "{line}: {printed}");
+        printed
+    }
+}
