@@ -119,6 +119,13 @@ impl FromStr for AgeOrTime {
     }
 }
 
+impl From<Duration> for AgeOrTime {
+    /// Saturates at 136 years.
+    fn from(age: Duration) -> Self {
+        Self::Age(Age { count: age.as_secs().try_into().unwrap_or(u32::MAX), unit_seconds: 1 })
+    }
+}
+
 impl Age {
     pub const fn duration(self) -> Duration {
         Duration::from_secs(self.count as u64 * self.unit_seconds)

@@ -115,7 +115,6 @@ mod tests {
         }
     }
 
-    /// The expected values are those of GNU `date -u -d`, with `TZ` for named zones.
     #[test]
     fn dates_times_and_zones_combine() {
         for date in ["2027-06-30", "2027/6/30", "Jun 30 2027", "Wed, Jun 30 2027", "Wednesday, 30 June 2027"] {

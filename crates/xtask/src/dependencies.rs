@@ -54,7 +54,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("env-file", &[]),
     ("expiry", &[]),
     ("inject", &["client", "env-file", "files"]),
-    ("import", &["client", "diff", "env-file", "inject", "net", "policy"]),
+    ("import", &["client", "diff", "env-file", "expiry", "inject", "net", "policy"]),
     ("health", &[]),
     ("manual", &[]),
     ("version", &[]),

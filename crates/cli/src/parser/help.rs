@@ -409,7 +409,9 @@ fn decorate(command: Command, words: &str) -> Command {
     let template = TEMPLATE.replace("{examples}", &examples_section(words));
     // `login` is mainly about the connection options, so its short help keeps them.
     let command = command.help_template(template).mut_args(|argument| {
-        let argument = with_completer(argument);
+        // A variable for a path may hold the key itself.
+        let has_variable = argument.get_env().is_some();
+        let argument = with_completer(argument).hide_env_values(has_variable);
         if words != "login" && is_connection_detail(&argument) { argument.hide_short_help(true) } else { argument }
     });
     command.mut_subcommands(|command| {

@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use client::SecretValue;
+use expiry::Expiry;
 
 use crate::report::Action;
 use crate::secret::{CURRENT, Lineage, PENDING, PREVIOUS, Secret, Version};
@@ -186,7 +187,10 @@ fn update(secret: &Secret, existing: &Existing, overwrites: bool) -> Result<Deci
         return Err("the secret in the cluster differs and has rotation enabled: cancel its rotation to change it");
     }
     let action = if writes.steps.is_empty() { Action::Same } else { Action::Update };
-    let warnings = update_warnings(secret, &writes.versions, &differences);
+    let mut warnings = update_warnings(secret, &writes.versions, &differences);
+    if let Some(warning) = expiry_warning(secret, existing, &writes.steps) {
+        warnings.push(warning);
+    }
     Ok(Decision { action, steps: writes.steps, reason: None, warnings })
 }
 
@@ -235,6 +239,21 @@ fn update_warnings(secret: &Secret, versions: &Versions, differences: &[&str]) -
         warnings.push(format!("older versions cannot be added to an existing secret ({missing} not imported)"));
     }
     warnings
+}
+
+/// Mentions an expiry date that outlasts the value for which it was set.
+fn expiry_warning(secret: &Secret, existing: &Existing, steps: &[Step]) -> Option<String> {
+    let expiry_in =
+        |tags: &[(String, String)]| Expiry::from_tags(tags.iter().map(|(key, value)| (key.as_str(), value.as_str())));
+    let sets_date = steps.iter().any(|step| matches!(step, Step::SetTags)) && expiry_in(&secret.tags).is_some();
+    if sets_date || !steps.iter().any(Step::changes_value) {
+        return None;
+    }
+    let date = match expiry_in(&existing.tags)? {
+        Expiry::On(date) => date.to_string(),
+        Expiry::Unreadable => "unreadable".to_owned(),
+    };
+    Some(format!("the expiry date is still {date}. To change it, run `conclave secret update NAME --expires WHEN`"))
 }
 
 /// Returns the labels with which a version in the history is written. The cluster moves AWSPREVIOUS by itself.

@@ -45,7 +45,7 @@ pub(super) async fn unchanged_secrets(client: &Client, identity: &RemoveIdentity
         warn(&format!("reads through {role} are recorded in that role's account, and are not listed"));
     }
     let age = search.age_of(identity).await?;
-    let is_complete = check_coverage(client, age, search.extent).await? && activity.foreign_roles.is_empty();
+    let is_complete = check_coverage(client, age.into(), search.extent).await? && activity.foreign_roles.is_empty();
     let mut secrets = Vec::new();
     for (arn, versions) in activity.seen {
         secrets.extend(if_unchanged(client, arn, &versions).await);
