@@ -116,6 +116,7 @@ fn print_changes(changes: &[Change], reveal: bool, exit_code: bool, output: Outp
         [format!("{sign} {}", change.location), if reveal { parts.join(" -> ") } else { word.to_owned() }]
     };
     let table = Table::new([""; 2]).with(changes.iter().map(row));
-    output.print(&json!({ "Changes": json.collect::<Vec<_>>() }), |out| table.write_rows(out))?;
-    if exit_code && !changes.is_empty() { Err(Different.into()) } else { Ok(()) }
+    // A closed stdout must not hide a difference.
+    let printed = output.print(&json!({ "Changes": json.collect::<Vec<_>>() }), |out| table.write_rows(out));
+    if exit_code && !changes.is_empty() { Err(Different.into()) } else { printed }
 }
