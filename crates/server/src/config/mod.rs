@@ -6,6 +6,7 @@ pub(crate) mod inherit;
 mod material;
 mod monitoring;
 pub(crate) mod shared;
+mod size;
 mod uniform;
 
 use std::collections::BTreeMap;
@@ -357,14 +358,17 @@ impl Raft {
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Storage {
     /// The size of a log segment. There are always at least two: the active one and the next.
+    #[serde(deserialize_with = "size::bytes")]
     log_segment_bytes: Option<u64>,
     /// Takes a checkpoint after at most this many bytes of log.
+    #[serde(deserialize_with = "size::bytes")]
     checkpoint_log_bytes: u64,
     /// Takes a checkpoint after this many seconds, if anything has changed. The default grows with the state.
     checkpoint_age_s: Option<u64>,
     /// The number of log entries kept from before a checkpoint, so that briefly disconnected nodes can catch up.
     kept_log_entries: u64,
     /// The size limit for the entries kept from before a checkpoint.
+    #[serde(deserialize_with = "size::bytes")]
     kept_log_bytes: u64,
 }
 
@@ -420,6 +424,7 @@ pub(crate) struct Audit {
     /// The retention period.
     days: u32,
     /// The archive size above which the oldest records are deleted early.
+    #[serde(deserialize_with = "size::bytes")]
     max_bytes: u64,
     /// Where a read's intent record must be stored before the value is returned.
     pub(crate) durable: Durable,
@@ -449,7 +454,7 @@ pub(crate) struct SyslogServer {
     pub(crate) certificate: Option<Material>,
     pub(crate) key: Option<Material>,
     /// The longest message that the server accepts. Larger records are shortened.
-    #[serde(default = "syslog_message_bytes")]
+    #[serde(default = "syslog_message_bytes", deserialize_with = "size::bytes")]
     pub(crate) max_message_bytes: usize,
     /// Set to `false` for a server or proxy that does not shut down its side of the connection cleanly.
     #[serde(default = "enabled")]

@@ -159,7 +159,8 @@ pub(crate) enum ClusterCommand {
     SetQuota {
         /// Quota name, as shown by `cluster quotas`.
         name: String,
-        /// New value, within the range shown by `cluster quotas`.
+        /// New value, within the range shown by `cluster quotas`. A size can have a unit, as in 2GiB.
+        #[arg(value_parser = types::byte_size::parse)]
         value: u64,
         #[command(flatten)]
         connection: Connection,

@@ -97,7 +97,10 @@ impl UpdateSettingsRequest {
             return Err(invalid(format!("{} must be everywhere or session-policies, or be unset", key.name)));
         }
         self.set.push(key);
-        self.values.insert(key, value);
+        // A size is stored as a number, which older nodes can read.
+        let size =
+            key.name.ends_with("_bytes").then(|| types::byte_size::parse(value.trim_matches('"')).ok()).flatten();
+        self.values.insert(key, size.map(|bytes| bytes.to_string()).as_deref().unwrap_or(value));
         Ok(())
     }
 
