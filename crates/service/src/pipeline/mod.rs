@@ -66,7 +66,7 @@ pub(crate) struct Pipeline<R> {
     pub(crate) configured_regions: Arc<Vec<Region>>,
     pub(crate) clock: Arc<dyn Clock>,
     barrier: Arc<Barrier>,
-    pub(crate) authenticator: Authenticator,
+    pub(crate) authenticator: Arc<Authenticator>,
     vault: Vault,
     pub(crate) key_uses: Arc<KeyUses>,
     pub(crate) access_dates: Arc<AccessDates>,
@@ -99,14 +99,16 @@ impl<R: Replicated> Pipeline<R> {
     where
         R: Clone + 'static,
     {
-        let authenticator = Authenticator::new(barrier.clone());
+        let authenticator = Arc::new(Authenticator::new(barrier.clone()));
         let vault = Vault::new(barrier.clone());
         let key_uses = KeyUses::new(replicated.clone());
         let access_dates = AccessDates::new(replicated.clone());
         let state = replicated.clone();
         let configured_regions = Arc::new(regions);
         let recording =
-            Recording::new(recorder, clock.clone(), configured_regions.clone(), move || state.local_state());
+            Recording::new(recorder, authenticator.clone(), clock.clone(), configured_regions.clone(), move || {
+                state.local_state()
+            });
         let throttle = Throttle::new(limits);
         Self {
             replicated,

@@ -480,7 +480,7 @@ impl<'a> OpenRecord<'a> {
         let resource = created.or_else(|| decision.as_mut()?.resource.take());
         let account = self.principal.as_ref().and_then(Principal::account);
         let account = account.or_else(|| resource.as_ref()?.account).or(self.account);
-        record.account = account.or_else(|| self.recording.unauthenticated_account(caller));
+        record.account = account.or_else(|| self.recording.unauthenticated_account(caller, &mut record.actor));
         record.user_agent = caller.user_agent.as_deref().map(shortened);
         (record.tls, record.host) = (caller.tls, caller.host.as_deref().map(shortened));
         self.parameters.show(&mut record, failure.is_some());

@@ -19,6 +19,7 @@ use super::rotation_event::RotationEvent;
 use super::unauthenticated::UnauthenticatedLimiter;
 use super::{IS_AUDITED, LOG_TARGET, Recorder, failure_of, is_read_only, issued_resource, shortened};
 use crate::pipeline::Pipeline;
+use crate::pipeline::authenticate::Authenticator;
 use crate::pipeline::authorize::Action;
 use crate::pipeline::caller::{Caller, Credential};
 use crate::pipeline::request_id::new_uuid;
@@ -33,6 +34,7 @@ const UNKNOWN: (&str, &str) = ("conclave", "UnknownOperation");
 /// The audit sinks, and the node information needed to build records.
 pub(crate) struct Recording {
     recorder: Arc<dyn Recorder>,
+    authenticator: Arc<Authenticator>,
     pub(crate) trail: Arc<dyn Trail>,
     clock: Arc<dyn Clock>,
     /// Returns this node's local state.
@@ -84,6 +86,7 @@ pub struct Rejected<'a> {
 impl Recording {
     pub(crate) fn new(
         recorder: Arc<dyn Recorder>,
+        authenticator: Arc<Authenticator>,
         clock: Arc<dyn Clock>,
         configured_regions: Arc<Vec<Region>>,
         state: impl Fn() -> Arc<Published> + Send + Sync + 'static,
@@ -96,6 +99,7 @@ impl Recording {
         }
         Self {
             recorder,
+            authenticator,
             trail: Arc::new(audit::MemoryTrail::default()),
             clock,
             state: Box::new(state),
@@ -117,11 +121,17 @@ impl Recording {
         self.unauthenticated_limiter.take(record).into_iter().map(|record| self.trail.add(record)).collect()
     }
 
-    /// Returns the account in which an unauthenticated request is recorded: the owner of the claimed access key,
-    /// falling back to the operators' account.
-    pub(super) fn unauthenticated_account(&self, caller: &Caller) -> Option<AccountId> {
+    /// Returns the account in which an unauthenticated request is recorded: the owner of the claimed session or access
+    /// key, falling back to the operators' account. Adds the session's key ID to `actor`, so that a search finds it.
+    pub(super) fn unauthenticated_account(&self, caller: &Caller, actor: &mut Actor) -> Option<AccountId> {
         let published = (self.state)();
         let state = &published.state;
+        if let Some(session) = self.authenticator.claimed_session(&caller.credential, state) {
+            let key = session.access_key.as_str();
+            if actor.access_key.get_or_insert_with(|| key.to_owned()) == key && state.is_open(session.account) {
+                return Some(session.account);
+            }
+        }
         let named = match &caller.credential {
             Credential::Signature(check) => state.access_key(check.access_key_id()),
             _ => None,

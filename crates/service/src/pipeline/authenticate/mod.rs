@@ -82,15 +82,20 @@ impl Authenticator {
 
     /// Returns the principal and session that a token claims, without authenticating the caller.
     pub(crate) fn claimed(&self, credential: &Credential, state: &State) -> Option<Authenticated> {
-        let session = match credential {
-            Credential::CertificateWithSession { token, .. } => {
-                self.sessions.open(str::from_utf8(token.expose_secret()).ok()?, state)?
-            }
-            Credential::Signature(check) => self.sessions.open(check.session_token()?, state)?,
-            Credential::Console(cookie) => self.cookie(cookie, state)?,
-            Credential::Certificate(_) | Credential::Nothing => return None,
-        };
+        let session = self.claimed_session(credential, state)?;
         Some(Authenticated { principal: session.principal(state)?, session: Some(session) })
+    }
+
+    /// Decrypts the session in a credential, even if it has expired or been revoked.
+    pub(crate) fn claimed_session(&self, credential: &Credential, state: &State) -> Option<Arc<Session>> {
+        match credential {
+            Credential::CertificateWithSession { token, .. } => {
+                self.sessions.open(str::from_utf8(token.expose_secret()).ok()?, state)
+            }
+            Credential::Signature(check) => self.sessions.open(check.session_token()?, state),
+            Credential::Console(cookie) => self.cookie(cookie, state),
+            Credential::Certificate(_) | Credential::Nothing => None,
+        }
     }
 
     /// Verifies a credential and returns its principal.
