@@ -57,6 +57,7 @@ pub(crate) const NON_AWS_OPERATIONS: &[&str] = &[
     "StartDeviceSignIn",
     "PollDeviceSignIn",
     "SearchEvents",
+    "ListSecretReaders",
 ];
 
 /// Name fragments that AWS spells differently from `proto/`.

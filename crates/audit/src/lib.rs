@@ -16,12 +16,14 @@
 //! replication  copies of the other nodes' records
 //! retention    expiry, and fair eviction from a full trail
 //! search       queries
+//! gaps         what a copy lacks, and the records that declare a loss
 //! verify       hash chain verification
 //! backup       export to a backup destination, and import during a restore
 //! ```
 
 pub mod backup;
 mod cloudtrail;
+mod gaps;
 mod record;
 mod replication;
 mod retention;
@@ -37,6 +39,8 @@ mod fixtures;
 mod tests;
 
 pub use cloudtrail::cloudtrail;
+pub use gaps::declaration::MissingRange;
+pub use gaps::{Gap, GapCause, KNOWN_GAP};
 pub use record::caller::caller_name;
 pub use record::error_names::matches_error_name;
 pub use record::secret_read::{OUTCOME_UNKNOWN, READ_SEARCHES, is_read_of};
@@ -47,15 +51,15 @@ pub use record::{
 pub use replication::copies::{Parcel, ParcelError};
 pub use search::caller::{caller_attribute_key, is_named_caller};
 pub use search::query::{Attribute, LocatedRecord, Page, RecordPosition, Search};
+pub use search::resource::AliasFilter;
 pub use store::past::{Past, write_past};
 pub use store::run::Head;
 pub use trail::before_rejoin::FormerTrail;
-pub use trail::completeness::{CopyRound, Shortfall};
+pub use trail::completeness::CopyRound;
 pub use trail::memory::MemoryTrail;
 pub use trail::node::{NodeTrail, RetentionLimits, TrailMetrics, TrailOptions};
 pub use trail::repair::Hole;
 pub use trail::verification::OfflineVerification;
 pub use trail::{MIN_INTENT_LIFETIME, Ticket, Trail, TrailFuture, Unavailable};
 pub use verify::chain::Anchor;
-pub use verify::gaps::{KNOWN_GAP, MissingRange, RECOVERY_REASON};
 pub use write::witness::Receipt;

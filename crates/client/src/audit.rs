@@ -4,8 +4,8 @@
 //! CloudTrail format.
 
 pub use proto::audit::v1::{
-    Event, EventResource, LookupAttribute, LookupEventsRequest, LookupEventsResponse, SearchEventsRequest,
-    SearchEventsResponse,
+    Event, EventResource, ListSecretReadersRequest, ListSecretReadersResponse, LookupAttribute, LookupEventsRequest,
+    LookupEventsResponse, SearchEventsRequest, SearchEventsResponse, SecretReader, TrailGap,
 };
 
 use crate::messages::services;
@@ -17,5 +17,7 @@ services! {
         Read lookup_events(LookupEventsRequest) -> LookupEventsResponse;
         /// Searches events by multiple attributes across all regions. Operators can also search all accounts.
         Read search_events(SearchEventsRequest) -> SearchEventsResponse;
+        /// Counts each caller's reads of a secret. A caller can appear on several pages.
+        Read list_secret_readers(ListSecretReadersRequest) -> ListSecretReadersResponse;
     }
 }

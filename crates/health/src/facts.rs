@@ -349,6 +349,12 @@ pub struct AuditFacts {
     /// The nodes whose records this node has not copied completely.
     #[serde(default)]
     pub incomplete: Vec<u64>,
+    /// A description of the latest recorded loss, by the node that wrote the records.
+    #[serde(default)]
+    pub known_gaps: BTreeMap<u64, String>,
+    /// The former trails that could not be merged: each one's directory and the reason.
+    #[serde(default)]
+    pub failed_merges: Vec<String>,
     /// True if a peer is still supplying old records.
     #[serde(default)]
     pub is_copying: bool,

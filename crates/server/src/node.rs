@@ -258,7 +258,7 @@ async fn serve(
     trail::follow_anchors(&replica, &trail);
     custody.set_trail(trail.clone());
     replica.register_trail(Arc::new(PeerTrailSource { trail: trail.clone(), durable: config.audit.durable }));
-    critical.spawn("audit replication", trail::replication::run(replica.clone(), trail.clone()));
+    critical.spawn("audit replication", trail::replication::run(replica.clone(), trail.clone(), config.keys.clone()));
     critical.spawn("disk monitor", disk::watch(replica.clone(), trail.clone()));
     custody.scrub_periodically(&critical);
     let sinks = sinks.start(&config.node.data_dir, &trail, critical.clone())?;

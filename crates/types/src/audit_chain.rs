@@ -16,6 +16,8 @@ pub struct TrailCopy {
     pub drained: BTreeSet<NodeId>,
     /// Retention has deleted records up to this time.
     pub expired_before: Timestamp,
+    /// The evicted parts of the chains, as encoded by the `audit` crate.
+    pub evictions: Vec<u8>,
 }
 
 /// A request for a few seconds of work on a verification.

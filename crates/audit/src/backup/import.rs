@@ -9,6 +9,7 @@ use key_service::Barrier;
 use types::{NodeId, Timestamp};
 
 use super::format::{Chunk, FileError, PackedRun};
+use crate::gaps::declaration::MissingRange;
 use crate::record::Record;
 use crate::replication::compressed_run::Packed;
 use crate::replication::copies::rest_of;
@@ -18,7 +19,6 @@ use crate::store::files::{Store, append_durably};
 use crate::store::replay::ReplayMode;
 use crate::store::run::{Damaged, Head, Run, push_record};
 use crate::verify::chain::Anchor;
-use crate::verify::gaps::MissingRange;
 
 /// Segment size of the restored log.
 const LOG_SEGMENT_BYTES: u64 = 1 << 20;

@@ -8,7 +8,7 @@ use super::Record;
 
 /// The events that can be reads. Watches, the console, the cluster's own consumers and each secret of a batch are all
 /// recorded as `GetSecretValue`. A batch's own record lists secrets only if the batch failed or was interrupted.
-const READ_EVENTS: [&str; 3] = ["GetSecretValue", "BatchGetSecretValue", "RecoverSecret"];
+pub(crate) const READ_EVENTS: [&str; 3] = ["GetSecretValue", "BatchGetSecretValue", "RecoverSecret"];
 /// The event name and error code of each search that is needed to find all reads of a secret. Without the error code,
 /// the search for batches would read most blocks of the first search again.
 pub const READ_SEARCHES: [(&str, Option<&str>); READ_EVENTS.len()] =

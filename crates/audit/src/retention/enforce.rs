@@ -14,8 +14,9 @@ use std::time::{Duration, Instant};
 use parking_lot::RwLockWriteGuard;
 use types::{NodeId, Timestamp};
 
-use crate::retention::eviction_log::{Evicted, EvictionList};
-use crate::retention::fair_share::{Owner, Usage};
+use crate::gaps::declaration::Declaration;
+use crate::retention::eviction_log::{Evicted, EvictionList, SavedRecord};
+use crate::retention::fair_share::{Owner, Usage, account_of};
 use crate::retention::retained::{FILE_BYTES, Records, Retained, is_damage};
 use crate::store::archive::ArchiveError;
 use crate::store::catalog::{Catalog, Slot};
@@ -247,10 +248,14 @@ impl Eviction<'_> {
     }
 
     /// Reads a retained file. A damaged file is treated as empty, so that it cannot block eviction permanently.
-    fn read(&self, number: u64) -> io::Result<Records> {
+    fn read(&mut self, number: u64) -> io::Result<Records> {
         match self.retained.read(&self.round.store.terms.barrier, number) {
             Err(error) if is_damage(&error) => {
                 tracing::error!(%error, number, "dropping a damaged file of retained audit records");
+                if let Some(file) = self.retained.files().find(|file| file.number == number) {
+                    let [earliest_ms, latest_ms] = [file.earliest, file.latest].map(Timestamp::as_millis);
+                    self.list.charge_all_accounts(Evicted { earliest_ms, latest_ms, ..Evicted::default() });
+                }
                 Ok(Records::default())
             }
             records => records,
@@ -270,9 +275,19 @@ impl Eviction<'_> {
         let unreadable = if run.is_some() { 0 } else { facts.count };
         let (earliest_ms, latest_ms) = (facts.earliest.as_millis(), facts.latest.as_millis());
         let span = Evicted { first: facts.first, last: facts.last(), records: unreadable, earliest_ms, latest_ms };
+        let Some(run) = run else {
+            self.list.add_for_all_accounts(facts.node, span);
+            return Ok(());
+        };
         self.list.add(facts.node, span);
-        let mut frames = run.into_iter().flat_map(Run::frames);
-        frames.try_for_each(|(sequence, frame)| self.classify(facts.node, sequence, message(frame)))
+        for (sequence, frame) in run.frames() {
+            let message = message(frame);
+            if !Declaration::all_in(facts.node, message).is_empty() {
+                self.list.declarations.push(SavedRecord { node: facts.node.0, sequence, message: message.to_vec() });
+            }
+            self.classify(facts.node, sequence, message)?;
+        }
+        Ok(())
     }
 
     fn classify(&mut self, node: NodeId, sequence: u64, message: &[u8]) -> io::Result<()> {
@@ -281,7 +296,11 @@ impl Eviction<'_> {
             return self.keep(node, sequence, message);
         }
         let at = time(message).as_millis();
-        self.list.add(node, Evicted { first: sequence, last: sequence, records: 1, earliest_ms: at, latest_ms: at });
+        let span = Evicted { first: sequence, last: sequence, records: 1, earliest_ms: at, latest_ms: at };
+        self.list.add(node, span);
+        if let Some(account) = account_of(message) {
+            self.list.charge(account, span);
+        }
         *self.counts.entry(owner).or_default() += 1;
         Ok(())
     }

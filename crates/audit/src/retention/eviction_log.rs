@@ -9,9 +9,14 @@ use std::path::{Path, PathBuf};
 use key_service::{Barrier, SealedKind};
 use parking_lot::Mutex;
 use prost::Message;
-use types::{NodeId, Timestamp};
+use types::{AccountId, NodeId, Timestamp};
+
+use crate::gaps::{Gap, GapCause};
+use crate::store::run::time;
 
 const MAGIC: &[u8; 8] = b"conclev1";
+/// Stands for every account if the owners of evicted records are unknown.
+const ANY_ACCOUNT: u64 = u64::MAX;
 
 /// The part of one node's chain that evictions have affected.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
@@ -39,20 +44,59 @@ pub(crate) struct EvictionList {
     /// See [`Evictions::expired_before`].
     #[prost(uint64, tag = "2")]
     expired_before_ms: u64,
+    /// The times of the deleted records, by account. Release 0.5.0 drops this field and the next.
+    #[prost(btree_map = "uint64, message", tag = "3")]
+    accounts: BTreeMap<u64, Evicted>,
+    #[prost(message, repeated, tag = "4")]
+    pub(crate) declarations: Vec<SavedRecord>,
+}
+
+/// A declaration from an evicted file. Other accounts' results still depend on it.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub(crate) struct SavedRecord {
+    #[prost(uint64, tag = "1")]
+    pub(crate) node: u64,
+    #[prost(uint64, tag = "2")]
+    pub(crate) sequence: u64,
+    #[prost(bytes = "vec", tag = "3")]
+    pub(crate) message: Vec<u8>,
+}
+
+impl Evicted {
+    fn union(self, other: Self) -> Self {
+        Self {
+            first: self.first.min(other.first),
+            last: self.last.max(other.last),
+            records: self.records + other.records,
+            earliest_ms: self.earliest_ms.min(other.earliest_ms),
+            latest_ms: self.latest_ms.max(other.latest_ms),
+        }
+    }
 }
 
 impl EvictionList {
+    /// Decodes the result of [`Evictions::encode_for_peers`].
+    pub(crate) fn spans_in(encoded: &[u8]) -> impl Iterator<Item = (NodeId, Evicted)> {
+        Self::decode(encoded).unwrap_or_default().nodes.into_iter().map(|(node, span)| (NodeId(node), span))
+    }
+
+    /// Notes that records leave a chain.
     pub(crate) fn add(&mut self, node: NodeId, new: Evicted) {
-        let merge = |known: &mut Evicted| {
-            *known = Evicted {
-                first: known.first.min(new.first),
-                last: known.last.max(new.last),
-                records: known.records + new.records,
-                earliest_ms: known.earliest_ms.min(new.earliest_ms),
-                latest_ms: known.latest_ms.max(new.latest_ms),
-            };
-        };
-        self.nodes.entry(node.0).and_modify(merge).or_insert(new);
+        self.nodes.entry(node.0).and_modify(|known| *known = known.union(new)).or_insert(new);
+    }
+
+    /// Notes that an account loses records.
+    pub(crate) fn charge(&mut self, account: u64, new: Evicted) {
+        self.accounts.entry(account).and_modify(|known| *known = known.union(new)).or_insert(new);
+    }
+
+    pub(crate) fn charge_all_accounts(&mut self, new: Evicted) {
+        self.charge(ANY_ACCOUNT, new);
+    }
+
+    pub(crate) fn add_for_all_accounts(&mut self, node: NodeId, new: Evicted) {
+        self.add(node, new);
+        self.charge_all_accounts(new);
     }
 }
 
@@ -75,7 +119,39 @@ impl Evictions {
                 EvictionList::decode(barrier.open(SealedKind::AuditTable, MAGIC, sealed).ok()?.as_slice()).ok()
             }),
         };
-        Ok(Self { dir: dir.to_owned(), is_damaged: list.is_none(), list: Mutex::new(list.unwrap_or_default()) })
+        let is_damaged = list.is_none();
+        let mut list = list.unwrap_or_default();
+        if list.accounts.is_empty() {
+            list.nodes.clone().into_values().for_each(|span| list.charge_all_accounts(span));
+        }
+        Ok(Self { dir: dir.to_owned(), is_damaged, list: Mutex::new(list) })
+    }
+
+    /// Returns the gaps in the records of an account, or of all accounts.
+    pub(crate) fn gaps(&self, account: Option<AccountId>) -> Vec<Gap> {
+        let list = self.list.lock();
+        let gap = |(node, span): (&u64, &Evicted)| {
+            let lost = match account {
+                Some(id) => [id.number(), ANY_ACCOUNT]
+                    .iter()
+                    .filter_map(|it| list.accounts.get(it))
+                    .copied()
+                    .reduce(Evicted::union)?,
+                None => *span,
+            };
+            let start = Timestamp::from_millis(span.earliest_ms.max(lost.earliest_ms));
+            let end = Timestamp::from_millis(span.latest_ms.min(lost.latest_ms));
+            (start <= end).then_some(Gap { node: NodeId(*node), period: start..=end, cause: GapCause::Eviction })
+        };
+        list.nodes.iter().filter_map(gap).collect()
+    }
+
+    pub(crate) fn declarations(&self) -> Vec<SavedRecord> {
+        self.list.lock().declarations.clone()
+    }
+
+    pub(crate) fn encode_for_peers(&self) -> Vec<u8> {
+        EvictionList { nodes: self.list.lock().nodes.clone(), ..EvictionList::default() }.encode_to_vec()
     }
 
     pub(crate) fn of(&self, node: NodeId) -> Option<Evicted> {
@@ -102,13 +178,21 @@ impl Evictions {
 
     /// Durably records evictions. The caller deletes the evicted records only afterwards.
     pub(crate) fn add(&self, barrier: &Barrier, new: &EvictionList) -> io::Result<()> {
-        self.update(barrier, |list| new.nodes.iter().for_each(|(node, evicted)| list.add(NodeId(*node), *evicted)))
+        self.update(barrier, |list| {
+            new.nodes.iter().for_each(|(node, evicted)| list.add(NodeId(*node), *evicted));
+            new.accounts.iter().for_each(|(account, evicted)| list.charge(*account, *evicted));
+            list.declarations.extend_from_slice(&new.declarations);
+        })
     }
 
     /// Drops the evictions whose records would all have expired by now.
     pub(crate) fn expire(&self, barrier: &Barrier, is_expired: impl Fn(Timestamp) -> bool) -> io::Result<()> {
         let is_current = |_: &u64, evicted: &mut Evicted| !is_expired(Timestamp::from_millis(evicted.latest_ms));
-        self.update(barrier, |list| list.nodes.retain(is_current))
+        self.update(barrier, |list| {
+            list.nodes.retain(is_current);
+            list.accounts.retain(is_current);
+            list.declarations.retain(|saved| !is_expired(time(&saved.message)));
+        })
     }
 
     /// Callers hold the store's retention lock, so this lock need not be held during the write.

@@ -71,6 +71,11 @@ impl Owner {
     }
 }
 
+/// Returns the account whose trail contains an encoded record, whoever is charged for it.
+pub(crate) fn account_of(message: &[u8]) -> Option<u64> {
+    Attribution::decode(message).ok()?.account
+}
+
 /// Number of bytes used by each owner.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Usage(pub(crate) BTreeMap<Owner, u64>);

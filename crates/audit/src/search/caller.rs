@@ -86,7 +86,7 @@ impl Record {
     }
 
     /// Like [`crate::caller_name`], without the cost of rendering the record.
-    fn caller_name(&self) -> String {
+    pub fn caller_name(&self) -> String {
         let actor = &self.actor;
         let [name, id, arn] = [&actor.name, &actor.id, &actor.arn].map(|text| text.as_deref().unwrap_or("-"));
         match actor.kind {
@@ -112,7 +112,7 @@ impl Record {
         }
     }
 
-    fn text_detail(&self, key: &str) -> Option<&str> {
+    pub(crate) fn text_detail(&self, key: &str) -> Option<&str> {
         self.details.iter().find_map(|(name, value)| match value {
             Value::Text(text) if name == key => Some(text.as_str()),
             _ => None,

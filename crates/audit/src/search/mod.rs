@@ -2,4 +2,5 @@
 
 pub(crate) mod caller;
 pub(crate) mod query;
+pub(crate) mod resource;
 pub(crate) mod scan;

@@ -1,10 +1,14 @@
 //! Audit trail search queries and results.
 
+use std::collections::BTreeSet;
+
 use types::{AccountId, Timestamp};
 
+use crate::gaps::Gap;
 use crate::record::Record;
 use crate::record::error_names::{common_substring, matches_error_name};
 use crate::search::caller::CallerForm;
+use crate::search::resource::{AliasFilter, name_in};
 
 /// A search filter: one of CloudTrail's LookupEvents attributes, or one that SearchEvents adds.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,6 +35,16 @@ pub enum Attribute {
     Subject(String),
     /// The ARN of that token's provider.
     IdentityProvider(String),
+    /// Like `ResourceName`, but a secret also matches by its ARN without the suffix, and by ARNs that it once had.
+    Resource(String),
+    Alias(AliasFilter),
+    /// An attempt to read a secret, whatever its outcome.
+    ReadAttempt,
+    /// One of these access keys or, unless `caller` is empty, all of its attributes.
+    Sessions {
+        keys: BTreeSet<String>,
+        caller: Vec<Self>,
+    },
 }
 
 /// The position of a record in the cluster-wide trail.
@@ -78,6 +92,8 @@ pub struct Page {
     pub records: Vec<LocatedRecord>,
     /// The cursor for the next page, or `None` on the last page.
     pub next: Option<RecordPosition>,
+    /// The damaged records that the search had to skip.
+    pub skipped: Vec<Gap>,
 }
 
 impl Search {
@@ -101,8 +117,12 @@ impl Search {
 }
 
 impl Attribute {
+    /// The maximum number of keys in [`Self::Sessions`].
+    pub const MAX_SESSIONS: usize = 2_000;
+
     /// Returns whether a record has this attribute. Always true for an event ID, which is not stored in the record.
     fn applies_to(&self, record: &Record) -> bool {
+        let mut access_keys = [&record.actor.access_key, &record.actor.source_access_key].into_iter().flatten();
         match self {
             Self::EventId(_) => true,
             Self::EventName(name) => record.name() == name,
@@ -113,9 +133,14 @@ impl Attribute {
                 record.resources.iter().any(|resource| resource.arn == *name || resource.name.as_ref() == Some(name))
             }
             Self::EventSource(source) => record.source() == *source,
-            Self::AccessKeyId(id) => {
-                [&record.actor.access_key, &record.actor.source_access_key].into_iter().flatten().any(|key| key == id)
+            Self::AccessKeyId(id) => access_keys.any(|key| key == id),
+            Self::Sessions { keys, caller } => {
+                access_keys.any(|key| keys.contains(key))
+                    || !caller.is_empty() && caller.iter().all(|attribute| attribute.applies_to(record))
             }
+            Self::Resource(wanted) => record.has_resource(wanted),
+            Self::Alias(alias) => alias.matches(record),
+            Self::ReadAttempt => record.is_read_attempt(),
             Self::Caller(caller) => record.has_caller(caller),
             Self::Subject(wanted) => record.subject().is_some_and(|(_, subject)| subject == wanted),
             Self::IdentityProvider(arn) => record.subject().is_some_and(|(provider, _)| provider == arn),
@@ -145,7 +170,8 @@ impl Attribute {
             Self::EventSource(source) if source == "monitoring.amazonaws.com" => Some("cloudwatch"),
             Self::EventSource(source) => source.strip_suffix(".amazonaws.com"),
             Self::ErrorCode(name) => common_substring(name.as_deref()?),
-            Self::EventId(_) | Self::ReadOnly(_) => None,
+            Self::Resource(text) => Some(name_in(text)),
+            Self::EventId(_) | Self::ReadOnly(_) | Self::Alias(_) | Self::ReadAttempt | Self::Sessions { .. } => None,
         }
     }
 }

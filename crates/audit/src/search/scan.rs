@@ -7,6 +7,7 @@ use memchr::memmem::Finder;
 use prost::Message;
 use types::{ClusterId, NodeId, Timestamp};
 
+use crate::gaps::{Gap, GapCause};
 use crate::record::Record;
 use crate::record::decode::decode_record;
 use crate::record::event_id::{decode_event_id, event_id};
@@ -32,6 +33,7 @@ pub(crate) struct PageScan<'a> {
     texts: Vec<Finder<'a>>,
     /// The newest matches. Holds at most one more than the page size.
     found: BTreeMap<RecordPosition, Record>,
+    skipped: Vec<Gap>,
     began: Instant,
     scanned_bytes: usize,
 }
@@ -52,7 +54,7 @@ impl<'a> PageScan<'a> {
         let texts = search.attributes.iter().filter_map(Attribute::required_substring).map(Finder::new).collect();
         let (found, began) = (BTreeMap::new(), Instant::now());
         let limit = search.limit.clamp(1, MAX_PAGE_RECORDS);
-        Some(Self { cluster, search, limit, only, texts, found, began, scanned_bytes: 0 })
+        Some(Self { cluster, search, limit, only, texts, found, skipped: Vec::new(), began, scanned_bytes: 0 })
     }
 
     /// Returns the latest time that a matching record can have.
@@ -84,6 +86,14 @@ impl<'a> PageScan<'a> {
         earliest <= self.newest() && latest >= self.search.from
     }
 
+    /// Notes that records which might match are unreadable.
+    pub(crate) fn skip(&mut self, node: NodeId, earliest: Timestamp, latest: Timestamp) {
+        match self.skipped.iter_mut().find(|gap| gap.node == node) {
+            Some(Gap { period, .. }) => *period = earliest.min(*period.start())..=latest.max(*period.end()),
+            None => self.skipped.push(Gap { node, period: earliest..=latest, cause: GapCause::Damage }),
+        }
+    }
+
     /// Collects the matching records of a run.
     pub(crate) fn scan_run(&mut self, run: &Run) {
         self.scan_records(run.frames().map(|(sequence, frame)| (run.facts.node, sequence, message(frame))));
@@ -98,6 +108,7 @@ impl<'a> PageScan<'a> {
             }
             let Some(record) = pb::Record::decode(message).ok().and_then(|record| decode_record(record).ok()) else {
                 tracing::warn!(node, sequence, "skipping an audit record that this release cannot decode");
+                self.skip(NodeId(node), time(message), time(message));
                 continue;
             };
             let position = RecordPosition { time: record.time, node, sequence };
@@ -140,7 +151,7 @@ impl<'a> PageScan<'a> {
             let event_id = event_id(self.cluster, position.node, position.sequence);
             LocatedRecord { position, event_id, record }
         };
-        Page { records: self.found.into_iter().rev().map(locate).collect(), next }
+        Page { records: self.found.into_iter().rev().map(locate).collect(), next, skipped: self.skipped }
     }
 }
 

@@ -1,7 +1,7 @@
 //! The audit archive: immutable files that store older records in compressed blocks.
 //!
-//! The file layout is `magic | block... | index | table | trailer`. A block is a run, typically of 2,048 records or
-//! more. It is compressed, then encrypted with its position in the chain as associated data. The table, also encrypted,
+//! The file layout is `magic | block... | index tags | index | table | trailer`. A block is a run of about 2,048
+//! records. It is compressed, then encrypted with its position in the chain as associated data. The table, also encrypted,
 //! locates the blocks and the index. The trailer holds the table's offset and length (little-endian `u64` each) and
 //! repeats the magic number. A file is renamed into place only once it is durable, so it is never torn.
 
@@ -115,27 +115,55 @@ impl Archive {
 
     /// Rereads a file, and returns whether its table, blocks and index are undamaged.
     pub(crate) fn is_intact(&self, barrier: &Barrier, number: u32) -> io::Result<bool> {
-        let (Some(known), path) = (self.file(number), self.path(number)) else { return Ok(true) };
+        let Some(known) = self.file(number) else { return Ok(true) };
+        let path = self.path(number);
+        let failed = |error| ArchiveError::Io(path.clone(), error);
         let check = || {
             ArchiveFile::open(&path, number, barrier)?;
-            // The index has no checksum, and damage to it would hide records from searches.
-            let mut index = archive_index::Builder::new(known.index.key, known.index.version);
-            for (block, position) in (0..).zip(0..known.blocks.len()) {
-                let Some(run) = self.read(barrier, number, block)? else { return Ok(false) };
-                index.add(position, frames(run.frame_bytes()).map(message));
+            let file = File::open(&path).map_err(failed)?;
+            for ((offset, length), facts) in known.blocks.iter().zip(&known.facts) {
+                let sealed = read_at(&file, *offset, *length).map_err(failed)?;
+                if barrier.open(SealedKind::AuditBlock, &associated_data(facts.node, facts.first), &sealed).is_err() {
+                    return Ok(false);
+                }
             }
-            let (pairs, expected) = (index.pairs(), index.bytes());
-            // Other releases index other attributes, so their indexes cannot be compared.
-            if pairs != known.index.pairs {
-                return Ok(true);
-            }
-            let stored = File::open(&path).and_then(|file| read_at(&file, known.index.offset, expected.len() as u64));
-            Ok(stored.map_err(|error| ArchiveError::Io(path.clone(), error))? == expected)
+            Ok(!self.has_damaged_index(barrier, number).map_err(failed)?)
         };
         match check() {
             Err(ArchiveError::Io(_, error)) if !is_permanent(&error) => Err(error),
             result => Ok(result.unwrap_or(false)),
         }
+    }
+
+    /// Rereads a file's index. Damage to other parts of the file does not count.
+    pub(crate) fn has_damaged_index(&self, barrier: &Barrier, number: u32) -> io::Result<bool> {
+        let Some(known) = self.file(number) else { return Ok(false) };
+        let check = || -> io::Result<bool> {
+            let file = File::open(self.path(number))?;
+            known.index.check(&file)?;
+            if known.index.tags_offset.is_some() {
+                return Ok(false);
+            }
+            let mut rebuilt = archive_index::Builder::new(known.index.key, known.index.version);
+            for (position, ((offset, length), facts)) in known.blocks.iter().zip(&known.facts).enumerate() {
+                let Ok(run) = open_block(barrier, facts, &read_at(&file, *offset, *length)?) else { return Ok(false) };
+                rebuilt.add(position, frames(run.frame_bytes()).map(message));
+            }
+            let expected = rebuilt.bytes();
+            // Early releases indexed other attributes, so their indexes cannot be compared.
+            Ok(rebuilt.pairs() == known.index.pairs
+                && read_at(&file, known.index.offset, expected.len() as u64)? != expected)
+        };
+        match check() {
+            Err(error) if error.kind() == io::ErrorKind::InvalidData => Ok(true),
+            Err(error) if is_permanent(&error) => Ok(false),
+            result => result,
+        }
+    }
+
+    /// Returns the lowest file number that is at least `number`. New files have higher numbers than all earlier ones.
+    pub(crate) fn first_from(&self, number: u32) -> Option<u32> {
+        self.files.read().range(number..).next().map(|(number, _)| *number)
     }
 
     fn files(&self) -> BTreeMap<u32, Arc<ArchiveFile>> {
@@ -202,7 +230,7 @@ impl Archive {
     /// Returns a bitmask of the blocks in a file that may contain records that meet these conditions.
     pub(crate) fn blocks_with(&self, number: u32, conditions: &[AnyOf]) -> u64 {
         let found = self.file(number).map(|file| file.index.blocks_with(&File::open(self.path(number))?, conditions));
-        // If the index is unreadable, scan the whole file.
+        // If the index is unreadable or damaged, scan the whole file.
         found.transpose().ok().flatten().unwrap_or(u64::MAX)
     }
 
@@ -253,7 +281,7 @@ impl Archive {
     }
 }
 
-fn name_of(number: u32) -> String {
+pub(crate) fn name_of(number: u32) -> String {
     format!("{number:010}{EXTENSION}")
 }
 
@@ -320,7 +348,13 @@ impl ArchiveFile {
             blocks: table.blocks.iter().map(|block| (block.offset, block.length)).collect(),
             facts: table.blocks.iter().map(facts).collect(),
             ends: table.ends.iter().map(end).collect::<Option<_>>()?,
-            index: Index { key, offset: table.index_offset, pairs: table.index_pairs, version: table.index_version },
+            index: Index {
+                key,
+                offset: table.index_offset,
+                tags_offset: Some(table.index_tags_offset).filter(|offset| *offset > 0),
+                pairs: table.index_pairs,
+                version: table.index_version,
+            },
             end: table.end,
             bytes,
         })
@@ -427,8 +461,11 @@ impl<'a> Writer<'a> {
             let Head { sequence, hash } = last.after();
             self.table.ends.push(pb::ChainEnd { node: node.0, sequence, hash: hash.to_vec() });
         }
-        (self.table.index_offset, self.table.index_pairs) = (self.offset, self.index.pairs());
         let index = self.index.bytes();
+        self.table.index_tags_offset = self.offset;
+        self.write(&self.index.tags(&index))?;
+        self.table.index_offset = self.offset;
+        self.table.index_pairs = self.index.pairs();
         self.write(&index)?;
         let offset = self.offset;
         let table = std::mem::take(&mut self.table);

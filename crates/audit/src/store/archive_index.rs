@@ -2,20 +2,25 @@
 //!
 //! The index holds no plaintext names. An attribute is stored as a truncated SHA-256 hash of a per-file key, the
 //! attribute kind and the value.
+//!
+//! Each page has a tag under the same key, so a lookup authenticates exactly what it reads. The indexes of 0.5.0 and
+//! earlier have no tags. A lookup checks only that their pages are well formed.
 
 use std::collections::HashMap;
 use std::fs::File;
 use std::io;
-use std::os::unix::fs::FileExt;
 
+use key_service::BulkSha256;
 use sha2::{Digest, Sha256};
+use storage::media::read_exact_at;
 
 use crate::store::index_terms::{self, AnyOf, Kind};
 
 pub(crate) const KEY_BYTES: usize = 16;
 const PAIR_BYTES: usize = 16;
 /// Number of pairs that a lookup reads at a time.
-const WINDOW_PAIRS: u64 = 256;
+const PAGE_PAIRS: usize = 256;
+const TAG_BYTES: usize = 16;
 
 #[derive(Debug)]
 pub(crate) struct Builder {
@@ -57,6 +62,14 @@ impl Builder {
         }
         bytes
     }
+
+    /// Returns the tags of the pages in `bytes`.
+    pub(crate) fn tags(&self, bytes: &[u8]) -> Vec<u8> {
+        (0..)
+            .zip(bytes.chunks(PAGE_PAIRS * PAIR_BYTES))
+            .flat_map(|(number, page)| tag(&self.key, number, page))
+            .collect()
+    }
 }
 
 /// The key and location of an index within its archive file.
@@ -64,16 +77,18 @@ impl Builder {
 pub(crate) struct Index {
     pub(crate) key: [u8; KEY_BYTES],
     pub(crate) offset: u64,
+    pub(crate) tags_offset: Option<u64>,
     pub(crate) pairs: u64,
     pub(crate) version: u32,
 }
 
 impl Index {
     /// Returns a bitmask of the blocks that may contain a record that meets all conditions. A condition on terms that
-    /// this index is too old to contain excludes no block.
+    /// this index is too old to contain excludes no block. Fails with `InvalidData` if a page is damaged.
     pub(crate) fn blocks_with(&self, file: &File, conditions: &[AnyOf]) -> io::Result<u64> {
         let mut blocks = u64::MAX;
-        for terms in conditions.iter().filter(|terms| terms.iter().all(|(kind, _)| kind.is_in(self.version))) {
+        for terms in conditions.iter().filter(|terms| terms.iter().all(|(kind, _)| kind.is_searchable_in(self.version)))
+        {
             let mut with_any = 0;
             for (kind, value) in terms {
                 with_any |= self.blocks(file, hash(&self.key, *kind, value))?;
@@ -86,31 +101,65 @@ impl Index {
         Ok(blocks)
     }
 
-    /// Looks up a hash. Hashes are uniformly distributed, so the first window usually contains its position.
+    /// Reads all pages. Fails with `InvalidData` if one is damaged.
+    pub(crate) fn check(&self, file: &File) -> io::Result<()> {
+        (0..self.pages()).try_for_each(|number| self.page(file, number).map(drop))
+    }
+
+    /// Looks up a hash. Hashes are uniformly distributed, so the first page that is tried is usually the right one.
     fn blocks(&self, file: &File, hash: u64) -> io::Result<u64> {
-        let (mut low, mut high) = (0, self.pairs);
-        let estimate = (hash >> 32).saturating_mul(self.pairs) >> 32;
-        let mut start = estimate.saturating_sub(WINDOW_PAIRS / 2);
-        while low < high {
-            let end = high.min(start + WINDOW_PAIRS);
-            let mut window = vec![0; usize::try_from(end - start).map_err(io::Error::other)? * PAIR_BYTES];
-            file.read_exact_at(&mut window, self.offset + start * PAIR_BYTES as u64)?;
-            let (pairs, _) = window.as_chunks::<8>().0.as_chunks::<2>();
+        let mut candidates = 0..self.pages();
+        let estimate = ((hash >> 32).saturating_mul(self.pairs) >> 32) / PAGE_PAIRS as u64;
+        while !candidates.is_empty() {
+            let number = estimate.clamp(candidates.start, candidates.end - 1);
+            let page = self.page(file, number)?;
+            let pairs = pairs_of(&page);
             match pairs.binary_search_by_key(&hash, |[hash, _]| u64::from_le_bytes(*hash)) {
                 Ok(at) => return Ok(u64::from_le_bytes(pairs[at][1])),
-                Err(0) => {
-                    high = start;
-                    start = low.max(start.saturating_sub(WINDOW_PAIRS));
-                }
-                Err(at) if at == pairs.len() => {
-                    low = end;
-                    start = end;
-                }
+                Err(0) => candidates.end = number,
+                Err(at) if at == pairs.len() => candidates.start = number + 1,
                 Err(_) => break,
             }
         }
         Ok(0)
     }
+
+    const fn pages(&self) -> u64 {
+        self.pairs.div_ceil(PAGE_PAIRS as u64)
+    }
+
+    fn page(&self, file: &File, number: u64) -> io::Result<Vec<u8>> {
+        let start = number * PAGE_PAIRS as u64;
+        let pairs = usize::try_from(self.pairs - start).map_or(PAGE_PAIRS, |left| left.min(PAGE_PAIRS));
+        let mut page = vec![0; pairs * PAIR_BYTES];
+        read_exact_at(file, &mut page, self.offset + start * PAIR_BYTES as u64)?;
+        let is_intact = match self.tags_offset {
+            Some(offset) => {
+                let mut stored = [0; TAG_BYTES];
+                read_exact_at(file, &mut stored, offset + number * TAG_BYTES as u64)?;
+                stored == tag(&self.key, number, &page)
+            }
+            None => is_well_formed(pairs_of(&page)),
+        };
+        if is_intact { Ok(page) } else { Err(io::Error::new(io::ErrorKind::InvalidData, "the index is damaged")) }
+    }
+}
+
+/// A hash and its block mask.
+type Pair = [[u8; 8]; 2];
+
+const fn pairs_of(page: &[u8]) -> &[Pair] {
+    page.as_chunks::<8>().0.as_chunks::<2>().0
+}
+
+fn is_well_formed(pairs: &[Pair]) -> bool {
+    pairs.is_sorted_by(|[one, _], [next, _]| u64::from_le_bytes(*one) < u64::from_le_bytes(*next))
+        && pairs.iter().all(|[_, blocks]| *blocks != [0; 8])
+}
+
+/// No kind of term has the number 0, so a tag's input never equals that of a term's hash.
+fn tag(key: &[u8; KEY_BYTES], number: u64, page: &[u8]) -> [u8; TAG_BYTES] {
+    BulkSha256::digest(&[key, &[0], &number.to_le_bytes(), page]).first_chunk().copied().unwrap_or_default()
 }
 
 fn hash(key: &[u8; KEY_BYTES], kind: Kind, value: &[u8]) -> u64 {
@@ -122,16 +171,32 @@ fn hash(key: &[u8; KEY_BYTES], kind: Kind, value: &[u8]) -> u64 {
 #[cfg(test)]
 mod tests {
     use std::io::Write;
+    use std::os::unix::fs::FileExt;
 
     use super::*;
     use crate::fixtures::{encoded, full, read};
     use crate::search::query::Attribute;
 
+    fn write(builder: &Builder, file: &mut File) -> Index {
+        let bytes = builder.bytes();
+        file.write_all(&[b"before", &bytes[..], &builder.tags(&bytes)].concat()).unwrap();
+        let tags_offset = Some(6 + bytes.len() as u64);
+        Index { key: builder.key, offset: 6, tags_offset, pairs: builder.pairs(), version: builder.version }
+    }
+
+    #[test]
+    fn index_without_tags_is_used_unless_it_is_malformed() {
+        let mut file = tempfile::tempfile().unwrap();
+        let index = Index { tags_offset: None, ..write(&three_blocks(1), &mut file) };
+        let bob = [vec![(Kind::Username, b"bob".to_vec())]];
+        assert_eq!(index.blocks_with(&file, &bob).unwrap(), 0b010);
+        file.write_all_at(&[0; PAIR_BYTES], index.offset).unwrap();
+        assert_eq!(index.blocks_with(&file, &bob).unwrap_err().kind(), io::ErrorKind::InvalidData);
+    }
+
     fn lookup(builder: &Builder) -> impl Fn(&[Attribute]) -> u64 + use<> {
         let mut file = tempfile::tempfile().unwrap();
-        file.write_all(b"before").unwrap();
-        file.write_all(&builder.bytes()).unwrap();
-        let index = Index { key: builder.key, offset: 6, pairs: builder.pairs(), version: builder.version };
+        let index = write(builder, &mut file);
         move |attributes: &[Attribute]| {
             let conditions: Vec<_> = attributes.iter().filter_map(index_terms::of_attribute).collect();
             index.blocks_with(&file, &conditions).unwrap()

@@ -61,6 +61,14 @@ impl Content {
         self.by_position.insert((facts.node, facts.first), slot);
     }
 
+    fn entries_from(&self, index: Index) -> Vec<(Index, RunSummary)> {
+        let runs = self.runs.range(Slot::Entry(index)..).filter_map(|(slot, facts)| match slot {
+            Slot::Entry(index) => Some((*index, *facts)),
+            Slot::Block { .. } => None,
+        });
+        runs.collect()
+    }
+
     /// Removes the runs in the slots `from..end`.
     fn remove(&mut self, from: Slot, end: Slot) {
         let gone: Vec<(Slot, RunSummary)> = self.runs.range(from..end).map(|(slot, facts)| (*slot, *facts)).collect();
@@ -172,11 +180,19 @@ impl Catalog {
     /// Returns the runs in the log, oldest first, and the chain heads that follow them.
     pub(crate) fn log_snapshot(&self) -> (Vec<(Index, RunSummary)>, BTreeMap<NodeId, Head>) {
         let content = self.content.lock();
-        let runs = content.runs.range(Slot::Entry(0)..).filter_map(|(slot, facts)| match slot {
-            Slot::Entry(index) => Some((*index, *facts)),
-            Slot::Block { .. } => None,
-        });
-        (runs.collect(), content.heads.clone())
+        (content.entries_from(0), content.heads.clone())
+    }
+
+    /// Returns the runs in the log entries from `index` on.
+    pub(crate) fn entries_from(&self, index: Index) -> Vec<(Index, RunSummary)> {
+        self.content.lock().entries_from(index)
+    }
+
+    /// Returns a node's last run. It ends before the head if later records have been deleted.
+    pub(crate) fn last_run(&self, node: NodeId) -> Option<RunSummary> {
+        let content = self.content.lock();
+        let (_, slot) = content.by_position.range((node, 0)..=(node, u64::MAX)).next_back()?;
+        content.runs.get(slot).copied()
     }
 
     /// Returns the time of the newest record.

@@ -24,6 +24,7 @@ use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 use storage::log::{LogEntry, LogError, LogId, LogOptions, LogStore, SegmentLog};
 use types::{NodeId, limits};
 
+use crate::gaps::scan::Declarations;
 use crate::retention::enforce::Retention;
 use crate::retention::eviction_log::Evictions;
 use crate::retention::retained::Retained;
@@ -57,7 +58,10 @@ pub(crate) struct Store {
     pub(crate) terms: Arc<TrailKeys>,
     pub(crate) archive: Archive,
     pub(crate) retained: RwLock<Retained>,
+    /// True if a retained file could not be opened.
+    pub(crate) has_lost_retained: bool,
     pub(crate) evictions: Evictions,
+    pub(crate) declarations: Declarations,
     pub(crate) retention: Mutex<Retention>,
     /// True if the log ended before the archive, which means that any records newer than the archive were lost.
     pub(crate) has_lost_log: bool,
@@ -172,7 +176,7 @@ impl Store {
         install_rescued_log(dir).map_err(failed)?;
         let log = SegmentLog::open_with(&dir.join(LOG), cluster_id, node, sizes)?;
         let archive = Archive::open(&dir.join(ARCHIVE), &terms.barrier).map_err(failed)?;
-        let retained = RwLock::new(Retained::open(&dir.join(RETAINED), &terms.barrier).map_err(failed)?);
+        let retained = Retained::open(&dir.join(RETAINED), &terms.barrier).map_err(failed)?;
         let evictions = Evictions::open(dir, &terms.barrier).map_err(failed)?;
         catalog.clear();
         let archived = archive.load_catalog(catalog);
@@ -183,8 +187,10 @@ impl Store {
             log,
             terms,
             archive,
-            retained,
+            has_lost_retained: !retained.damaged.is_empty(),
+            retained: RwLock::new(retained),
             evictions,
+            declarations: Declarations::default(),
             retention,
             has_lost_log,
             unfinished,

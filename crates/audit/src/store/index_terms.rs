@@ -6,11 +6,13 @@ use prost::encoding::{WireType, decode_key, decode_varint, encode_varint};
 
 use crate::record::error_names::{matching_stems, stem};
 use crate::record::schema as pb;
+use crate::record::secret_read::READ_EVENTS;
 use crate::search::caller::{CallerForm, SUBJECT_DETAIL};
 use crate::search::query::{Attribute, Search};
+use crate::search::resource::{name_in, unresolved_stem};
 
 /// The index version that this release writes.
-pub(crate) const VERSION: u32 = 1;
+pub(crate) const VERSION: u32 = 2;
 
 /// The values of [`Kind::Flag`].
 const FAILED: &str = "failed";
@@ -38,14 +40,26 @@ pub(crate) enum Kind {
     /// The account number as a varint.
     Account = 12,
     Flag = 13,
+    /// The name in a complete ARN that matched no secret.
+    SecretStem = 14,
 }
 
 impl Kind {
-    pub(crate) const MAX: usize = Self::Flag as usize;
+    pub(crate) const MAX: usize = Self::SecretStem as usize;
 
     /// Returns whether an index of this version contains the kind.
     pub(crate) const fn is_in(self, version: u32) -> bool {
-        version >= 1 || self as u8 <= Self::ResourceName as u8
+        let newest = match version {
+            0 => Self::ResourceName,
+            1 => Self::Flag,
+            _ => Self::SecretStem,
+        };
+        self as u8 <= newest as u8
+    }
+
+    /// Like [`Self::is_in`], but stems are too rare to justify scanning every old file in each search by name.
+    pub(crate) const fn is_searchable_in(self, version: u32) -> bool {
+        self.is_in(version) || matches!(self, Self::SecretStem)
     }
 }
 
@@ -70,6 +84,25 @@ pub(crate) fn of_attribute(attribute: &Attribute) -> Option<AnyOf> {
         Attribute::Username(name) => vec![term(Kind::Username, name)],
         Attribute::ResourceType(kind) => vec![term(Kind::ResourceType, kind)],
         Attribute::ResourceName(name) => vec![term(Kind::ResourceName, name)],
+        Attribute::Resource(text) => {
+            let mut terms = vec![term(Kind::ResourceName, text), term(Kind::SecretStem, name_in(text))];
+            if name_in(text) != text {
+                terms.push(term(Kind::ResourceName, name_in(text)));
+            }
+            terms
+        }
+        Attribute::Alias(alias) => {
+            let mut terms = of_attribute(&Attribute::Resource(alias.name.clone()))?;
+            terms.push(term(Kind::Service, "kms"));
+            terms.extend(alias.key_arns.iter().map(|arn| term(Kind::ResourceName, arn)));
+            terms
+        }
+        Attribute::ReadAttempt => READ_EVENTS.map(|name| term(Kind::EventName, name)).into(),
+        Attribute::Sessions { keys, caller } => {
+            let mut terms = caller.first().map_or(Some(Vec::new()), of_attribute)?;
+            terms.extend(keys.iter().map(|key| term(Kind::AccessKeyId, key)));
+            terms
+        }
         Attribute::EventSource(_) => match attribute.required_substring() {
             Some(service) => vec![term(Kind::Service, service)],
             None => vec![term(Kind::Service, "conclave"), term(Kind::Service, "")],
@@ -101,6 +134,7 @@ pub(crate) fn of_attribute(attribute: &Attribute) -> Option<AnyOf> {
 /// for every record. The field numbers are those of `trail.proto`.
 pub(crate) fn of_record<'a>(message: &'a [u8], take: &mut impl FnMut(Kind, &'a [u8])) {
     let mut is_read_only = false;
+    let mut has_failed = false;
     for (number, value) in fields(message) {
         match number {
             3 => {
@@ -113,6 +147,7 @@ pub(crate) fn of_record<'a>(message: &'a [u8], take: &mut impl FnMut(Kind, &'a [
             6 => take(Kind::Account, value),
             7 => of_actor(value, take),
             13 => {
+                has_failed = true;
                 take(Kind::Flag, FAILED.as_bytes());
                 take(Kind::ErrorStem, stem(str::from_utf8(field(value, 1)).unwrap_or_default()).as_bytes());
             }
@@ -123,6 +158,14 @@ pub(crate) fn of_record<'a>(message: &'a [u8], take: &mut impl FnMut(Kind, &'a [
             }),
             20 if field(value, 1) == SUBJECT_DETAIL.as_bytes() => take(Kind::Subject, field(field(value, 2), 1)),
             _ => {}
+        }
+    }
+    if has_failed {
+        for (_, resource) in fields(message).filter(|(number, _)| *number == 16) {
+            let [arn, name] = [2, 3].map(|number| str::from_utf8(field(resource, number)).unwrap_or_default());
+            if let Some(stem) = unresolved_stem(arn, name) {
+                take(Kind::SecretStem, stem.as_bytes());
+            }
         }
     }
     if !is_read_only {

@@ -63,11 +63,6 @@ impl Head {
         Timestamp::from_millis(self.sequence / SEQUENCES_PER_SECOND * 1_000)
     }
 
-    /// Returns a lower bound for the number of records in the chain. See [`Self::new_chain`].
-    pub(crate) const fn min_records(self) -> u64 {
-        self.sequence % SEQUENCES_PER_SECOND
-    }
-
     /// Returns whether the next record starts a chain.
     pub(crate) fn begins_chain(self) -> bool {
         self.hash == [0; HASH_BYTES]

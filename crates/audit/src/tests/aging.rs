@@ -64,8 +64,12 @@ async fn is_intact(trail: &NodeTrail, anchors: &[Anchor], days: Option<u64>) -> 
     }
 }
 
+async fn covers(trail: &NodeTrail, period: std::ops::RangeInclusive<Timestamp>) -> Result<bool, crate::Unavailable> {
+    Ok(trail.gaps(None, period).await?.is_empty())
+}
+
 fn finish_round(trail: &NodeTrail) {
-    trail.finish_copy_round(trail.begin_copy_round([trail.node()].into()), BTreeSet::new());
+    trail.finish_copy_round(trail.begin_copy_round([trail.node()].into()), &BTreeSet::new(), BTreeSet::new());
 }
 
 #[tokio::test]
@@ -121,19 +125,19 @@ async fn partial_copy_is_never_reported_as_whole() {
     peer.report_backlog();
     let step = VerifyStep { id: 1, is_first: true, period: None };
     let (searched, exported, verified) =
-        tokio::join!(peer.covers(past.clone()), peer.export(), peer.verify_step(step, Vec::new()));
+        tokio::join!(covers(&peer, past.clone()), peer.export(), peer.verify_step(step, Vec::new()));
     assert!(searched.is_err() && exported.is_err() && verified.is_err());
-    assert_eq!(peer.covers(day(100)..=day(101)).await, Ok(true));
+    assert_eq!(covers(&peer, day(100)..=day(101)).await, Ok(true));
 
     // The source becomes unreachable.
     finish_round(&peer);
-    assert_eq!(peer.covers(past.clone()).await, Ok(false));
-    assert_eq!(peer.shortfalls()[0].records, u64::from(DAYS));
+    assert_eq!(covers(&peer, past.clone()).await, Ok(false));
+    assert_eq!(peer.current_gaps()[0].cause, crate::GapCause::Uncopied);
     assert!(!peer.copy_status().is_complete);
 
     copy(&old.trail, &peer).await;
-    assert_eq!(peer.covers(past).await, Ok(true));
-    assert!(peer.shortfalls().is_empty() && peer.copy_status().is_complete);
+    assert_eq!(covers(&peer, past).await, Ok(true));
+    assert!(peer.current_gaps().is_empty() && peer.copy_status().is_complete);
 }
 
 #[tokio::test]
@@ -144,8 +148,8 @@ async fn copying_continues_after_damage() {
         let (_home, peer) = old.new_peer();
         copy(&old.trail, &peer).await;
         assert_eq!(found(&peer, &all()).await.len(), 9);
-        assert_eq!(peer.covers(day(damaged)..=day(damaged)).await, Ok(false));
-        assert_eq!(peer.covers(day(95)..=day(99)).await, Ok(true));
+        assert_eq!(covers(&peer, day(damaged)..=day(damaged)).await, Ok(false));
+        assert_eq!(covers(&peer, day(95)..=day(99)).await, Ok(true));
     }
 }
 

@@ -80,7 +80,8 @@ async fn restore_reports_exactly_the_gap_on_every_node() {
 
     // The lost node's disk is recovered.
     drop(trail);
-    let parcels = joining.open_former(&home.audit()).unwrap().parcels_after(&joining.last_sequences(), true).unwrap();
+    let parcels =
+        joining.open_former(&home.audit(), None).unwrap().parcels_after(&joining.last_sequences(), true).unwrap();
     joining.import_parcels(&parcels).unwrap().durable().await.unwrap();
     assert_eq!(found(&joining, &reads()).await[0], read(710));
     assert_eq!(faults(&joining, &anchors), [(home.node, backed_up.head.sequence + 2, true)]);
@@ -110,7 +111,7 @@ async fn recovery_records_gaps_of_higher_node_ids() {
     add(&lost_trail, [read(0)]).await;
     let anchors = [Anchor { node: lost.node, ..anchor(&lost_trail) }];
     let ranges = [MissingRange { node: lost.node, first: 1, last: None }];
-    for (reason, is_known) in [("restore", false), (crate::RECOVERY_REASON, true)] {
+    for (reason, is_known) in [("restore", false), ("recovery", true)] {
         let details = vec![("reason".to_owned(), crate::Value::Text(reason.to_owned()))];
         let template = Record { details, ..Record::new((home.now)(), Kind::Service, String::new()) };
         add(&survivor, MissingRange::records(&ranges, &template)).await;

@@ -49,7 +49,7 @@ async fn concurrent_records_share_syncs() {
     let mut search = Search { limit: 200, ..all() };
     let (mut times, mut pages) = (Vec::new(), 0);
     loop {
-        let Page { records, next } = trail.find(&search).await.unwrap();
+        let Page { records, next, .. } = trail.find(&search).await.unwrap();
         times.extend(records.iter().map(|located| located.position.time.as_millis()));
         pages += 1;
         search.before = next;
@@ -147,7 +147,7 @@ async fn archived_records_are_compressed_and_searchable() {
         assert_eq!(found(&trail, &with(Attribute::Username("eve".to_owned()))).await, std::slice::from_ref(&eve));
         assert!(found(&trail, &with(Attribute::Username("bob".to_owned()))).await.is_empty());
         let (mut search, mut count) = (all(), 0);
-        while let Page { records, next: Some(next) } = trail.find(&search).await.unwrap() {
+        while let Page { records, next: Some(next), .. } = trail.find(&search).await.unwrap() {
             count += records.len();
             search.before = Some(next);
         }

@@ -28,7 +28,7 @@ async fn unfinished_requests_of_a_former_node_are_adopted() {
     let successor = home.of_peer();
     let trail = successor.open();
     trail.enable_intents(|| true);
-    let former = trail.open_former(&home.audit()).unwrap();
+    let former = trail.open_former(&home.audit(), None).unwrap();
     trail.adopt_unfinished(&former).unwrap().durable().await.unwrap();
     assert_eq!(trail.take_unfinished(), [read(1)]);
     drop(trail);

@@ -4,6 +4,7 @@ mod aging;
 mod backup;
 mod damage;
 mod durability;
+mod gaps;
 mod intents;
 mod repair;
 mod replication;

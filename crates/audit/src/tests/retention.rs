@@ -97,7 +97,7 @@ async fn retained_records_keep_ids_and_order() {
     assert_eq!(by_id.records, [first]);
     let (mut search, mut paged) = (Search { limit: 3, ..of_victim() }, Vec::new());
     loop {
-        let Page { records, next } = trail.find(&search).await.unwrap();
+        let Page { records, next, .. } = trail.find(&search).await.unwrap();
         paged.extend(records.into_iter().map(|located| located.record));
         search.before = next;
         if next.is_none() {
@@ -198,4 +198,41 @@ async fn eviction_never_reuses_sequence_numbers() {
     trail.settle().await;
     drop(trail);
     assert!(home.open().head().unwrap().sequence > last);
+}
+
+#[tokio::test]
+async fn eviction_is_a_gap_only_where_records_were_lost() {
+    let home = home();
+    flood(&home.open(), read, by_tenant).await;
+    let trail = home.open();
+    let other = home.of_peer();
+    let joined = other.open();
+    copy(&trail, &joined).await;
+    joined.adopt_evictions(&trail.copy_status()).unwrap();
+    let gaps = async |trail: &NodeTrail, account, from| {
+        trail.gaps(account, Timestamp::from_millis(from)..=Timestamp::from_millis(u64::MAX)).await.unwrap().len()
+    };
+    assert_eq!(gaps(&trail, tenant(), 0).await, 1);
+    assert_eq!(gaps(&trail, Some(account()), 0).await, 0);
+    assert_eq!(gaps(&joined, Some(account()), 0).await, 1, "retained records are not copied");
+    for trail in [&trail, &joined] {
+        let faults = Vec::from_iter(trail.verify(&[]).unwrap().into_iter().filter_map(|chain| chain.fault));
+        assert!(faults.len() == 1 && faults[0].what.starts_with(crate::KNOWN_GAP), "{faults:?}");
+    }
+}
+
+#[tokio::test]
+async fn declaration_outlives_its_eviction() {
+    let home = home();
+    let trail = home.open();
+    let template = Record { account: tenant(), ..Record::new(Timestamp::ZERO, crate::Kind::Service, String::new()) };
+    add(
+        &trail,
+        crate::MissingRange::records(&[crate::MissingRange { node: NodeId(1), first: 1, last: None }], &template),
+    )
+    .await;
+    flood(&trail, read, by_tenant).await;
+    assert!(found(&trail, &with(Attribute::EventName("AuditGap".to_owned()))).await.is_empty());
+    let gaps = trail.gaps(Some(account()), Timestamp::ZERO..=Timestamp::ZERO).await.unwrap();
+    assert_eq!(gaps[0].cause, crate::GapCause::Restore);
 }

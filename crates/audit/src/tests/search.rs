@@ -90,6 +90,38 @@ async fn caller_is_found_by_every_form_of_its_name() {
 }
 
 #[tokio::test]
+async fn secret_is_found_however_a_request_named_it() {
+    let partial = "arn:aws:secretsmanager:us-east-1:000000000042:secret:prod/db";
+    let not_found = |time, given: &str, arn: &str| Record {
+        failure: full().failure,
+        parameters: vec![("secretId".to_owned(), Value::Text(given.to_owned()))],
+        resources: vec![crate::Resource::from_arn(arn.to_owned())],
+        ..read(time)
+    };
+    let stale = format!("{partial}-OldOne");
+    let home = TrailFixture::new();
+    let trail = home.open();
+    for record in [
+        read(1),
+        not_found(2, partial, partial),
+        not_found(3, &stale, &stale),
+        not_found(4, "prod/db", &partial.replace("us-east-1", "eu-west-1")),
+        not_found(5, "prod/db-backup", &format!("{partial}-backup")),
+    ] {
+        add(&trail, [record]).await;
+        trail.settle().await;
+    }
+    for (wanted, expected) in [
+        ("prod/db", &[1_u64, 2, 3, 4][..]),
+        (partial, &[1, 2, 3]),
+        (&stale, &[3]),
+        (&format!("{partial}-a1B2c3"), &[1]),
+    ] {
+        assert_eq!(times(&trail, Attribute::Resource(wanted.to_owned())).await, expected, "{wanted}");
+    }
+}
+
+#[tokio::test]
 async fn later_page_includes_the_block_that_spans_its_cursor() {
     let home = TrailFixture::new();
     let trail = home.open();
@@ -149,7 +181,7 @@ async fn search_matches_full_scan() {
         assert_eq!(found(&trail, search).await, expected, "{search:?}");
         let (mut paged, mut page) = (Vec::new(), Search { limit: 7, ..search.clone() });
         loop {
-            let Page { records, next } = trail.find(&page).await.unwrap();
+            let Page { records, next, .. } = trail.find(&page).await.unwrap();
             assert!(records.len() <= 7);
             paged.extend(records.into_iter().map(|located| located.record));
             page.before = next;
@@ -170,7 +202,7 @@ async fn event_is_found_by_id() {
     let page = trail.find(&Search { limit: 60, ..all() }).await.unwrap();
     let wanted = &page.records[50];
     let located = trail.find(&with(Attribute::EventId(wanted.event_id.clone()))).await.unwrap();
-    assert_eq!(located, Page { records: vec![wanted.clone()], next: None });
+    assert_eq!(located, Page { records: vec![wanted.clone()], ..Page::default() });
     let RecordPosition { node, sequence, .. } = wanted.position;
     assert_eq!((node, sequence), (3, trail.head().unwrap().sequence - 50));
     assert!(found(&trail, &with(Attribute::EventId("1".to_owned()))).await.is_empty());

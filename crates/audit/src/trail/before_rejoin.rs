@@ -13,12 +13,15 @@ use crate::replication::copies::{Parcel, ParcelSource, RecentParcels};
 use crate::replication::recent_runs::RecentRuns;
 use crate::store::catalog::Catalog;
 use crate::store::files::Store;
+use crate::store::head_file::HeadFile;
+use crate::store::keys::TrailKeys;
 use crate::write::intents::PendingIntents;
 
 /// A trail that is no longer written to. It serves records in the same way as a peer.
 #[derive(Debug)]
 pub struct FormerTrail {
     node: NodeId,
+    end: Option<u64>,
     cluster: Arc<Barrier>,
     store: Store,
     catalog: Catalog,
@@ -27,10 +30,23 @@ pub struct FormerTrail {
 }
 
 impl FormerTrail {
-    pub(crate) fn open(dir: &Path, cluster: Arc<Barrier>, cutoff: Timestamp) -> io::Result<Self> {
+    /// `keys` decrypts the files, and `cluster` encrypts the parcels.
+    pub(crate) fn open(dir: &Path, keys: Arc<Barrier>, cluster: Arc<Barrier>, cutoff: Timestamp) -> io::Result<Self> {
         let catalog = Catalog::default();
-        let (node, store) = Store::open_existing(dir, Arc::clone(&cluster), &catalog)?;
-        Ok(Self { node, cluster, store, catalog, cutoff })
+        let (node, store) = Store::open_existing(dir, keys, &catalog)?;
+        let recorded = HeadFile::new(dir, node).head().map_or(0, |head| head.sequence);
+        let end = catalog.head(node).map(|head| head.sequence).filter(|last| *last >= recorded && !store.has_lost_log);
+        Ok(Self { node, end, cluster, store, catalog, cutoff })
+    }
+
+    /// Returns the node that wrote the trail in `dir`, which needs no key. Blocks on disk I/O.
+    pub fn owner(dir: &Path) -> Option<NodeId> {
+        TrailKeys::node(dir).ok()
+    }
+
+    /// Returns the node's last record, unless the files show that later ones are lost.
+    pub const fn end(&self) -> Option<u64> {
+        self.end
     }
 
     /// Returns the node that wrote the trail.

@@ -1,51 +1,57 @@
-//! Whether this node's copy of the trail is complete: every chain reaches its latest anchor, without a hole.
-//!
-//! Readers, health checks and the removal of members all rely on this. Replication adds what the anchors cannot show:
-//! whether a peer is still supplying the missing records.
+//! The progress of replication, which tells a reader whether to wait for missing records, to fail, or to report a gap.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use std::{fmt, io};
 
 use tokio::sync::watch;
-use types::{NodeId, Timestamp, TrailCopy};
+use tokio::time::{Instant, timeout_at};
+use types::{AccountId, NodeId, Timestamp, TrailCopy};
 
+use crate::gaps::{Gap, GapCause};
 use crate::trail::Unavailable;
 use crate::trail::node::NodeTrail;
-use crate::trail::repair::Hole;
-use crate::verify::chain::{ANCHOR_DELAY, Anchor};
+use crate::trail::read::unreadable;
+use crate::verify::chain::Anchor;
 
 pub(super) const ALL_TIME: RangeInclusive<Timestamp> = Timestamp::ZERO..=Timestamp::from_millis(u64::MAX);
 /// How long a reader waits for anchored records. They normally arrive within one replication round.
 const COPY_WAIT: Duration = Duration::from_secs(3);
+/// How much older than a poll a record can be without being in its response, since it must be durable first.
+const WRITE_DELAY_MS: u64 = 2_000;
 
-/// Records at the end of another node's chain that this copy lacks.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Shortfall {
-    pub node: NodeId,
-    /// An estimate, because a chain can skip sequence numbers.
-    pub records: u64,
-    pub period: RangeInclusive<Timestamp>,
-}
-
-/// A replication round in progress, with the latest anchors at its start.
+/// A replication round in progress.
 #[derive(Debug)]
-pub struct CopyRound(Vec<Anchor>);
+pub struct CopyRound {
+    began: Timestamp,
+    anchors: Arc<[Anchor]>,
+}
 
 #[derive(Default)]
 pub(super) struct Completeness {
     anchors: OnceLock<Box<dyn Fn() -> Vec<Anchor> + Send + Sync>>,
     progress: watch::Sender<Progress>,
+    scanning: Arc<tokio::sync::Mutex<()>>,
 }
 
 #[derive(Clone, Debug, Default)]
-struct Progress {
+pub(super) struct Progress {
     phase: Phase,
     /// Anchors whose records no reachable peer can supply, unless this copy has them.
-    settled: Vec<Anchor>,
+    settled: Arc<[Anchor]>,
     drained: BTreeSet<NodeId>,
+    pub(super) contacts: BTreeMap<NodeId, Contact>,
+    /// The nodes that have just left, and the number of reviews since.
+    pub(super) departed: BTreeMap<NodeId, u32>,
+}
+
+/// What polling a peer has shown about its newest records.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Contact {
+    pub(super) copied_until: Option<Timestamp>,
+    pub(super) silent_since: Option<Timestamp>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -65,18 +71,58 @@ impl NodeTrail {
 
     /// Signals that a replication round starts with these members.
     pub fn begin_copy_round(&self, members: BTreeSet<NodeId>) -> CopyRound {
+        // A joining node replays removals that it has not witnessed.
+        let before = self.inner.members.borrow().clone().filter(|before| before.contains(&self.node()));
+        before.unwrap_or_default().difference(&members).for_each(|node| self.report_departure(*node));
         self.inner.members.send_replace(Some(members));
-        CopyRound(self.latest_anchors())
+        CopyRound { began: (self.inner.options.now)(), anchors: self.anchors().into() }
+    }
+
+    /// Signals that a node has left the cluster, and may have taken records with it.
+    pub fn report_departure(&self, node: NodeId) {
+        self.inner.completeness.progress.send_modify(|progress| {
+            progress.departed.insert(node, 0);
+            progress.contacts.entry(node).or_default().silent_since = Some((self.inner.options.now)());
+        });
+    }
+
+    /// Forgets the departures that have been reviewed more than `limit` times.
+    pub(super) fn count_review(&self, limit: u32) {
+        self.inner.completeness.progress.send_modify(|Progress { departed, contacts, .. }| {
+            departed.values_mut().for_each(|reviews| *reviews += 1);
+            for (node, _) in departed.extract_if(.., |_, reviews| *reviews > limit) {
+                contacts.remove(&node);
+            }
+        });
     }
 
     /// Signals that a peer has more records than a round normally copies.
     pub fn report_backlog(&self) {
-        self.inner.completeness.progress.send_replace(Progress { phase: Phase::Backlog, ..Progress::default() });
+        self.inner.completeness.progress.send_modify(|progress| {
+            progress.phase = Phase::Backlog;
+            progress.settled = Arc::default();
+            progress.drained.clear();
+        });
     }
 
-    /// Signals that a round has left no backlog, and that the `drained` peers cannot fill any hole either.
-    pub fn finish_copy_round(&self, round: CopyRound, drained: BTreeSet<NodeId>) {
-        self.inner.completeness.progress.send_replace(Progress { phase: Phase::CaughtUp, settled: round.0, drained });
+    /// Signals that a round has copied the records of the `responsive` peers, and that the `drained` ones cannot fill any
+    /// hole either.
+    pub fn finish_copy_round(&self, round: CopyRound, responsive: &BTreeSet<NodeId>, drained: BTreeSet<NodeId>) {
+        let copied_until = Some(Timestamp::from_millis(round.began.as_millis().saturating_sub(WRITE_DELAY_MS)));
+        let members = self.inner.known_members();
+        self.inner.completeness.progress.send_modify(|progress| {
+            progress.phase = Phase::CaughtUp;
+            progress.settled = round.anchors;
+            progress.drained = drained;
+            for member in members {
+                let contact = progress.contacts.entry(member).or_default();
+                if responsive.contains(&member) {
+                    *contact = Contact { copied_until, silent_since: None };
+                } else {
+                    contact.silent_since.get_or_insert_with(self.inner.options.now);
+                }
+            }
+        });
     }
 
     /// Waits for a whole replication round. The one in progress does not count, since it may already have polled a peer.
@@ -92,22 +138,27 @@ impl NodeTrail {
         self.progress().phase != Phase::CaughtUp
     }
 
-    /// Returns what this copy lacks, apart from the newest records, which the next round will fetch.
-    pub fn shortfalls(&self) -> Vec<Shortfall> {
+    /// Returns the gaps of all accounts without blocking, apart from the records that the next round will fetch.
+    pub fn current_gaps(&self) -> Vec<Gap> {
         let progress = self.progress();
-        let anchors = if progress.phase == Phase::Backlog { self.latest_anchors() } else { progress.settled };
-        anchors.iter().filter_map(|anchor| self.shortfall(anchor)).collect()
+        match progress.phase {
+            Phase::Starting => Vec::new(),
+            Phase::Backlog => self.list_gaps(&self.anchors(), None),
+            Phase::CaughtUp => self.list_gaps(&progress.settled, None),
+        }
     }
 
     pub fn copy_status(&self) -> TrailCopy {
+        let Some(store) = self.inner.store() else { return TrailCopy::default() };
         let catalog = &self.inner.catalog;
-        let anchors = self.latest_anchors();
-        let reaches_anchors = !anchors.is_empty() && anchors.iter().all(|anchor| self.shortfall(anchor).is_none());
+        let anchors = self.anchors();
+        let may_be_supplied = |gap: &Gap| !matches!(gap.cause, GapCause::Eviction | GapCause::Unreachable);
         TrailCopy {
             records: catalog.archived() + catalog.count_from_entry(0),
-            is_complete: reaches_anchors && !self.has_hole_in(&ALL_TIME),
+            is_complete: !anchors.is_empty() && !self.list_gaps(&anchors, None).iter().any(may_be_supplied),
             drained: self.progress().drained,
-            expired_before: self.inner.store().map(|store| store.evictions.expired_before()).unwrap_or_default(),
+            expired_before: store.evictions.expired_before(),
+            evictions: store.evictions.encode_for_peers(),
         }
     }
 
@@ -125,67 +176,63 @@ impl NodeTrail {
         store.evictions.set_expired_before(&store.terms.barrier, peer.expired_before.min(oldest))
     }
 
-    /// Implements [`Trail::covers`](crate::Trail::covers).
-    pub(super) async fn wait_for_copies(&self, period: RangeInclusive<Timestamp>) -> Result<bool, Unavailable> {
-        let anchors = self.latest_anchors();
-        let is_missing = |anchor: &Anchor| self.shortfall(anchor).is_some_and(|it| overlap(&it.period, &period));
-        let mut progress = self.inner.completeness.progress.subscribe();
-        let settled = progress.wait_for(|now| anchors.iter().all(|it| now.is_settled(it) || !is_missing(it)));
-        drop(tokio::time::timeout(COPY_WAIT, settled).await);
-        match anchors.iter().any(is_missing) {
-            true if self.is_copying() => {
-                Err(Unavailable(format!("node {} is still copying the audit trail from its peers", self.node())))
+    /// Implements [`Trail::gaps`](crate::Trail::gaps).
+    pub(super) async fn wait_for_copies(
+        &self,
+        account: Option<AccountId>,
+        period: RangeInclusive<Timestamp>,
+    ) -> Result<Vec<Gap>, Unavailable> {
+        let anchors = self.anchors();
+        let deadline = Instant::now() + COPY_WAIT;
+        let mut updates = self.inner.completeness.progress.subscribe();
+        let gaps = loop {
+            let progress = updates.borrow_and_update().clone();
+            self.scan_declarations().await?;
+            let mut gaps = self.list_gaps(&anchors, account);
+            gaps.retain(|gap| gap.overlaps(&period));
+            let may_change = |gap: &Gap| {
+                let is_unsettled =
+                    anchors.iter().rfind(|it| it.node == gap.node).is_some_and(|it| !progress.is_settled(it));
+                gap.cause == GapCause::Uncopied && is_unsettled || progress.is_undecided(gap)
+            };
+            if !gaps.iter().any(may_change) || timeout_at(deadline, updates.changed()).await.is_err() {
+                break gaps;
             }
-            true => Ok(false),
-            false => Ok(!self.has_hole_in(&period)),
+        };
+        if self.is_copying() && gaps.iter().any(|gap| gap.cause == GapCause::Uncopied) {
+            return Err(Unavailable(format!("node {} is still copying the audit trail from its peers", self.node())));
         }
+        Ok(gaps)
     }
 
-    fn progress(&self) -> Progress {
+    /// Reads the declarations that have been stored since the last call.
+    pub(super) async fn scan_declarations(&self) -> Result<(), Unavailable> {
+        // Readers wait here instead of each occupying a thread.
+        let turn = Arc::clone(&self.inner.completeness.scanning).lock_owned().await;
+        let inner = Arc::clone(&self.inner);
+        let scanned = tasks::blocking(move || {
+            let _turn = turn;
+            inner.require_store()?.scan_declarations(&inner.catalog).map_err(|error| unreadable(&error))
+        });
+        scanned.await.unwrap_or_else(|_| Err(Unavailable("the search was aborted".to_owned())))
+    }
+
+    pub(super) fn progress(&self) -> Progress {
         self.inner.completeness.progress.borrow().clone()
     }
 
-    fn anchors(&self) -> Vec<Anchor> {
+    pub(super) fn anchors(&self) -> Vec<Anchor> {
         self.inner.completeness.anchors.get().map(|anchors| anchors()).unwrap_or_default()
-    }
-
-    fn latest_anchors(&self) -> Vec<Anchor> {
-        self.anchors().chunk_by(|one, next| one.node == next.node).filter_map(|chain| chain.last().copied()).collect()
-    }
-
-    fn shortfall(&self, &Anchor { node, head: anchored, time }: &Anchor) -> Option<Shortfall> {
-        let inner = &self.inner;
-        let stored = inner.catalog.head(node).map(|head| head.sequence);
-        let evicted = inner.store().and_then(|store| store.evictions.of(node)).map(|span| span.last);
-        let has_expired = time < inner.expected_since().plus(ANCHOR_DELAY);
-        if node == inner.node || has_expired || stored.max(evicted) >= Some(anchored.sequence) {
-            return None;
-        }
-        let last_run = stored.and_then(|last| inner.catalog.after(node, last - 1));
-        let start = last_run.map_or(Timestamp::ZERO, |(_, run)| run.latest.min(time));
-        let records = stored.map_or(anchored.min_records(), |last| anchored.sequence - last);
-        Some(Shortfall { node, records, period: start..=time })
-    }
-
-    fn has_hole_in(&self, period: &RangeInclusive<Timestamp>) -> bool {
-        let since = self.inner.expected_since();
-        let anchors = self.anchors();
-        // A hole before a chain is normal, unless it held records that cannot have expired.
-        let missing_start = |hole: &Hole| {
-            let (_, first) = self.inner.catalog.after(hole.node, *hole.sequences.end())?;
-            let mut required = anchors.iter().filter(|it| it.node == hole.node && it.time >= since.plus(ANCHOR_DELAY));
-            let is_young = first.chain_start().is_some_and(|start| start >= since);
-            let is_missing = required.any(|it| it.head.sequence < first.first) || is_young && !first.may_begin_chain();
-            is_missing.then_some(since..=first.earliest)
-        };
-        let holes = self.holes();
-        let mut holes = holes.iter().filter_map(|hole| self.inner.period_of(hole).or_else(|| missing_start(hole)));
-        holes.any(|hole| *hole.start() >= since && overlap(&hole, period))
     }
 }
 
 impl Progress {
-    fn is_settled(&self, anchor: &Anchor) -> bool {
+    /// Returns whether a gap belongs to a node that has just left, so that a declaration is about to follow.
+    pub(super) fn is_undecided(&self, gap: &Gap) -> bool {
+        matches!(gap.cause, GapCause::Uncopied | GapCause::Unreachable) && self.departed.contains_key(&gap.node)
+    }
+
+    pub(super) fn is_settled(&self, anchor: &Anchor) -> bool {
         self.settled.iter().any(|it| it.node == anchor.node && it.head.sequence >= anchor.head.sequence)
     }
 }
@@ -194,8 +241,4 @@ impl fmt::Debug for Completeness {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.progress.borrow().fmt(f)
     }
-}
-
-fn overlap(one: &RangeInclusive<Timestamp>, other: &RangeInclusive<Timestamp>) -> bool {
-    one.start() <= other.end() && other.start() <= one.end()
 }

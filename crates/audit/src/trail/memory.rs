@@ -66,6 +66,6 @@ impl Trail for MemoryTrail {
         let has_more = found.len() > search.limit;
         found.truncate(search.limit);
         let next = found.last().filter(|_| has_more).map(|last| last.position);
-        Box::pin(async move { Ok(Page { records: found, next }) })
+        Box::pin(async move { Ok(Page { records: found, next, skipped: Vec::new() }) })
     }
 }

@@ -2,6 +2,8 @@
 
 pub(crate) mod before_rejoin;
 pub(crate) mod completeness;
+mod former_members;
+mod gap_list;
 mod import;
 mod maintenance;
 pub(crate) mod memory;
@@ -22,9 +24,10 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use types::{NodeId, Timestamp, limits};
+use types::{AccountId, NodeId, Timestamp, limits};
 
 use crate::backup::ExportSource;
+use crate::gaps::Gap;
 use crate::record::Record;
 use crate::search::query::{LocatedRecord, Page, Search};
 use crate::write::completion::{Completer, Completion};
@@ -109,13 +112,13 @@ pub trait Trail: Send + Sync {
         limits::AUDIT_DEFAULT_DAYS.into()
     }
 
-    /// Returns whether this copy has every chain's anchored records in `period`, after waiting briefly for the newest
-    /// ones. Readers call this before they search.
+    /// Returns the gaps that overlap `period` in the records of an account, or of all accounts, after waiting briefly for
+    /// the newest records. Readers call this before they search.
     ///
     /// # Errors
     /// Fails while a peer is supplying the missing records, because that peer can give a complete result.
-    fn covers(&self, _period: RangeInclusive<Timestamp>) -> TrailFuture<'_, bool> {
-        Box::pin(async { Ok(true) })
+    fn gaps(&self, _account: Option<AccountId>, _period: RangeInclusive<Timestamp>) -> TrailFuture<'_, Vec<Gap>> {
+        Box::pin(async { Ok(Vec::new()) })
     }
 
     /// Returns the trail as a backup source, once it contains all records that the reachable members have written so

@@ -16,9 +16,10 @@ use key_service::Barrier;
 #[cfg(test)]
 use storage::log::LogStore;
 use tasks::Supervisor;
-use types::{NodeId, Timestamp};
+use types::{AccountId, NodeId, Timestamp};
 
 use crate::backup::ExportSource;
+use crate::gaps::Gap;
 use crate::record::Record;
 use crate::replication::copies::{Parcel, ParcelSource};
 use crate::retention::forecast::Growth;
@@ -322,10 +323,21 @@ impl NodeTrail {
         self.inner.committer.intents_enabled()
     }
 
-    /// Opens the trail that a former node of this cluster left in `dir`. Blocks on disk I/O.
-    pub fn open_former(&self, dir: &Path) -> io::Result<FormerTrail> {
-        let (now, days) = (self.inner.options.now, self.inner.retention().days);
-        FormerTrail::open(dir, Arc::clone(&self.inner.cluster), cutoff(now(), days))
+    /// Opens the trail that a former node of this cluster left in `dir`, with that node's barrier keys if they differ from
+    /// the cluster's. Blocks on disk I/O.
+    pub fn open_former(&self, dir: &Path, keys: Option<Barrier>) -> io::Result<FormerTrail> {
+        let inner = &self.inner;
+        let keys = keys.map_or_else(|| Arc::clone(&inner.cluster), Arc::new);
+        FormerTrail::open(dir, keys, Arc::clone(&inner.cluster), cutoff((inner.options.now)(), inner.retention().days))
+    }
+
+    pub fn report_failed_merge(&self, dir: PathBuf, reason: String) {
+        self.inner.failed_merges.lock().insert(dir, reason);
+    }
+
+    /// Returns the former trails that could not be merged since the start, with the reasons.
+    pub fn failed_merges(&self) -> BTreeMap<PathBuf, String> {
+        self.inner.failed_merges.lock().clone()
     }
 
     /// Takes over the requests that were in flight when a former node stopped. They may have returned a value, and
@@ -386,7 +398,7 @@ impl NodeTrail {
     }
 
     #[cfg(test)]
-    pub(crate) fn search_slots(&self) -> &tasks::FairPool<Option<types::AccountId>> {
+    pub(crate) fn search_slots(&self) -> &tasks::FairPool<Option<AccountId>> {
         &self.inner.searches
     }
 
@@ -477,8 +489,8 @@ impl Trail for NodeTrail {
         self.inner.covered_days()
     }
 
-    fn covers(&self, period: RangeInclusive<Timestamp>) -> TrailFuture<'_, bool> {
-        Box::pin(self.wait_for_copies(period))
+    fn gaps(&self, account: Option<AccountId>, period: RangeInclusive<Timestamp>) -> TrailFuture<'_, Vec<Gap>> {
+        Box::pin(self.wait_for_copies(account, period))
     }
 
     fn export(&self) -> TrailFuture<'_, ExportSource> {
@@ -489,7 +501,7 @@ impl Trail for NodeTrail {
                 tracing::warn!("a member is responding slowly; its newest audit records will be in the next backup");
             }
             // Records that no member has cannot be exported later either.
-            self.covers(ALL_TIME).await?;
+            self.gaps(None, ALL_TIME).await?;
             inner.committer.flush().durable().await?;
             Ok(ExportSource {
                 store: Arc::downgrade(&inner.require_store()?),

@@ -122,7 +122,10 @@ impl TrailCore {
                 if finding.overlaps(file.earliest, file.latest) {
                     match retained.read(&store.terms.barrier, file.number) {
                         Ok(records) => finding.scan_records(records.iter()),
-                        Err(error) if is_damage(&error) => tracing::error!(%error, "a retained audit file is damaged"),
+                        Err(error) if is_damage(&error) => {
+                            tracing::error!(%error, "a retained audit file is damaged");
+                            finding.skip(self.node, file.earliest, file.latest);
+                        }
                         Err(error) => return Err(unreadable(&error)),
                     }
                 }
@@ -149,6 +152,7 @@ impl TrailCore {
                 // Damaged records are lost, and `audit verify` reports them. Any other error may be transient.
                 Err(error) if error.is_damage() => {
                     tracing::error!(error = error_line(&error), "skipping damaged audit records in a search");
+                    finding.skip(facts.node, facts.earliest, facts.latest);
                 }
                 Err(error) => return Err(unreadable(&error)),
             }

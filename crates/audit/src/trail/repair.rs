@@ -7,10 +7,11 @@ use std::io;
 use std::ops::RangeInclusive;
 
 use storage::repairs::{self, Component};
-use types::{NodeId, Timestamp};
+use types::{NodeId, TrailCopy};
 
 use crate::Anchor;
 use crate::replication::copies::Parcel;
+use crate::retention::eviction_log::{Evicted, EvictionList};
 use crate::store::files::{Reader, Store};
 use crate::store::run::{Head, Run};
 use crate::trail::node::NodeTrail;
@@ -85,29 +86,41 @@ impl NodeTrail {
         Ok(inner.committer.restart_chain(Head { sequence: start.sequence + 1, hash: anchor.hash }, &inner.gap(0)))
     }
 
-    /// Returns whether this node lacks some of its own records that have neither expired nor been evicted.
-    pub fn has_lost_records(&self) -> bool {
+    /// Notes the records that a peer had evicted before this node could copy them. Blocks on disk I/O.
+    ///
+    /// # Errors
+    /// Fails if the trail is not open or cannot be written.
+    pub fn adopt_evictions(&self, peer: &TrailCopy) -> io::Result<()> {
         let inner = &self.inner;
-        let since = inner.expected_since();
-        let is_loss = |hole: Hole| match inner.catalog.after(hole.node, *hole.sequences.end()) {
-            Some(_) if *hole.sequences.start() > 1 => {
-                inner.period_of(&hole).is_some_and(|period| *period.start() >= since)
+        let store = inner.require_store().map_err(io::Error::other)?;
+        let holes = self.holes();
+        let mut adopted = EvictionList::default();
+        for (node, span) in EvictionList::spans_in(&peer.evictions).filter(|(node, _)| *node != inner.node) {
+            let stored = self.evidence(&store, &[]).status(node).stored;
+            let absent = holes.iter().filter(|hole| hole.node == node).map(|hole| hole.sequences.clone());
+            for absent in absent.chain([stored + 1..=span.last]) {
+                let first = if *absent.start() == 1 { span.first } else { *absent.start() };
+                let last = *absent.end();
+                if span.first <= first && first <= last && last <= span.last {
+                    adopted.add_for_all_accounts(node, Evicted { first, last, records: 0, ..span });
+                }
             }
-            Some((_, first)) => first.chain_start().is_some_and(|start| start >= since) && !first.may_begin_chain(),
-            None => false,
-        };
-        self.holes().into_iter().filter(|hole| hole.node == inner.node).any(is_loss)
+        }
+        if adopted == EvictionList::default() {
+            return Ok(());
+        }
+        drop(inner.committer.add(&inner.event("conclave:AuditEviction")));
+        let _alone = store.retention.lock();
+        store.evictions.add(&store.terms.barrier, &adopted)
+    }
+
+    #[cfg(test)]
+    pub(crate) fn has_lost_records(&self) -> bool {
+        self.list_gaps(&[], None).iter().any(|gap| gap.node == self.node() && gap.cause == crate::GapCause::Damage)
     }
 }
 
 impl TrailCore {
-    /// Returns the time between the runs that surround a hole, or `None` if it is at either end of its chain.
-    pub(super) fn period_of(&self, hole: &Hole) -> Option<RangeInclusive<Timestamp>> {
-        let (_, previous) = self.catalog.after(hole.node, hole.sequences.start().checked_sub(2)?)?;
-        let (_, next) = self.catalog.after(hole.node, *hole.sequences.end())?;
-        Some(previous.latest..=next.earliest)
-    }
-
     /// Also returns true if a hole at the anchor's position already shows the loss.
     fn passes_through(&self, store: &Store, anchor: Head) -> Result<bool, Unavailable> {
         let previous = anchor.sequence.saturating_sub(1);

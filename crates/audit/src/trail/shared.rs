@@ -1,6 +1,6 @@
 //! The state that a node's trail shares with its maintenance thread.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
@@ -11,6 +11,7 @@ use tasks::{FairPool, PoolLimits};
 use tokio::sync::watch;
 use types::{AccountId, NodeId};
 
+use crate::gaps::declaration::GAP_ACTION;
 use crate::record::{Kind, Record};
 use crate::replication::copies::RecentParcels;
 use crate::store::catalog::Catalog;
@@ -22,7 +23,6 @@ use crate::trail::node::{RetentionLimits, TrailOptions};
 use crate::trail::read::LoggedDamage;
 use crate::trail::summaries::SummaryGate;
 use crate::trail::verification::Verifications;
-use crate::verify::gaps::GAP_ACTION;
 use crate::write::group_commit::Committer;
 use crate::write::witness::Witness;
 
@@ -45,6 +45,8 @@ pub(super) struct TrailCore {
     pub(super) stalled: RwLock<Option<Unavailable>>,
     /// The nodes whose records have contradicted this node's copies since it started.
     pub(super) contradicted: Mutex<BTreeSet<NodeId>>,
+    /// The reason why each former trail could not be merged.
+    pub(super) failed_merges: Mutex<BTreeMap<PathBuf, String>>,
     pub(super) store: RwLock<Option<Arc<Store>>>,
     /// True once the log has failed or could not be opened. Reopening then requires enough free space.
     pub(super) needs_space: AtomicBool,
@@ -82,6 +84,7 @@ impl TrailCore {
             head_file,
             stalled: RwLock::default(),
             contradicted: Mutex::default(),
+            failed_merges: Mutex::default(),
             store: RwLock::default(),
             needs_space: AtomicBool::new(false),
             searches: FairPool::new(SEARCHES),
@@ -102,6 +105,11 @@ impl TrailCore {
         let TrailOptions { days, archive_bytes, .. } = self.options;
         let enforced = *self.enforced_retention.read();
         enforced.unwrap_or(RetentionLimits { days, archive_bytes })
+    }
+
+    /// Returns the members as of the last replication round, and this node.
+    pub(super) fn known_members(&self) -> BTreeSet<NodeId> {
+        self.members.borrow().iter().flatten().copied().chain([self.node]).collect()
     }
 
     pub(super) fn store(&self) -> Option<Arc<Store>> {

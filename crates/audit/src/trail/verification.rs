@@ -13,6 +13,7 @@ use key_service::Barrier;
 use parking_lot::Mutex;
 use types::{NodeId, Timestamp, VerifyProgress, VerifyStep};
 
+use crate::gaps::{Gap, GapCause};
 use crate::store::catalog::Catalog;
 use crate::store::files::Store;
 use crate::trail::Unavailable;
@@ -25,6 +26,8 @@ use crate::verify::pass::Pass;
 
 /// Duration of a step. Tests pause after every run.
 const STEP_TIME: Duration = if cfg!(test) { Duration::ZERO } else { Duration::from_secs(2) };
+/// How long the first step waits for a replication round.
+const ROUND_TIMEOUT: Duration = Duration::from_secs(15);
 /// Number of verifications that a node remembers.
 const MAX_VERIFICATIONS: usize = 32;
 /// How far other nodes' records may lag behind the newest record in an offline copy of a trail.
@@ -53,8 +56,7 @@ impl NodeTrail {
     /// Fails if the trail is not open, is still being copied, or no longer knows the verification.
     pub async fn verify_step(&self, step: VerifyStep, anchors: Vec<Anchor>) -> Result<VerifyProgress, Unavailable> {
         if step.is_first {
-            // Verification itself reports the records that no peer can supply.
-            self.wait_for_copies(ALL_TIME).await?;
+            self.settle_gaps().await?;
         }
         let inner = Arc::clone(&self.inner);
         let turn = inner.searches.acquire(None).await;
@@ -64,6 +66,22 @@ impl NodeTrail {
             inner.verify_step(step, anchors)
         });
         verified.await.unwrap_or_else(|_| Err(Unavailable("the verification was aborted".to_owned())))
+    }
+
+    /// Waits until missing records have either arrived, been declared lost, or are unavailable.
+    async fn settle_gaps(&self) -> Result<(), Unavailable> {
+        let mut gaps = self.wait_for_copies(None, ALL_TIME).await?;
+        // Only a new round shows whether a silent member has just been removed.
+        let is_transient = |gap: &Gap| matches!(gap.cause, GapCause::Uncopied | GapCause::Unreachable);
+        if gaps.iter().any(is_transient) && self.inner.known_members().len() > 1 {
+            let _checked_below = tokio::time::timeout(ROUND_TIMEOUT, self.next_copy_round()).await;
+            gaps = self.wait_for_copies(None, ALL_TIME).await?;
+        }
+        let progress = self.progress();
+        match gaps.iter().find(|gap| progress.is_undecided(gap)) {
+            Some(gap) => Err(Unavailable(format!("the last audit records of node {} are being collected", gap.node))),
+            None => Ok(()),
+        }
     }
 
     /// Performs all steps of a verification.
@@ -83,6 +101,7 @@ impl TrailCore {
     fn verify_step(&self, step: VerifyStep, anchors: Vec<Anchor>) -> Result<VerifyProgress, Unavailable> {
         let store = self.require_store()?;
         let new = step.is_first.then(|| Pass::new(&store, &self.catalog, self.expected(anchors, step.period)));
+        let new = new.transpose().map_err(|error| unreadable(&error))?;
         let pass = self.verifications.touch(step.id, new).ok_or_else(|| {
             Unavailable("the verification was interrupted by a restart, or by too many other verifications".to_owned())
         })?;
@@ -94,6 +113,7 @@ impl TrailCore {
         let members = self.members.borrow().clone().unwrap_or_else(|| anchors.iter().map(|it| it.node).collect());
         Expected {
             this: self.node,
+            members: self.known_members(),
             anchors,
             cutoff: self.expected_since(),
             since: start_of(period, (self.options.now)()),
@@ -129,13 +149,14 @@ impl OfflineVerification {
         let newest = catalog.latest();
         let expected = Expected {
             this: node,
+            members: [node].into(),
             anchors,
             cutoff: cutoff(newest, days),
             since: start_of(period, newest),
             is_live: false,
             may_lag: catalog.heads().into_keys().map(|node| (node, start_of(Some(COPY_LAG), newest))).collect(),
         };
-        let pass = Pass::new(&store, &catalog, expected);
+        let pass = Pass::new(&store, &catalog, expected).map_err(io::Error::other)?;
         Ok(Self { node, store, catalog, pass })
     }
 

@@ -1,22 +1,23 @@
 //! Audit trail verification: recomputes each hash chain record by record and compares it with the anchors.
 //!
-//! If an anchor is within the retention period, the record that it refers to must be present. If a restore has recorded
-//! the loss of such records, they are reported as a known gap and verification continues after the gap.
+//! If an anchor is within the retention period, the record that it refers to must be present. If the loss of such
+//! records was declared, they are reported as a known gap and verification continues after the gap.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::time::Duration;
 
 use types::{NodeId, Timestamp, TrailChain, TrailFault};
 
+use crate::gaps::chain_status::{ChainStatus, Evidence, Tail};
+use crate::gaps::{GapCause, KNOWN_GAP, date};
 use crate::retention::eviction_log::Evicted;
 use crate::store::catalog::Catalog;
 use crate::store::files::{Reader, Store};
 use crate::store::run::{Head, Run, frames};
-use crate::verify::gaps::{KNOWN_GAP, KnownGap};
 
 /// Maximum delay between a record and its anchor. The record therefore expires up to this much earlier than the anchor.
-pub(crate) const ANCHOR_DELAY: Duration = Duration::from_hours(1);
+const ANCHOR_DELAY: Duration = Duration::from_hours(1);
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
 /// A chain head stored outside the node's own audit files, as evidence against tampering.
@@ -28,11 +29,18 @@ pub struct Anchor {
     pub time: Timestamp,
 }
 
+impl Anchor {
+    pub(crate) fn may_have_expired(&self, cutoff: Timestamp) -> bool {
+        cutoff > Timestamp::ZERO && self.time < cutoff.plus(ANCHOR_DELAY)
+    }
+}
+
 /// The records that a trail must have.
 #[derive(Clone, Debug)]
 pub(crate) struct Expected {
     /// The node that owns the trail.
     pub(crate) this: NodeId,
+    pub(crate) members: BTreeSet<NodeId>,
     pub(crate) anchors: Vec<Anchor>,
     /// Records before this time have expired.
     pub(crate) cutoff: Timestamp,
@@ -45,6 +53,10 @@ pub(crate) struct Expected {
 }
 
 impl Expected {
+    pub(super) fn evidence<'a>(&'a self, store: &'a Store, catalog: &'a Catalog) -> Evidence<'a> {
+        Evidence { store, catalog, anchors: &self.anchors, members: self.members.clone(), cutoff: self.cutoff }
+    }
+
     /// Returns how much of a chain to skip. The last run before the period is verified too. If it leads to an anchor,
     /// its times are genuine, so records cannot escape verification by being backdated.
     pub(super) fn skipped(&self, catalog: &Catalog, node: NodeId) -> u64 {
@@ -70,7 +82,7 @@ pub(super) struct Chain {
     /// Records up to this sequence number are older than the verified period, and are not read.
     skipped: u64,
     anchors: BTreeMap<u64, Anchor>,
-    gaps: Vec<KnownGap>,
+    status: ChainStatus,
     evicted: Option<Evicted>,
     /// The parts before the current one.
     parts: Vec<TrailChain>,
@@ -83,14 +95,14 @@ pub(super) struct Chain {
 }
 
 impl Chain {
-    pub(super) fn new(node: NodeId, expected: &Expected, gaps: Vec<KnownGap>, skipped: u64) -> Self {
+    pub(super) fn new(node: NodeId, expected: &Expected, status: ChainStatus, skipped: u64) -> Self {
         let own = expected.anchors.iter().filter(|anchor| anchor.node == node && anchor.time >= expected.since);
         Self {
             node,
             expected: expected.clone(),
             skipped,
             anchors: own.map(|anchor| (anchor.head.sequence, *anchor)).collect(),
-            gaps,
+            status,
             evicted: None,
             parts: Vec::new(),
             head: None,
@@ -163,8 +175,12 @@ impl Chain {
                 self.check_start(run);
             }
             Some(head) => {
-                let fault = match self.gap_over(head.sequence + 1, Some(before.sequence)) {
-                    Some(gap) => self.known_gap_fault(gap, &format!("records up to {} are lost", before.sequence)),
+                let fault = match self.status.excuse(head.sequence + 1, before.sequence) {
+                    Some(gap) => self.known_gap_fault(
+                        gap.cause,
+                        run.facts.earliest,
+                        &format!("records up to {} are lost", before.sequence),
+                    ),
                     None => Some(self.fault(head.sequence + 1, "records are missing")),
                 };
                 self.end_part(fault);
@@ -184,11 +200,14 @@ impl Chain {
     fn check_start(&mut self, run: &Run) {
         let first = run.facts.first;
         let anchored = self.required().find(|anchor| anchor.head.sequence < first).map(|anchor| anchor.head.sequence);
-        let fault = match (self.gap_over(anchored.unwrap_or(1), Some(first - 1)), anchored) {
+        let fault = match (self.status.excuse(anchored.unwrap_or(1), first - 1), anchored) {
             // A later restore may have imported the records that an earlier one omitted.
-            (Some(gap), _) if gap.range.last.is_some() && !run.before().begins_chain() || anchored.is_some() => {
-                self.known_gap_fault(gap, &format!("records before {first} are lost or only in a backup"))
-            }
+            (Some(gap), _) if gap.is_bounded && !run.before().begins_chain() || anchored.is_some() => self
+                .known_gap_fault(
+                    gap.cause,
+                    run.facts.earliest,
+                    &format!("records before {first} are lost or only in a backup"),
+                ),
             (_, Some(anchored)) => Some(self.fault(anchored, "anchored records are missing at the start")),
             (_, None) => self.lacks_start(run).then(|| self.fault(first - 1, "records are missing at the start")),
         };
@@ -206,17 +225,18 @@ impl Chain {
     /// Reports missing records after the last stored record.
     fn check_end(&self) -> Result<(), TrailFault> {
         let last = self.last();
-        if let Some(gap) = self.gap_over(last + 1, None) {
+        let tail = self.status.tail();
+        if let Tail::Lost(cause, period) = &tail {
             let lost =
                 if last == 0 { "all records are lost or only in a backup" } else { "any later records are lost" };
-            // An eviction takes precedence over a known gap in the report.
-            return self.known_gap_fault(gap, lost).filter(|_| self.evicted.is_none()).map_or(Ok(()), Err);
+            return self.known_gap_fault(*cause, *period.end(), lost).map_or(Ok(()), Err);
         }
         let is_missing = if self.node == self.expected.this {
             self.anchors.keys().next_back().is_some_and(|anchored| *anchored > last)
         } else {
-            // A gap at the end of a chain marks where the restored records end, as an anchor would.
-            let is_cut_short = last > 0 && self.gaps.iter().any(|gap| gap.range.last.is_none());
+            // A declaration marks where the chain had got to, as an anchor would.
+            let is_cut_short = matches!(tail, Tail::CutShort(time) if time >= self.expected.since)
+                && self.status.declared() > Some(last);
             is_cut_short || self.required().any(|anchor| anchor.head.sequence > last && !self.expected.may_lag(anchor))
         };
         match is_missing {
@@ -228,30 +248,20 @@ impl Chain {
 
     /// Returns the anchors whose records cannot have expired or been evicted.
     fn required(&self) -> impl Iterator<Item = &Anchor> {
-        let cutoff = self.expected.cutoff;
-        let has_expired = move |anchor: &Anchor| cutoff > Timestamp::ZERO && anchor.time < cutoff.plus(ANCHOR_DELAY);
         let is_evicted = |anchor: &Anchor| self.is_evicted(anchor.head.sequence, anchor.head.sequence);
-        self.anchors.values().filter(move |anchor| !has_expired(anchor) && !is_evicted(anchor))
+        self.anchors
+            .values()
+            .filter(move |anchor| !anchor.may_have_expired(self.expected.cutoff) && !is_evicted(anchor))
     }
 
     fn is_evicted(&self, first: u64, last: u64) -> bool {
         self.evicted.is_some_and(|span| span.first <= first && first <= last && last <= span.last)
     }
 
-    /// Returns the earliest known gap that covers the whole range. If `last` is `None`, the range includes all later
-    /// records.
-    fn gap_over(&self, first: u64, last: Option<u64>) -> Option<KnownGap> {
-        let end = |last: Option<u64>| last.unwrap_or(u64::MAX);
-        let covering = self.gaps.iter().filter(|gap| gap.range.first <= first && end(last) <= end(gap.range.last));
-        covering.min_by_key(|gap| gap.recorded).copied()
-    }
-
-    /// Describes a known gap, unless its records would have expired by now.
-    fn known_gap_fault(&self, gap: KnownGap, lost: &str) -> Option<TrailFault> {
-        let restored =
-            jiff::Timestamp::from_second((gap.recorded.as_millis() / 1_000).cast_signed()).unwrap_or_default();
-        let what = format!("{KNOWN_GAP}{lost}, as recorded by the restore or recovery of {restored}");
-        (gap.recorded >= self.expected.cutoff.max(self.expected.since)).then(|| self.fault(self.last() + 1, what))
+    /// Describes a known gap, unless it ends before the verified period.
+    fn known_gap_fault(&self, cause: GapCause, end: Timestamp, lost: &str) -> Option<TrailFault> {
+        let what = format!("{KNOWN_GAP}{lost}, because {}. The gap ends at {}", cause.explanation(), date(end));
+        (end >= self.expected.cutoff.max(self.expected.since)).then(|| self.fault(self.last() + 1, what))
     }
 
     /// Compares a head with its anchor, if there is one.
@@ -290,9 +300,11 @@ impl Chain {
 
 /// Reports the records that a chain has lost before the end of the retention period.
 fn eviction(Evicted { first, last, records, earliest_ms, .. }: Evicted) -> TrailFault {
+    // The number is unknown if a peer evicted them before this node joined.
+    let records = if records == 0 { "some".to_owned() } else { records.to_string() };
     let what = format!(
-        "the trail was full, and {records} records up to record {last} were evicted before the end of the retention \
-         period; the remaining chain is intact. Raise max_bytes in [audit]"
+        "{KNOWN_GAP}the trail was full, and {records} records up to record {last} were evicted before the end of the \
+         retention period. Raise audit.max_bytes"
     );
     TrailFault { sequence: first, after: Timestamp::from_millis(earliest_ms), what }
 }
@@ -315,6 +327,7 @@ mod tests {
     fn concurrent_archiving_cannot_hide_changes() {
         let expected = Expected {
             this: NodeId(1),
+            members: BTreeSet::new(),
             anchors: Vec::new(),
             cutoff: Timestamp::ZERO,
             since: Timestamp::ZERO,
@@ -322,7 +335,7 @@ mod tests {
             may_lag: BTreeMap::new(),
         };
         for (merged, is_intact) in [(["a", "b", "c"], true), (["a", "x", "c"], false)] {
-            let mut chain = Chain::new(NodeId(1), &expected, Vec::new(), 0);
+            let mut chain = Chain::new(NodeId(1), &expected, ChainStatus::default(), 0);
             chain.verify_run(&run(&["a", "b"])).unwrap();
             assert_eq!(chain.verify_run(&run(&merged)).is_ok(), is_intact);
             assert_eq!(chain.last(), if is_intact { 3 } else { 2 });

@@ -1,5 +1,4 @@
-//! Verification of the hash chains, and the known gaps that verification must distinguish from missing records.
+//! Verification of the hash chains.
 
 pub(crate) mod chain;
-pub(crate) mod gaps;
 pub(crate) mod pass;

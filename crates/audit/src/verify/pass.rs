@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 
 use types::{NodeId, Timestamp, TrailChain, TrailFault, VerifyProgress};
 
+use crate::store::archive::name_of;
 use crate::store::catalog::Catalog;
-use crate::store::files::{ARCHIVE, RETAINED, Reader, Store};
+use crate::store::files::{ARCHIVE, RETAINED, ReadError, Reader, Store};
 use crate::store::run::Run;
 use crate::verify::chain::{Chain, Expected};
-use crate::verify::gaps::KnownGaps;
 
 #[derive(Debug)]
 pub(crate) struct Pass {
@@ -18,7 +18,9 @@ pub(crate) struct Pass {
     /// The chains that have not been started.
     waiting: BTreeSet<NodeId>,
     current: Option<Chain>,
-    gaps: KnownGaps,
+    /// The archive files whose indexes have not been checked.
+    indexes: Vec<u32>,
+    damaged_indexes: Vec<u32>,
     /// The results of the finished chains.
     results: BTreeMap<NodeId, Vec<TrailChain>>,
     /// Record counts.
@@ -27,25 +29,28 @@ pub(crate) struct Pass {
 }
 
 impl Pass {
-    pub(crate) fn new(store: &Store, catalog: &Catalog, expected: Expected) -> Self {
-        let anchored = expected.anchors.iter().map(|anchor| anchor.node);
-        let waiting: BTreeSet<_> = catalog.heads().into_keys().chain(store.evictions.nodes()).chain(anchored).collect();
+    pub(crate) fn new(store: &Store, catalog: &Catalog, expected: Expected) -> Result<Self, ReadError> {
+        store.scan_declarations(catalog)?;
+        let waiting = expected.evidence(store, catalog).nodes();
+        let is_in_period = |file: &u32| store.archive.blocks(*file).iter().any(|block| block.latest >= expected.since);
+        let indexes = store.archive.sizes().into_keys().filter(is_in_period).collect();
         let total = waiting.iter().map(|node| catalog.count_after(*node, expected.skipped(catalog, *node))).sum();
-        Self {
+        Ok(Self {
             expected,
             waiting,
             current: None,
-            gaps: KnownGaps::default(),
+            indexes,
+            damaged_indexes: Vec::new(),
             results: BTreeMap::new(),
             verified: 0,
             total,
-        }
+        })
     }
 
     /// Verifies at least one run, and then continues for up to `budget`. `extract` receives each run once.
     ///
     /// # Errors
-    /// Propagates errors from `extract`.
+    /// Fails if `extract` does, or if an index is temporarily unreadable.
     pub(crate) fn step(
         &mut self,
         store: &Store,
@@ -55,15 +60,9 @@ impl Pass {
     ) -> io::Result<VerifyProgress> {
         let began = Instant::now();
         let mut reader = Reader::new(store);
-        while let Some(mut chain) = self.current.take().or_else(|| self.next_chain(catalog)) {
-            let is_repeated = self.results.contains_key(&chain.node);
+        while let Some(mut chain) = self.current.take().or_else(|| self.next_chain(store, catalog)) {
             let ended = chain.advance(&mut reader, store, catalog, |run| {
                 self.verified += run.facts.count;
-                if is_repeated {
-                    return Ok(());
-                }
-                // A recovered node can record gaps in a chain that is finished, which must then be verified again.
-                self.waiting.extend(self.gaps.read(run));
                 extract(run)
             })?;
             match ended {
@@ -71,23 +70,29 @@ impl Pass {
                 None => self.current = Some(chain),
             }
             if began.elapsed() >= budget {
-                return Ok(VerifyProgress::Unfinished {
-                    verified: self.verified,
-                    total: self.total.max(self.verified),
-                });
+                return Ok(self.unfinished());
+            }
+        }
+        while let Some(&file) = self.indexes.last() {
+            if store.archive.has_damaged_index(&store.terms.barrier, file)? {
+                self.damaged_indexes.push(file);
+            }
+            self.indexes.pop();
+            if began.elapsed() >= budget {
+                return Ok(self.unfinished());
             }
         }
         Ok(VerifyProgress::Finished(self.report(store)))
     }
 
-    /// Starts with the highest node ID, because a restored node records the gaps in the chains of earlier nodes.
-    fn next_chain(&mut self, catalog: &Catalog) -> Option<Chain> {
+    fn unfinished(&self) -> VerifyProgress {
+        VerifyProgress::Unfinished { verified: self.verified, total: self.total.max(self.verified) }
+    }
+
+    fn next_chain(&mut self, store: &Store, catalog: &Catalog) -> Option<Chain> {
         let node = self.waiting.pop_last()?;
-        let skipped = self.expected.skipped(catalog, node);
-        if self.results.contains_key(&node) {
-            self.total += catalog.count_after(node, skipped);
-        }
-        Some(Chain::new(node, &self.expected, self.gaps.of(node), skipped))
+        let status = self.expected.evidence(store, catalog).status(node);
+        Some(Chain::new(node, &self.expected, status, self.expected.skipped(catalog, node)))
     }
 
     /// Returns the results, sorted by node.
@@ -97,7 +102,11 @@ impl Pass {
             TrailChain { node: self.expected.this, first: 0, last: 0, anchors: 0, fault }
         };
         let mut chains: Vec<_> = self.results.values().flatten().cloned().collect();
-        chains.extend(unreadable_files(store).into_iter().map(of_files));
+        let indexes = self
+            .damaged_indexes
+            .iter()
+            .map(|file| format!("the index of {ARCHIVE}/{} is damaged or was modified", name_of(*file)));
+        chains.extend(unreadable_files(store).into_iter().chain(indexes).map(of_files));
         chains.sort_by_key(|chain| chain.node);
         chains
     }

@@ -2,12 +2,14 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::Context;
-use audit::{Kind, MissingRange, NodeTrail, RECOVERY_REASON, Record, Trail, Value};
+use audit::{GapCause, Kind, MissingRange, NodeTrail, Record, Trail, Value};
 use key_service::Barrier;
 use server::{StoppedNode, anchors};
 use state::{LastRestore, State};
+use types::NodeId;
 
 const ACTION: &str = "conclave:RecoverCluster";
 /// How many of the newest records are searched for the record of an interrupted run.
@@ -18,6 +20,7 @@ pub(super) async fn record(
     node: &StoppedNode,
     barrier: Arc<Barrier>,
     state: &State,
+    members: &[u64],
     revoked_credentials: Option<usize>,
 ) -> anyhow::Result<()> {
     let restore = state.last_restore().context("the node has not been recovered")?;
@@ -31,10 +34,9 @@ pub(super) async fn record(
         details,
         ..Record::new(restore.at, Kind::Service, action.to_owned())
     };
-    let gap = record("conclave:AuditGap", vec![("reason".to_owned(), Value::Text(RECOVERY_REASON.to_owned()))]);
-    // Records that were neither copied nor anchored leave no trace, so every account gets a gap record in any case.
-    let missing = missing(&trail, state, restore);
-    let mut records = if missing.is_empty() { vec![gap.clone()] } else { MissingRange::records(&missing, &gap) };
+    let gap =
+        record("conclave:AuditGap", vec![("reason".to_owned(), Value::Text(GapCause::Recovery.name().to_owned()))]);
+    let mut records = MissingRange::records(&missing(&trail, state, members, restore), &gap);
     let tenants = state.accounts_after(None).filter(|account| state.is_open(account.id));
     records.extend(tenants.map(|account| Record { account: Some(account.id), ..gap.clone() }));
     records.push(record(ACTION, details(restore, revoked_credentials)));
@@ -71,14 +73,15 @@ fn is_recorded(trail: &NodeTrail, restore: &LastRestore) -> anyhow::Result<bool>
     Ok(is_found)
 }
 
-/// Returns the ends of the former members' chains that are anchored in the state but were never copied to this node.
-fn missing(trail: &NodeTrail, state: &State, restore: &LastRestore) -> Vec<MissingRange> {
+/// Returns the end of every former member's chain, because records that were neither copied nor anchored leave no trace.
+/// Adds those of earlier members that this node had not finished copying.
+fn missing(trail: &NodeTrail, state: &State, members: &[u64], restore: &LastRestore) -> Vec<MissingRange> {
     let copied = trail.last_sequences();
     let last = |node| copied.get(&node).copied().unwrap_or(0);
-    let is_former = |node| restore.former.iter().any(|member| member.node == node);
-    let lost =
-        anchors(state).into_iter().filter(|anchor| is_former(anchor.node) && anchor.head.sequence > last(anchor.node));
-    let ranges: BTreeSet<_> =
-        lost.map(|anchor| MissingRange { node: anchor.node, first: last(anchor.node) + 1, last: None }).collect();
-    ranges.into_iter().collect()
+    let mut nodes: BTreeSet<_> = members.iter().copied().map(NodeId).collect();
+    let retention = Duration::from_hours(24 * trail.covered_days());
+    let recent = anchors(state).into_iter().filter(|anchor| restore.at.since(anchor.time) < retention);
+    nodes.extend(recent.filter(|anchor| anchor.head.sequence > last(anchor.node)).map(|anchor| anchor.node));
+    nodes.remove(&trail.node());
+    nodes.into_iter().map(|node| MissingRange { node, first: last(node) + 1, last: None }).collect()
 }

@@ -75,7 +75,9 @@ pub(crate) async fn run(args: RecoverArgs, output: Output) -> anyhow::Result<()>
     };
     ensure_unchanged(&plan, code, options)?;
     progress.phase("writing the recovered state");
-    let note = Note { code, revoked_credentials: revoked.as_ref().map(Revoked::count), layout: Layout::of(&stored)? };
+    let members = stored.prior_membership()?.members().map(|(id, _)| id.0).collect();
+    let note =
+        Note { code, members, revoked_credentials: revoked.as_ref().map(Revoked::count), layout: Layout::of(&stored)? };
     // The keyring file must be able to open the checkpoint. The node installs a newer keyring from it at startup.
     let barrier = Arc::new(keys.barrier.up_to(keys.keyring.newest_term())?);
     let staged = dir.stage(&stored, node.member(), &barrier, &state, &serde_json::to_string(&note)?)?;
@@ -109,6 +111,9 @@ struct Note {
     revoked_credentials: Option<usize>,
     #[serde(default)]
     layout: Layout,
+    /// The members before the recovery.
+    #[serde(default)]
+    members: Vec<u64>,
 }
 
 /// An encoded keyring and its key chain, as the state stores them.
@@ -239,7 +244,7 @@ async fn complete(
             node.discard_queued_client_cas()?;
         }
         server::record_epoch(node.data_dir(), node.id(), state)?;
-        audit_trail::record(node, barrier, state, note.revoked_credentials).await?;
+        audit_trail::record(node, barrier, state, &note.members, note.revoked_credentials).await?;
         let owner = Owner::of(node.data_dir());
         owner.take_recursively(&node.peers_file())?;
         owner.take_recursively(&node.data_dir().join(AUDIT_DIR))?;

@@ -3,7 +3,7 @@
 use std::io::{self, Write};
 
 use audit::backup::{Omission, RESTORE_ACTION};
-use audit::{Kind, MissingRange, Record, Value};
+use audit::{GapCause, Kind, MissingRange, Record, Value};
 use serde_json::json;
 use state::State;
 use types::Timestamp;
@@ -83,7 +83,7 @@ impl AuditReport {
     }
 
     /// Returns the audit records for the restore and its gaps. The first account's records list the lost ranges. Every
-    /// other account also gets a gap record, so that its reports do not claim to be complete.
+    /// other account also gets a gap record, for its alarms and sinks.
     pub(super) fn own_records(&self, state: &State, region: &str, now: Timestamp) -> Vec<Record> {
         let record = |action: &str, details| Record {
             region: region.to_owned(),
@@ -97,7 +97,7 @@ impl AuditReport {
         details.extend(self.omission.iter().flat_map(Omission::details));
         let mut records = vec![record(RESTORE_ACTION, details)];
         if !self.missing.is_empty() {
-            let mut details = vec![("reason".to_owned(), Value::Text("restore".to_owned()))];
+            let mut details = vec![("reason".to_owned(), Value::Text(GapCause::Restore.name().to_owned()))];
             for (name, time) in [("missingAfter", self.until), ("omittedUntil", self.omitted_until)] {
                 if let Some(time) = time {
                     details.push((name.to_owned(), Value::Text(date(time))));

@@ -27,6 +27,7 @@ pub(crate) async fn copy_status_of(calls: &PeerCalls, id: NodeId) -> Result<Trai
         is_complete: copy.is_complete,
         drained: copy.drained.into_iter().map(NodeId).collect(),
         expired_before: Timestamp::from_millis(copy.expired_before_ms),
+        evictions: copy.evictions.into(),
     })
 }
 
@@ -36,6 +37,7 @@ fn copy_to(copy: TrailCopy) -> pb::TrailCopy {
         is_complete: copy.is_complete,
         drained: copy.drained.into_iter().map(|id| id.0).collect(),
         expired_before_ms: copy.expired_before.as_millis(),
+        evictions: copy.evictions.into(),
     }
 }
 

@@ -1,6 +1,6 @@
 //! Checks that audit records are stored and exported.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use types::NodeId;
 use types::format::{counted, node_list};
@@ -27,7 +27,27 @@ pub(super) fn integrity(facts: &ClusterFacts) -> Vec<Finding> {
         Finding::warning(Check::AuditTrail, message, "Check its disk, and locate the gap").on(id)
     });
     let incomplete = facts.reports().filter_map(|(id, report)| incomplete_copy(id, &report.audit));
-    modified.chain(lost).map(|finding| finding.run("conclave audit verify")).chain(incomplete).collect()
+    modified
+        .chain(lost)
+        .map(|finding| finding.run("conclave audit verify"))
+        .chain(incomplete)
+        .chain(gaps(facts))
+        .collect()
+}
+
+fn gaps(facts: &ClusterFacts) -> Vec<Finding> {
+    let known: BTreeMap<_, _> = facts.reports().flat_map(|(_, report)| &report.audit.known_gaps).collect();
+    let action = "If that node's disk has survived, see \"Recover records from an old disk\" in the manual. Otherwise, \
+                  this warning ends when the records would have expired";
+    let mut findings: Vec<_> = known.values().map(|gap| Finding::warning(Check::AuditTrail, gap, action)).collect();
+    for (id, report) in facts.reports() {
+        for failure in &report.audit.failed_merges {
+            let message = format!("node {id} cannot merge the former audit trail in {failure}");
+            let action = "Fix the cause and restart the node, or move that directory to safe storage";
+            findings.push(Finding::warning(Check::AuditTrail, message, action).on(id));
+        }
+    }
+    findings
 }
 
 fn incomplete_copy(id: NodeId, audit: &AuditFacts) -> Option<Finding> {

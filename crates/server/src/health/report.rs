@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use ::health::{AuditFacts, AuditForecast, Disk, NextStart, NodeReport, RepairFacts, SinkFacts};
-use audit::Trail;
+use audit::{GapCause, NodeTrail, Trail};
 use files::validity::seconds;
 use net::ClientIdentity;
 use parking_lot::Mutex;
@@ -172,7 +172,6 @@ fn sample(sources: &MetricSources, history: &mut History) -> NodeReport {
         is_reconnecting: history.is_reconnecting(),
         committed_earlier: history.before(now, APPLY_PERIOD).map_or(0, |then| then.committed),
         audit: AuditFacts {
-            failure: None,
             evicted: trail.evicted,
             forecast: sources.trail.forecast().map(|(limits, needed_bytes)| AuditForecast {
                 days: limits.days,
@@ -180,10 +179,9 @@ fn sample(sources: &MetricSources, history: &mut History) -> NodeReport {
                 needed_bytes,
             }),
             is_evicting: history.is_evicting(now),
-            has_lost_records: sources.trail.has_lost_records(),
-            incomplete: incomplete_chains(sources),
             is_copying: sources.trail.is_copying(),
             contradicted: sources.trail.contradicted_chains().into_iter().map(|id| id.0).collect(),
+            ..gap_facts(&sources.trail, trail.evicted)
         },
         sinks: sinks.collect(),
         capacity: capacity::measure(sources),
@@ -192,15 +190,25 @@ fn sample(sources: &MetricSources, history: &mut History) -> NodeReport {
     }
 }
 
-/// Returns the nodes of whose audit records this node lacks more than a crash explains.
-fn incomplete_chains(sources: &MetricSources) -> Vec<u64> {
-    /// A node that dies takes its last half second of records with it.
-    const CRASH_RECORDS: u64 = 200;
-    // A restore or recovery has already reported what it lost.
-    let restored = sources.service.replica().local_state().state.last_restore().map(|restore| restore.at);
-    let since = restored.filter(|_| !sources.trail.is_copying()).unwrap_or_default();
-    let shortfalls = sources.trail.shortfalls().into_iter();
-    shortfalls.filter(|it| it.records > CRASH_RECORDS && *it.period.end() > since).map(|it| it.node.0).collect()
+fn gap_facts(trail: &NodeTrail, evicted: u64) -> AuditFacts {
+    let mut facts = AuditFacts::default();
+    for gap in trail.current_gaps() {
+        match gap.cause {
+            // Evictions and silent members have findings of their own.
+            GapCause::Eviction if evicted > 0 => {}
+            GapCause::Unreachable => {}
+            GapCause::Damage if gap.node == trail.node() => facts.has_lost_records = true,
+            GapCause::Damage | GapCause::Uncopied => facts.incomplete.push(gap.node.0),
+            GapCause::Restore | GapCause::Recovery | GapCause::Removal | GapCause::FailedMerge | GapCause::Eviction => {
+                facts.known_gaps.insert(gap.node.0, gap.to_string());
+            }
+        }
+    }
+    facts.incomplete.sort_unstable();
+    facts.incomplete.dedup();
+    let unmerged = trail.failed_merges().into_iter().filter(|(dir, _)| dir.exists());
+    facts.failed_merges = unmerged.map(|(dir, reason)| format!("{}: {reason}", dir.display())).collect();
+    facts
 }
 
 fn disk(data_dir: &Path) -> Option<Disk> {

@@ -170,11 +170,15 @@ pub(crate) fn explain_unseal_failure(keyring: &Keyring, error: &UnsealError, fai
 /// the node's audit retention in days.
 pub fn barrier(config: &Path) -> anyhow::Result<(Barrier, u32)> {
     let Config { keys, audit, storage, .. } = Config::load(config)?;
-    let keyring = Keyring::load(&keys.keyring)?;
-    let available = AvailableProviders::unattended(&keys);
-    let unsealed = keyring.unseal(&available.refs());
-    let failed = || format!("cannot unseal {}: {}", keys.keyring.display(), available.failures.join("; "));
-    Ok((unsealed.with_context(failed)?.barrier, audit.options(&storage).days))
+    Ok((unseal_unattended(&keys.keyring, &keys)?, audit.options(&storage).days))
+}
+
+/// Unseals a keyring with the configured providers that need no operator input.
+pub(crate) fn unseal_unattended(keyring: &Path, keys: &Keys) -> anyhow::Result<Barrier> {
+    let available = AvailableProviders::unattended(keys);
+    let unsealed = Keyring::load(keyring)?.unseal(&available.refs());
+    let failed = || [&[format!("cannot unseal {}", keyring.display())], &available.failures[..]].concat().join(": ");
+    Ok(unsealed.with_context(failed)?.barrier)
 }
 
 /// Loads the configured keyfile, if any. Rejects one that other users can read.

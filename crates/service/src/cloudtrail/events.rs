@@ -1,8 +1,11 @@
 //! The representation of audit events in CloudTrail responses.
 
 use api::{Entries, Value, responses};
-use audit::{LocatedRecord, Page, RecordPosition, Resource, cloudtrail};
+use audit::{Gap, LocatedRecord, Page, RecordPosition, Resource, cloudtrail};
 use types::{Timestamp, limits};
+
+/// The maximum number of gaps in a response.
+const MAX_GAPS: usize = 100;
 
 pub(crate) struct Events {
     pub(super) events: Vec<Event>,
@@ -15,8 +18,21 @@ pub(crate) struct SearchedEvents {
     /// The time at which the next page starts.
     pub(super) reached: Option<Timestamp>,
     pub(super) covered_days: u64,
-    /// False if this node lacks records of the searched period.
-    pub(super) is_complete: bool,
+    pub(super) gaps: Vec<TrailGap>,
+    pub(super) resolved_keys: Vec<String>,
+}
+
+pub(super) struct TrailGap {
+    gap: Gap,
+    description: String,
+}
+
+impl TrailGap {
+    /// Returns the newest gaps.
+    pub(super) fn list(mut gaps: Vec<Gap>) -> Vec<Self> {
+        gaps.sort_by_key(|gap| std::cmp::Reverse(*gap.period.end()));
+        gaps.into_iter().take(MAX_GAPS).map(|gap| Self { description: gap.to_string(), gap }).collect()
+    }
 }
 
 /// An event and its full record.
@@ -60,7 +76,16 @@ responses! {
         "NextToken": searched.page.next_token,
         "ReachedTime": searched.reached,
         "CoveredDays": searched.covered_days,
-        "Incomplete": (!searched.is_complete).then_some(true),
+        "Incomplete": (!searched.gaps.is_empty()).then_some(true),
+        "Gaps": searched.gaps,
+        "ResolvedKeys": searched.resolved_keys,
+    }
+    TrailGap: |listed| {
+        "Node": listed.gap.node,
+        "StartTime": *listed.gap.period.start(),
+        "EndTime": *listed.gap.period.end(),
+        "Cause": listed.gap.cause.name(),
+        "Description": listed.description,
     }
     Event: |event| {
         "EventId": event.located.event_id,

@@ -26,7 +26,8 @@ use crate::admin::upgrade::{DescribeUpgrade, FinalizeUpgrade, HoldUpgrade, Rever
 use crate::admin::voters::SetVoters;
 use crate::cloudtrail::verify::{ListTrailAnchors, VerifyTrail};
 use crate::cloudtrail::{
-    DescribeTrails, GetEventSelectors, GetTrail, GetTrailStatus, ListTrails, LookupEvents, SearchEvents,
+    DescribeTrails, GetEventSelectors, GetTrail, GetTrailStatus, ListSecretReaders, ListTrails, LookupEvents,
+    SearchEvents,
 };
 use crate::cloudwatch::{
     CreateTopic, DeleteAlarms, DeleteMetricFilter, DeleteTopic, DescribeAlarmHistory, DescribeAlarms,
@@ -450,6 +451,7 @@ operations! {
     // CloudTrail
     read LookupEvents;
     read SearchEvents;
+    read ListSecretReaders;
     administer VerifyTrail;
     administer ListTrailAnchors;
     read ListTrails;

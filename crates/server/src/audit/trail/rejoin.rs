@@ -9,34 +9,51 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use anyhow::Context;
 use audit::{FormerTrail, NodeTrail, Trail};
 use files::Access;
-use types::NodeId;
+use types::{AccountId, NodeId};
 
 use super::AUDIT_DIR;
+use crate::config::Keys;
+use crate::seal::providers::unseal_unattended;
 
 const ASIDE_PREFIX: &str = "aside-";
 /// Created next to a former trail once its unfinished requests are recorded, so that a restart does not repeat them.
 const ADOPTED_MARKER: &str = "audit-merged";
+/// The former node's keyring, next to its trail.
+const KEYRING: &str = "keyring";
 
 /// Merges all former trails in the data directory, and logs whether each may be deleted. Must not run concurrently with
 /// copying from peers.
-pub(super) async fn merge_all(trail: &Arc<NodeTrail>, members: &BTreeSet<NodeId>) {
+pub(super) async fn merge_all(trail: &Arc<NodeTrail>, members: &BTreeSet<NodeId>, keys: &Keys, account: AccountId) {
     let Some(data_dir) = trail.dir().parent() else { return };
     let dirs = match former_trails(data_dir) {
         Ok(dirs) => dirs,
         Err(error) => return tracing::error!(%error, "cannot search the data directory for former audit trails"),
     };
     for dir in dirs {
-        match merge(&dir, trail, members).await {
+        match merge(&dir, trail, members, keys, account).await {
             Ok(()) => tracing::info!(dir = %dir.display(), "merged a former audit trail; it can now be deleted"),
-            Err(error) => tracing::error!(
-                dir = %dir.display(),
-                error = format!("{error:#}"),
-                "cannot merge a former audit trail. Keep it: it may be the only copy of some records"
-            ),
+            // Its keys may have been retired since.
+            Err(_) if dir.with_file_name(ADOPTED_MARKER).exists() => {}
+            Err(error) => report_failure(dir, format!("{error:#}"), trail, account).await,
         }
     }
+}
+
+async fn report_failure(dir: PathBuf, reason: String, trail: &NodeTrail, account: AccountId) {
+    if let Some(node) = FormerTrail::owner(&dir)
+        && let Err(error) = trail.declare_failed_merge(node, account).await
+    {
+        tracing::warn!(%error, "cannot record a gap in the audit trail");
+    }
+    tracing::error!(
+        dir = %dir.display(),
+        error = reason,
+        "cannot merge a former audit trail. Keep it: it may be the only copy of some records"
+    );
+    trail.report_failed_merge(dir, reason);
 }
 
 fn former_trails(data_dir: &Path) -> io::Result<BTreeSet<PathBuf>> {
@@ -51,16 +68,42 @@ fn former_trails(data_dir: &Path) -> io::Result<BTreeSet<PathBuf>> {
     Ok(dirs)
 }
 
-async fn merge(dir: &Path, trail: &Arc<NodeTrail>, members: &BTreeSet<NodeId>) -> anyhow::Result<()> {
+async fn merge(
+    dir: &Path,
+    trail: &Arc<NodeTrail>,
+    members: &BTreeSet<NodeId>,
+    keys: &Keys,
+    account: AccountId,
+) -> anyhow::Result<()> {
     let marker = dir.with_file_name(ADOPTED_MARKER);
-    let (opening, dir) = (trail.clone(), dir.to_owned());
-    let former = Arc::new(tasks::blocking(move || opening.open_former(&dir)).await??);
+    let former = Arc::new(open(dir.to_owned(), trail.clone(), keys.clone()).await?);
+    let known = trail.last_sequences();
     import_records(&former, trail, members).await?;
+    // The old cluster may have gained members that this one never knew.
+    for node in trail.last_sequences().into_keys().filter(|node| !known.contains_key(node) && !members.contains(node)) {
+        trail.report_departure(node);
+    }
     if !marker.try_exists()? {
         trail.adopt_unfinished(&former)?.durable().await?;
         tasks::blocking(move || files::create(&marker, Access::Private, b"")).await??;
     }
+    if let Some(last) = former.end() {
+        trail.declare_end(former.node(), last, account).await?;
+    }
     Ok(())
+}
+
+/// Falls back to the former node's own keyring, because its history may have had barrier keys that this one lacks.
+async fn open(dir: PathBuf, trail: Arc<NodeTrail>, keys: Keys) -> anyhow::Result<FormerTrail> {
+    let keyring = dir.with_file_name(KEYRING);
+    let opening = tasks::blocking(move || match trail.open_former(&dir, None) {
+        Err(error) if keyring.exists() => {
+            let barrier = unseal_unattended(&keyring, &keys).context(error.to_string())?;
+            Ok(trail.open_former(&dir, Some(barrier))?)
+        }
+        opened => Ok(opened?),
+    });
+    opening.await?
 }
 
 async fn import_records(

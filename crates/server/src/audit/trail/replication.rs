@@ -12,10 +12,11 @@ use audit::{Hole, NodeTrail, Parcel, Trail};
 use consensus::{Replica, TrailParcel, TrailPeer};
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep_until, timeout_at};
-use types::NodeId;
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+use types::{AccountId, NodeId};
 
 use super::{WARN_AFTER_FAILURES, rejoin};
+use crate::config::Keys;
 
 /// Interval between polls for new records on peers. Records older than this can be found by a search on any node.
 const COPY_INTERVAL: Duration = Duration::from_millis(400);
@@ -27,9 +28,11 @@ const MAX_RESPONSES_PER_HOLE: usize = 16;
 const MAX_ATTEMPTS: usize = 3;
 /// How long a removed node is polled for the records of its last requests.
 const REMOVAL_GRACE: Duration = Duration::from_secs(15);
+/// How long after its removal a node may take to write the records of its last responses.
+const LAST_RECORDS_DELAY: Duration = Duration::from_millis(200);
 
 /// Replicates the other members' audit records for as long as the node runs.
-pub(crate) async fn run(replica: Replica, trail: Arc<NodeTrail>) {
+pub(crate) async fn run(replica: Replica, trail: Arc<NodeTrail>, keys: Keys) {
     let copier = Arc::new(Copier { replica, trail, storing: Mutex::new(()), bulk: Mutex::new(()) });
     let Copier { replica, trail, .. } = &*copier;
     let mut turns =
@@ -45,16 +48,23 @@ pub(crate) async fn run(replica: Replica, trail: Arc<NodeTrail>) {
         let has_backlog = with(Supply::Backlog).next().is_some();
         if !has_backlog && members.contains(&replica.id()) {
             let drained: BTreeSet<NodeId> = with(Supply::Nothing).collect();
-            let is_first = !has_merged && (members.len() == 1 || !drained.is_empty());
-            if is_first {
-                Box::pin(copier.adopt_expiry(&drained)).await;
-            }
-            trail.finish_copy_round(round, drained);
-            // A hash chain is append-only, so the cluster's older records must be copied first.
-            if is_first {
-                let _storing = copier.storing.lock().await;
-                Box::pin(rejoin::merge_all(trail, &members)).await;
-                has_merged = true;
+            let responsive = with(Supply::Nothing).chain(with(Supply::Repairs)).collect();
+            // Without any peer, this node cannot tell what the cluster lacks.
+            if let Some(account) = copier.account().filter(|_| members.len() == 1 || !drained.is_empty()) {
+                if !has_merged {
+                    Box::pin(copier.adopt_deletions(&drained)).await;
+                }
+                if let Err(error) = Box::pin(trail.review_former_members(account)).await {
+                    tracing::debug!(%error, "cannot record the gaps of former members; retrying");
+                }
+                trail.finish_copy_round(round, &responsive, drained);
+                // A hash chain is append-only, so the cluster's older records must be copied first.
+                if !std::mem::replace(&mut has_merged, true) {
+                    let _storing = copier.storing.lock().await;
+                    Box::pin(rejoin::merge_all(trail, &members, &keys, account)).await;
+                }
+            } else {
+                trail.finish_copy_round(round, &responsive, drained);
             }
         }
     }
@@ -218,14 +228,36 @@ impl Copier {
     /// Fetches a removed node's last records, and none of other nodes. Returns whether to poll it again.
     async fn poll_removed(&self, source: &mut Source) -> bool {
         source.supply = None;
-        if source.failures > 0 || source.removed_at.get_or_insert_with(Instant::now).elapsed() > REMOVAL_GRACE {
+        if source.failures > 0 || source.removed_at.is_some_and(|at| at.elapsed() > REMOVAL_GRACE) {
             return false;
         }
-        let peer = &source.peer;
-        let known = self.trail.last_sequences();
-        let last = known.get(&peer.id).copied().unwrap_or(0);
-        let Ok(parcels) = self.fetch_chain(peer, peer.id, last).await else { return false };
-        self.import(parcels, &known).await.is_ok()
+        if source.removed_at.is_none() {
+            source.removed_at = Some(Instant::now());
+            sleep(LAST_RECORDS_DELAY).await;
+        }
+        self.copy_end(&source.peer).await.is_ok()
+    }
+
+    /// Copies a removed node's records, and declares the end of its chain once it has no more.
+    async fn copy_end(&self, peer: &TrailPeer) -> anyhow::Result<()> {
+        for _ in 0..MAX_ATTEMPTS {
+            let known = self.trail.last_sequences();
+            let parcels = self.fetch_chain(peer, peer.id, known.get(&peer.id).copied().unwrap_or(0)).await?;
+            let has_more = Parcel::is_full_response(&parcels);
+            if self.import(parcels, &known).await? && !has_more {
+                let _storing = self.storing.lock().await;
+                if let Some((last, account)) = self.trail.last_sequences().remove(&peer.id).zip(self.account()) {
+                    self.trail.declare_end(peer.id, last, account).await?;
+                }
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the operators' account, once the cluster has one.
+    fn account(&self) -> Option<AccountId> {
+        self.replica.local_state().state.cluster().map(|cluster| cluster.account)
     }
 
     /// Copies one response. Returns whether the peer may have more.
@@ -290,13 +322,14 @@ impl Copier {
         }
     }
 
-    /// Learns which records had expired before this node could copy them.
-    async fn adopt_expiry(&self, peers: &BTreeSet<NodeId>) {
+    /// Learns which records had expired or been evicted before this node could copy them.
+    async fn adopt_deletions(&self, peers: &BTreeSet<NodeId>) {
         for peer in peers {
             let Ok(status) = self.replica.peer_trail_status(*peer).await else { continue };
             let trail = self.trail.clone();
-            if let Ok(Err(error)) = tasks::blocking(move || trail.adopt_expiry(&status)).await {
-                tracing::warn!(%error, "cannot note which audit records have expired");
+            let adopt = move || trail.adopt_expiry(&status).and_then(|()| trail.adopt_evictions(&status));
+            if let Ok(Err(error)) = tasks::blocking(adopt).await {
+                tracing::warn!(%error, "cannot note which audit records the peers have deleted");
             }
         }
     }
