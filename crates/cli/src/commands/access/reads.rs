@@ -5,17 +5,18 @@
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, SystemTime};
 
 use client::access::RemoveIdentityResponse;
 use client::{Client, SecretDescription};
+use proto::from_wire_time;
 use serde::Serialize;
 use serde_json::Value;
-use types::ErrorCode;
+use types::{ErrorCode, Timestamp};
 
 use crate::commands::audit::args::EventArgs;
-use crate::commands::audit::{Extent, check_coverage, for_each_event, record_fields};
+use crate::commands::audit::{Coverage, for_each_event, record_fields};
 use crate::output::warn;
+use crate::period;
 
 /// The events in which the caller supplies the value of a new version.
 const WRITES: [&str; 3] = ["CreateSecret", "PutSecretValue", "UpdateSecret"];
@@ -38,14 +39,16 @@ pub(super) struct ExposedSecret {
 
 /// Warns about everything that makes the result incomplete.
 pub(super) async fn unchanged_secrets(client: &Client, identity: &RemoveIdentityResponse) -> anyhow::Result<Exposure> {
-    let mut search = Search { client, extent: Extent::WHOLE };
+    let mut search = Search { client, coverage: Coverage::default() };
     let mut activity = search.own_activity(identity).await?;
     search.add_role_sessions(&mut activity).await?;
     for role in &activity.foreign_roles {
         warn(&format!("reads through {role} are recorded in that role's account, and are not listed"));
     }
-    let age = search.age_of(identity).await?;
-    let is_complete = check_coverage(client, age.into(), search.extent).await? && activity.foreign_roles.is_empty();
+    let created = search.creation_of(identity).await?;
+    let mut coverage = Coverage::default();
+    coverage.add_since(search.coverage, created);
+    let is_complete = coverage.report(Some(period::now().since(created))) && activity.foreign_roles.is_empty();
     let mut secrets = Vec::new();
     for (arn, versions) in activity.seen {
         secrets.extend(if_unchanged(client, arn, &versions).await);
@@ -109,7 +112,7 @@ impl Activity {
 
 struct Search<'a> {
     client: &'a Client,
-    extent: Extent,
+    coverage: Coverage,
 }
 
 impl Search<'_> {
@@ -165,28 +168,25 @@ impl Search<'_> {
         Ok(by_key)
     }
 
-    /// Returns the time since the identity was created. For a deleted one, only the trail can tell.
-    async fn age_of(&mut self, identity: &RemoveIdentityResponse) -> anyhow::Result<Duration> {
+    /// Returns when the identity was created. For a deleted one, only the trail can tell.
+    async fn creation_of(&mut self, identity: &RemoveIdentityResponse) -> anyhow::Result<Timestamp> {
         let mut created = identity.create_date;
         if created.is_none() {
             let event = if identity.identity_name.starts_with("role/") { "CreateRole" } else { "CreateUser" };
             let args = EventArgs { event: Some(event.to_owned()), ..EventArgs::default() };
-            for_each_event(self.client, &args, |event| {
+            for_each_event(self.client, &args, &mut self.coverage, |event| {
                 if record_fields(&event)["responseElements"].to_string().contains(&identity.id) {
                     created = event.event_time;
                 }
             })
             .await?;
         }
-        let created = created.and_then(|time| SystemTime::try_from(time).ok()).unwrap_or(SystemTime::UNIX_EPOCH);
-        Ok(created.elapsed().unwrap_or_default())
+        Ok(created.as_ref().and_then(from_wire_time).unwrap_or_default())
     }
 
     /// Visits the matching events, newest first.
     async fn visit(&mut self, args: EventArgs, mut visit: impl FnMut(&Value)) -> anyhow::Result<()> {
-        let extent = for_each_event(self.client, &args, |event| visit(&record_fields(&event))).await?;
-        self.extent = self.extent.and(extent);
-        Ok(())
+        for_each_event(self.client, &args, &mut self.coverage, |event| visit(&record_fields(&event))).await
     }
 }
 

@@ -1,7 +1,7 @@
 //! Arguments of `conclave audit`.
 
 use clap::builder::NonEmptyStringValueParser;
-use clap::{Args, Subcommand};
+use clap::{ArgGroup, Args, Subcommand};
 
 use super::verify::TrailCommand;
 use crate::connection::Connection;
@@ -36,6 +36,7 @@ pub(crate) enum AuditCommand {
 
 /// Event filters. An event must match all of them.
 #[derive(Clone, Debug, Default, Args)]
+#[command(group = ArgGroup::new("caller").args(["user", "access_key"]).multiple(true))]
 pub(crate) struct EventArgs {
     /// Operation, such as `GetSecretValue` or `secretsmanager:GetSecretValue`.
     #[arg(long, value_name = "NAME")]
@@ -50,12 +51,15 @@ pub(crate) struct EventArgs {
     #[arg(long, value_name = "SUBJECT", requires = "provider", value_parser = NonEmptyStringValueParser::new())]
     #[arg(allow_hyphen_values = true)]
     pub(crate) subject: Option<String>,
-    /// Name or ARN of a resource, such as a secret.
+    /// Name or ARN of a resource, such as a secret, or a key's alias.
     #[arg(long, aliases = ["secret", "secret-id"], value_name = "NAME")]
     pub(crate) resource: Option<String>,
     /// Caller's access key ID.
     #[arg(long, value_name = "ID")]
     pub(crate) access_key: Option<String>,
+    /// Include the requests of all sessions that were derived from --access-key or --user, such as assumed roles.
+    #[arg(long, requires = "caller")]
+    pub(crate) with_sessions: bool,
     /// Service, such as `kms`.
     #[arg(long, value_name = "NAME")]
     pub(crate) service: Option<String>,

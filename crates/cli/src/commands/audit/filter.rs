@@ -1,14 +1,12 @@
 //! Translates `audit lookup` options into a search. Each option accepts any form of a name that Conclave displays.
 
-use std::time::SystemTime;
-
 use client::audit::{LookupAttribute, SearchEventsRequest};
 use proto::to_wire_time;
+use types::Timestamp;
 
 use super::args::EventArgs;
-use super::to_timestamp;
 
-pub(super) fn search_request(args: &EventArgs, now: SystemTime) -> SearchEventsRequest {
+pub(super) fn search_request(args: &EventArgs, now: Timestamp) -> SearchEventsRequest {
     // Policies and denial messages prefix an operation with its service, so accept that form too.
     let action = args.event.as_deref().map(|event| event.split_once(':').unwrap_or(("", event)));
     let service = args.service.as_deref().or(action.map(|(service, _)| service).filter(|name| !name.is_empty()));
@@ -28,7 +26,7 @@ pub(super) fn search_request(args: &EventArgs, now: SystemTime) -> SearchEventsR
     };
     SearchEventsRequest {
         lookup_attributes: attributes.into_iter().filter_map(attribute).collect(),
-        start_time: args.since.map(|since| to_wire_time(since.start(to_timestamp(now)))),
+        start_time: args.since.map(|since| to_wire_time(since.start(now))),
         error_code: args.error.clone(),
         all_accounts: args.all_accounts,
         ..SearchEventsRequest::default()
@@ -50,7 +48,7 @@ mod tests {
     #[test]
     fn operation_may_name_its_service() {
         let args = EventArgs { event: Some("cloudwatch:DescribeAlarms".to_owned()), ..EventArgs::default() };
-        let attributes = search_request(&args, SystemTime::now()).lookup_attributes;
+        let attributes = search_request(&args, Timestamp::ZERO).lookup_attributes;
         let values: Vec<&str> = attributes.iter().map(|attribute| attribute.attribute_value.as_str()).collect();
         assert_eq!(values, ["DescribeAlarms", "monitoring.amazonaws.com"]);
         assert_eq!(event_source("conclave.internal"), "conclave.internal");

@@ -1,30 +1,57 @@
 //! Points out where the result of `audit lookup` is not the whole answer.
 
+use std::collections::BTreeSet;
+
 use serde_json::Value;
 
 use super::args::EventArgs;
+use super::sessions::issued_key;
 use crate::output::{note, warn};
 
-/// The maximum number of session keys that a hint lists.
-const LISTED_KEYS: usize = 10;
-
-pub(super) fn print(args: &EventArgs, events: &[Value], is_truncated: bool) {
-    if mixes_subjects(args, events) {
-        warn(
-            "these events belong to more than one identity, because callers can choose their session names. To select \
-             one person or workload, use --provider and --subject",
-        );
-    }
-    if let Some(hint) = args.access_key.as_ref().and_then(|_| derived_sessions(events, is_truncated)) {
-        note(&hint);
-    }
+pub(super) struct Hints<'a> {
+    args: &'a EventArgs,
+    /// The first two distinct subjects. `None` stands for any caller without one.
+    subjects: BTreeSet<Option<[String; 2]>>,
+    has_started_session: bool,
+    has_announced_keys: bool,
 }
 
-/// Returns whether a search by name found the events of a federated subject together with someone else's.
-fn mixes_subjects(args: &EventArgs, events: &[Value]) -> bool {
-    let mut subjects = events.iter().map(subject);
-    args.user.as_deref().is_some_and(audit::is_named_caller)
-        && subjects.next().is_some_and(|first| subjects.any(|other| other != first))
+impl<'a> Hints<'a> {
+    pub(super) const fn new(args: &'a EventArgs) -> Self {
+        Self { args, subjects: BTreeSet::new(), has_started_session: false, has_announced_keys: false }
+    }
+
+    /// Says once which keys an alias stands for.
+    pub(super) fn announce_keys(&mut self, keys: &[String]) {
+        if !keys.is_empty() && !self.has_announced_keys {
+            note(&format!("including all requests for the key that this alias refers to: {}", keys.join(", ")));
+            self.has_announced_keys = true;
+        }
+    }
+
+    pub(super) fn add(&mut self, event: &Value) {
+        if self.subjects.len() < 2 {
+            self.subjects.insert(subject(event).map(|(provider, sub)| [provider, sub].map(str::to_owned)));
+        }
+        self.has_started_session |= issued_key(event).is_some();
+    }
+
+    pub(super) fn print(&self, is_truncated: bool) {
+        if self.mixes_subjects() {
+            warn(
+                "these events belong to more than one identity, because callers can choose their session names. To \
+                 select one person or workload, use --provider and --subject",
+            );
+        }
+        if self.args.access_key.is_some() && !self.args.with_sessions && (self.has_started_session || is_truncated) {
+            note("sessions started with this key have their own key IDs. Add --with-sessions to see their requests");
+        }
+    }
+
+    /// Returns whether a search by name found the events of a federated subject together with someone else's.
+    fn mixes_subjects(&self) -> bool {
+        self.args.user.as_deref().is_some_and(audit::is_named_caller) && self.subjects.len() > 1
+    }
 }
 
 /// Returns the provider and the subject of the token that the caller presented, or derived a session from.
@@ -39,18 +66,6 @@ fn subject(event: &Value) -> Option<(&str, &str)> {
     provider.as_str().zip(sub.as_str())
 }
 
-/// Leads from the events of an access key to the STS sessions that it started, whose records do not name it.
-fn derived_sessions(events: &[Value], is_truncated: bool) -> Option<String> {
-    let keys: Vec<&str> =
-        events.iter().filter_map(|event| event["responseElements"]["credentials"]["accessKeyId"].as_str()).collect();
-    let advice = match keys.len() {
-        0 if !is_truncated => return None,
-        1..=LISTED_KEYS if !is_truncated => format!("Repeat the search with each of {}", keys.join(", ")),
-        _ => "To list them, add `--service sts --output json` and see `responseElements.credentials`".to_owned(),
-    };
-    Some(format!("sessions started with this key have their own key IDs, so their requests are not shown. {advice}"))
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;
@@ -63,16 +78,13 @@ mod tests {
             let identity = json!({"type": "WebIdentityUser", "identityProvider": "IDP", "userName": "anna"});
             json!({"userIdentity": identity, "additionalEventData": {"sub": sub}})
         });
-        let by = |name: &str| EventArgs { user: Some(name.to_owned()), ..EventArgs::default() };
-        assert!(mixes_subjects(&by("anna"), &events) && !mixes_subjects(&by("anna"), &events[..2]));
-        assert!(!mixes_subjects(&by("role/ci"), &events));
-    }
-
-    #[test]
-    fn key_leads_to_its_sessions() {
-        let events = [json!({}), json!({"responseElements": {"credentials": {"accessKeyId": "ASIAONE"}}})];
-        assert!(derived_sessions(&events, false).unwrap().ends_with("ASIAONE"));
-        assert!(derived_sessions(&events[..1], true).unwrap().contains("--service sts"));
-        assert_eq!(derived_sessions(&events[..1], false), None);
+        let is_mixed = |name: &str, events: &[Value]| {
+            let args = EventArgs { user: Some(name.to_owned()), ..EventArgs::default() };
+            let mut hints = Hints::new(&args);
+            events.iter().for_each(|event| hints.add(event));
+            hints.mixes_subjects()
+        };
+        assert!(is_mixed("anna", &events) && !is_mixed("anna", &events[..2]));
+        assert!(!is_mixed("role/ci", &events));
     }
 }

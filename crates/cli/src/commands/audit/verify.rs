@@ -36,8 +36,8 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 pub(crate) enum TrailCommand {
     /// Verify that no audit record was changed or removed.
     ///
-    /// Exits 1 if verification fails, 3 if the only problems are known gaps (records that a restore recorded as lost),
-    /// or 6 if a node could not be checked.
+    /// Exits 1 for tampering or damage, 3 if the only missing records are known gaps, such as those from a restore, a
+    /// takeover, a lost node or an eviction, or 6 if a node could not be checked.
     Verify(Box<VerifyArgs>),
     /// Print the audit trail's signed anchors for safekeeping outside the cluster.
     Anchors {
@@ -63,7 +63,7 @@ pub(crate) struct VerifyArgs {
     /// Write the decrypted records to this new file. See the manual for the audit format.
     #[arg(long, value_name = "FILE", requires = "offline")]
     pub(crate) extract: Option<PathBuf>,
-    /// Exit 0 if the only missing records are those that a restore has recorded as lost.
+    /// Exit 0 if the only missing records are known gaps.
     #[arg(long)]
     pub(crate) allow_known_gaps: bool,
     #[command(flatten)]
@@ -249,7 +249,7 @@ fn verdict(nodes: &[NodeTrail], has_anchors_file: bool, allow_known_gaps: bool) 
     if allow_known_gaps || chains().all(|chain| chain.fault.is_none()) {
         return Ok(());
     }
-    warn("the audit trail is intact except for known gaps recorded by a restore or a recovery. See --allow-known-gaps");
+    warn("the audit trail has known gaps, but shows no tampering or damage. See --allow-known-gaps");
     Err(Different.into())
 }
 

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use types::format::counted;
 
 use crate::commands::audit::args::EventArgs;
-use crate::commands::audit::{check_coverage, for_each_event, record_fields};
+use crate::commands::audit::{Coverage, for_each_event, record_fields};
 use crate::commands::connect;
 use crate::connection::Connection;
 use crate::input::read_policy;
@@ -74,8 +74,9 @@ pub(crate) async fn replay(args: ReplayArgs, connection: &Connection, output: Ou
         }
     };
     let client = connect(connection)?;
-    let extent = for_each_event(&client, &event_args, replay).await?;
-    let complete = check_coverage(&client, args.since, extent).await?;
+    let mut coverage = Coverage::default();
+    for_each_event(&client, &event_args, &mut coverage, replay).await?;
+    let complete = coverage.report(Some(args.since.age(period::now())));
     let denied: u64 = changed.values().filter(|changed| !changed.is_allowed).map(|changed| changed.calls).sum();
     let json = changed.iter().map(|((principal, action, resource), changed)| {
         json!({
@@ -90,7 +91,12 @@ pub(crate) async fn replay(args: ReplayArgs, connection: &Connection, output: Ou
         [effect(changed.is_allowed), principal, action, resource, &changed.calls.to_string()].map(str::to_owned)
     };
     output.print_table(
-        &json!({ "replayed": replayed, "complete": complete, "changed": json.collect::<Vec<_>>() }),
+        &json!({
+            "replayed": replayed,
+            "complete": complete,
+            "gaps": coverage.gaps_json(),
+            "changed": json.collect::<Vec<_>>(),
+        }),
         || Table::new(["WOULD BE", "PRINCIPAL", "ACTION", "RESOURCE", "CALLS"]).with(changed.iter().map(cells)),
         |out| changed.iter().try_for_each(|entry| stdio::write_fields(out, &cells(entry))),
     )?;
@@ -115,7 +121,7 @@ fn reevaluate(policy: &Policy, event: &Event, record: &Value) -> Option<(bool, b
     let action = match (service, event.event_name.as_str()) {
         // These operations are authorized under a different action name.
         ("kms", "ReEncrypt") => "kms:ReEncryptTo".to_owned(),
-        ("cloudtrail", "SearchEvents") => "cloudtrail:LookupEvents".to_owned(),
+        ("cloudtrail", "SearchEvents" | "ListSecretReaders") => "cloudtrail:LookupEvents".to_owned(),
         ("iam", "ListAccessGrants") => "iam:ListPolicies".to_owned(),
         ("iam", "ListPathAccess" | "ListAllowedPrincipals") => "iam:SimulatePrincipalPolicy".to_owned(),
         ("secretsmanager", "DescribeRotation") => "secretsmanager:DescribeSecret".to_owned(),

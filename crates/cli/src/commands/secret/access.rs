@@ -1,17 +1,16 @@
-//! `conclave secret access` and `conclave secret unused`: reports on who reads secrets.
+//! `conclave secret access`: reports who reads a secret.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, SystemTime};
 
-use client::Client;
-use client::audit::Event;
-use inject::listing::{Filter, describe_all};
+use client::audit::{Event, ListSecretReadersRequest};
+use client::{Client, SecretDescription};
+use proto::{from_wire_time, to_wire_time};
 use serde_json::{Value, json};
+use types::ErrorCode;
 
 use crate::commands::audit::args::EventArgs;
-use crate::commands::audit::{Extent, check_coverage, for_each_event, record_fields};
-use crate::output::format::{date, format_seconds};
-use crate::output::{Output, Table, stdio};
+use crate::commands::audit::{Coverage, SearchProgress, for_each_event, record_fields};
+use crate::output::{Output, Table, format_timestamp, stdio};
 use crate::period::{self, AgeOrTime};
 
 /// Shown when an audit record does not identify the version that was read.
@@ -31,21 +30,16 @@ struct Reader {
 pub(crate) async fn access(client: &Client, secret_id: &str, since: AgeOrTime, output: Output) -> anyhow::Result<()> {
     period::announce_until_now(Some(since))?;
     let described = client.describe_secret(secret_id).await?;
-    let mut readers = BTreeMap::new();
-    // A search covers all regions, and a secret has the same name in each.
-    let mut extent = Extent::WHOLE;
-    for (event_name, error) in audit::READ_SEARCHES {
-        let search = EventArgs {
-            event: Some(event_name.to_owned()),
-            error: error.map(str::to_owned),
-            resource: Some(described.name.clone()),
-            since: Some(since),
-            ..EventArgs::default()
-        };
-        let searched = for_each_event(client, &search, |event| count(&mut readers, &event, &described.arn)).await?;
-        extent = extent.and(searched);
-    }
-    let complete = check_coverage(client, since, extent).await?;
+    let mut coverage = Coverage::default();
+    let readers = match count_on_node(client, &described.arn, since, &mut coverage).await {
+        Err(client::Error::Refused(refusal))
+            if refusal.code == Some(ErrorCode::UnknownOperation) || refusal.reason == "Unimplemented" =>
+        {
+            count_events(client, &described, since, &mut coverage).await?
+        }
+        readers => readers?,
+    };
+    let complete = coverage.report(Some(since.age(period::now())));
     let is_held = |labels: &[String]| labels.iter().any(|label| label == "AWSCURRENT");
     let current = described.version_ids_to_stages.iter().find(|(_, labels)| is_held(labels)).map(|(id, _)| id);
     let mut readers: Vec<(String, Reader)> = readers.into_iter().collect();
@@ -76,10 +70,69 @@ pub(crate) async fn access(client: &Client, secret_id: &str, since: AgeOrTime, o
         ]
     };
     output.print_table(
-        &json!({ "arn": described.arn, "complete": complete, "readers": json.collect::<Vec<_>>() }),
+        &json!({
+            "arn": described.arn,
+            "complete": complete,
+            "gaps": coverage.gaps_json(),
+            "readers": json.collect::<Vec<_>>(),
+        }),
         || Table::new(["WHO", "LAST READ", "READS", "HAS", "VERSION"]).with(readers.iter().map(cells)),
         |out| readers.iter().try_for_each(|reader| stdio::write_fields(out, &cells(reader))),
     )
+}
+
+/// Returns the readers by principal.
+async fn count_on_node(
+    client: &Client,
+    arn: &str,
+    since: AgeOrTime,
+    coverage: &mut Coverage,
+) -> Result<BTreeMap<String, Reader>, client::Error> {
+    let start_time = Some(to_wire_time(since.start(period::now())));
+    let mut request = ListSecretReadersRequest { secret_id: arn.to_owned(), start_time, next_token: None };
+    let mut readers = BTreeMap::new();
+    let mut progress = SearchProgress::start();
+    loop {
+        let page = client.audit().list_secret_readers(request.clone()).await?;
+        coverage.add(page.covered_days, &page.gaps);
+        for row in page.readers {
+            // Pages go back in time, so a caller's first row has its last read.
+            let reader = readers.entry(row.principal).or_insert_with(|| Reader {
+                name: row.name,
+                version_id: row.version_id.unwrap_or_else(|| UNKNOWN_VERSION.to_owned()),
+                last_read: format_timestamp(row.last_read_time.as_ref().and_then(from_wire_time).unwrap_or_default()),
+                reads: 0,
+            });
+            reader.reads += row.reads;
+        }
+        request.next_token = page.next_token;
+        if request.next_token.is_none() {
+            return Ok(readers);
+        }
+        progress.show(readers.len(), "reader", page.reached_time.as_ref().and_then(from_wire_time));
+    }
+}
+
+/// Like [`count_on_node`], for nodes of release 0.5.0, which can only return each read.
+async fn count_events(
+    client: &Client,
+    secret: &SecretDescription,
+    since: AgeOrTime,
+    coverage: &mut Coverage,
+) -> anyhow::Result<BTreeMap<String, Reader>> {
+    let mut readers = BTreeMap::new();
+    for (event_name, error) in audit::READ_SEARCHES {
+        let search = EventArgs {
+            event: Some(event_name.to_owned()),
+            error: error.map(str::to_owned),
+            // A search covers all regions, and a secret has the same name in each.
+            resource: Some(secret.name.clone()),
+            since: Some(since),
+            ..EventArgs::default()
+        };
+        for_each_event(client, &search, coverage, |event| count(&mut readers, &event, &secret.arn)).await?;
+    }
+    Ok(readers)
 }
 
 /// Returns whether an event recovered a deleted secret of the same name, whose ARN differs in its random suffix. The
@@ -107,34 +160,6 @@ fn count(readers: &mut BTreeMap<String, Reader>, event: &Event, arn: &str) {
         details["versionId"].as_str().unwrap_or(UNKNOWN_VERSION).clone_into(&mut reader.version_id);
     }
     reader.reads += details["count"].as_u64().unwrap_or(1);
-}
-
-/// Lists secrets that have not been read in any region for `days` days. Secrets created more recently count as used,
-/// and so do those that a rotator or the backup schedule needs.
-pub(crate) async fn unused(client: &Client, days: u32, output: Output) -> anyhow::Result<()> {
-    let age = Duration::from_secs(u64::from(days) * 86_400);
-    let limit = SystemTime::now().checked_sub(age).unwrap_or(SystemTime::UNIX_EPOCH);
-    let mut found = Vec::new();
-    let mut listing = super::list::open(client, Filter::default()).await?;
-    while let Some(page) = listing.next_page().await? {
-        for secret in describe_all(client, page).await? {
-            if !secret.has_dependents && secret.last_read_date.unwrap_or(secret.created_date) < limit {
-                found.push(secret);
-            }
-        }
-    }
-    let json = found.iter().map(|secret| {
-        json!({ "name": secret.name, "arn": secret.arn, "last_accessed_date": secret.last_read_date.map(date) })
-    });
-    output.print_table(
-        &json!({ "secrets": json.collect::<Vec<_>>() }),
-        || {
-            let last = |at: Option<SystemTime>| at.map_or_else(|| "never".to_owned(), format_seconds);
-            let rows = found.iter().map(|secret| [secret.name.clone(), last(secret.last_read_date)]);
-            Table::new(["NAME", "LAST READ"]).with(rows)
-        },
-        |out| found.iter().try_for_each(|secret| writeln!(out, "{}", secret.name)),
-    )
 }
 
 #[cfg(test)]

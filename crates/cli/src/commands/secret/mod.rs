@@ -17,6 +17,7 @@ pub(crate) mod policy;
 mod replication;
 mod rotation;
 mod set;
+mod unused;
 mod watch;
 
 use std::io::{self, Write};
@@ -183,7 +184,7 @@ fn execute(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output 
             SecretCommand::Rollback { secret_id, to, label_only, connection } => {
                 history::roll_back(&connect(&connection)?, &secret_id, to.as_ref(), label_only, output).await
             }
-            SecretCommand::Unused { days, connection } => access::unused(&connect(&connection)?, days, output).await,
+            SecretCommand::Unused { days, connection } => unused::unused(&connect(&connection)?, days, output).await,
             SecretCommand::Watch { secret_ids, prefixes, after, values, metadata, connection } => {
                 let wanted = watch::WatchOptions { secret_ids, prefixes, after, values, metadata };
                 watch::watch(&connect(&connection)?, wanted, output).await

@@ -39,10 +39,19 @@ pub(super) struct Reader {
 impl Readers {
     pub(super) async fn load(visit: &Visit<'_>, secret: &Doc) -> Result<Self, ApiError> {
         let unavailable = |reason: &str| Ok(Self { obstacle: Some(reason.to_owned()), ..Self::default() });
-        let Some(last_read) = secret["LastReadDate"].timestamp() else { return Ok(Self::default()) };
+        let last_read = secret["LastReadDate"].timestamp();
         if !visit.can(Action::LookupEvents) {
-            return unavailable("Listing the readers requires cloudtrail:LookupEvents.");
+            let denied = |_| unavailable("Listing the readers requires cloudtrail:LookupEvents.");
+            return last_read.map_or_else(|| Ok(Self::default()), denied);
         }
+        let Some(last_read) = last_read else {
+            // The date of a read can be lost together with its record.
+            let search =
+                input!(SearchEventsInput { start_time: secret["CreatedDate"].timestamp(), max_results: 1_i64 });
+            let found = tokio::time::timeout(TIMEOUT, visit.call(search)).await;
+            let is_complete = matches!(found, Ok(Ok(page)) if !page["Incomplete"].is_present());
+            return Ok(Self { is_incomplete: !is_complete, ..Self::default() });
+        };
         let from = Timestamp::from_millis(last_read.as_millis().saturating_sub(WINDOW_MILLIS));
         let (deadline, mut events) = (tokio::time::Instant::now() + TIMEOUT, Vec::new());
         let mut is_incomplete = false;
@@ -69,7 +78,9 @@ impl Readers {
         }
         events.sort_by_key(|event| Reverse(event["EventTime"].timestamp()));
         match distinct_readers(&events, secret["ARN"].text()) {
-            list if list.is_empty() => unavailable("A short search of the audit trail found no reads."),
+            list if list.is_empty() && !is_incomplete => {
+                unavailable("A short search of the audit trail found no reads.")
+            }
             list => Ok(Self { list, obstacle: None, is_incomplete }),
         }
     }

@@ -10,6 +10,7 @@ use askama::Template;
 use axum::response::Response;
 use expiry::{AgeOrTime, ExpiryDate, InvalidAgeOrTime};
 use service::Action;
+use service::UseCases;
 use types::ApiError;
 
 use super::tabs::Head;

@@ -42,8 +42,8 @@ pub(super) async fn download(mut search: Search<'_>) -> Result<Response, ApiErro
             file += &row(&event);
             rows += 1;
         }
-        if search.is_finished() && search.is_incomplete {
-            file += &notice_row("INCOMPLETE: this node lacks some audit records of the searched period.");
+        if search.is_finished() && !search.gaps.is_empty() {
+            file += &gap_rows(&search);
             return Ok(attachment("attachment; filename=audit-incomplete.csv", file));
         }
         if search.is_finished() {
@@ -56,8 +56,13 @@ pub(super) async fn download(mut search: Search<'_>) -> Result<Response, ApiErro
     let notice = format!(
         "TRUNCATED: this file has only the newest {rows} matching events. Narrow the search or use conclave audit lookup."
     );
+    file += &gap_rows(&search);
     file += &notice_row(&notice);
     Ok(attachment("attachment; filename=audit-truncated.csv", file))
+}
+
+fn gap_rows(search: &Search<'_>) -> String {
+    search.gaps.iter().map(|gap| notice_row(&format!("INCOMPLETE: {gap}."))).collect()
 }
 
 /// Returns a row with the usual number of columns, for strict parsers.

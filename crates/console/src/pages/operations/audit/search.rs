@@ -24,7 +24,7 @@ pub(super) struct Results {
     /// The number of events that the API returned.
     pub(super) examined: u64,
     pub(super) next: Option<String>,
-    pub(super) is_incomplete: bool,
+    pub(super) gaps: Vec<String>,
 }
 
 pub(super) struct Search<'a> {
@@ -32,13 +32,13 @@ pub(super) struct Search<'a> {
     filter: Filter,
     token: Option<String>,
     examined: u64,
-    /// True if the node lacks records of the searched period.
-    pub(super) is_incomplete: bool,
+    /// Describes the records that may be missing from the searched period.
+    pub(super) gaps: Vec<String>,
 }
 
 impl<'a> Search<'a> {
     pub(super) const fn new(visit: &'a Visit<'a>, filter: Filter, token: Option<String>) -> Self {
-        Self { visit, filter, token, examined: 0, is_incomplete: false }
+        Self { visit, filter, token, examined: 0, gaps: Vec::new() }
     }
 
     /// Fetches up to `size` further events and returns those that match.
@@ -46,7 +46,10 @@ impl<'a> Search<'a> {
         let (next_token, max_results) = (self.token.take(), i64::try_from(size).ok());
         let response = self.visit.call(SearchEventsInput { next_token, max_results, ..self.filter.request() }).await?;
         self.token = response["NextToken"].is_present().then(|| response["NextToken"].to_string());
-        self.is_incomplete |= response["Incomplete"].is_present();
+        // The first page's period includes those of the later ones.
+        if self.gaps.is_empty() {
+            self.gaps = response["Gaps"].list().iter().map(|gap| gap["Description"].to_string()).collect();
+        }
         let mut events = Vec::new();
         for chunk in response["Events"].list().chunks(PAGE_SIZE) {
             self.examined += chunk.len() as u64;
@@ -74,13 +77,7 @@ impl<'a> Search<'a> {
                 break;
             }
         }
-        Ok(Results {
-            filter: self.filter,
-            events,
-            examined: self.examined,
-            next: self.token,
-            is_incomplete: self.is_incomplete,
-        })
+        Ok(Results { filter: self.filter, events, examined: self.examined, next: self.token, gaps: self.gaps })
     }
 }
 

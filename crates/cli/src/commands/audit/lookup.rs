@@ -1,0 +1,111 @@
+//! `conclave audit lookup`. Each page is printed as it arrives, so memory does not grow with the result.
+
+use std::io::{self, Write};
+
+use client::Client;
+use client::audit::{Event, SearchEventsRequest};
+use proto::to_wire_time;
+use serde_json::{Value, json};
+
+use super::args::EventArgs;
+use super::coverage::Coverage;
+use super::filter::search_request;
+use super::hints::Hints;
+use super::search::{Pages, cells, record_fields};
+use super::sessions::Sessions;
+use crate::output::{Output, Table, stdio, warn};
+use crate::period::{self, AgeOrTime};
+
+const JSON_START: &str = "{\n  \"events\": [";
+
+pub(super) async fn run(
+    client: &Client,
+    args: &EventArgs,
+    until: Option<AgeOrTime>,
+    max_items: usize,
+    output: Output,
+) -> anyhow::Result<()> {
+    let now = period::now();
+    let end_time = until.map(|until| to_wire_time(until.end(now)));
+    let mut request = SearchEventsRequest { end_time, ..search_request(args, now) };
+    let mut coverage = Coverage::default();
+    let mut sessions = Sessions::new(client, args);
+    sessions.add_to(&mut request, &mut coverage).await?;
+
+    let mut hints = Hints::new(args);
+    let mut printer = Printer::new(output, args.all_accounts);
+    let mut pages = Pages::new(client, request, max_items);
+    while let Some(page) = pages.next(&mut coverage).await? {
+        hints.announce_keys(&page.resolved_keys);
+        for event in &page.events {
+            let record = record_fields(event);
+            hints.add(&record);
+            printer.add(event, &record)?;
+        }
+        printer.flush()?;
+    }
+
+    let truncated = pages.has_more;
+    if truncated {
+        warn(&format!("stopped after the newest {max_items} events. Raise --max-items to see older ones"));
+    } else if pages.count == 0 && output != Output::Json {
+        let scope = if args.all_accounts { "any account" } else { "this account" };
+        warn(&format!("no matching events in {scope}. Names are case-sensitive"));
+    }
+    let is_covered = coverage.report(args.since.or(until).map(|start| start.age(now)));
+    hints.print(truncated);
+    let complete = is_covered && !truncated && sessions.are_all_visible();
+    Ok(printer.finish(&json!({ "truncated": truncated, "complete": complete, "gaps": coverage.gaps_json() }))?)
+}
+
+/// Buffers one page of output. If the search fails later, the JSON stays unterminated, and cannot pass for a result.
+struct Printer {
+    output: Output,
+    with_account: bool,
+    table: Option<Table>,
+    text: Vec<u8>,
+    has_events: bool,
+    has_headings: bool,
+}
+
+impl Printer {
+    fn new(output: Output, with_account: bool) -> Self {
+        let table = output.is_human_readable().then(|| Table::new(["TIME", "WHO", "EVENT", "OBJECT", "ERROR"]));
+        Self { output, with_account, table, text: Vec::new(), has_events: false, has_headings: false }
+    }
+
+    fn add(&mut self, event: &Event, record: &Value) -> io::Result<()> {
+        let separator = if self.has_events { "," } else { JSON_START };
+        self.has_events = true;
+        if self.output == Output::Json {
+            let indented = serde_json::to_string_pretty(record)?.replace('\n', "\n    ");
+            return write!(self.text, "{separator}\n    {indented}");
+        }
+        let cells = cells(event, record, self.with_account);
+        match &mut self.table {
+            Some(table) => table.row(cells),
+            None => stdio::write_fields(&mut self.text, &cells)?,
+        }
+        Ok(())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        if let Some(table) = self.table.as_mut().filter(|_| self.has_events) {
+            if self.has_headings { table.write_rows(&mut self.text) } else { table.write(&mut self.text) }?;
+            self.has_headings = true;
+            table.clear();
+        }
+        let mut out = stdio::stdout();
+        out.write_all(&std::mem::take(&mut self.text))?;
+        out.flush()
+    }
+
+    /// In JSON, appends the fields of `summary`.
+    fn finish(mut self, summary: &Value) -> io::Result<()> {
+        if self.output == Output::Json {
+            let start = if self.has_events { "\n  " } else { JSON_START };
+            writeln!(self.text, "{start}],{}", format!("{summary:#}").trim_start_matches('{'))?;
+        }
+        self.flush()
+    }
+}
