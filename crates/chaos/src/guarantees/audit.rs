@@ -1,9 +1,10 @@
-//! Every value that a client received has an audit record with the same request ID.
+//! Every value that a client received has an audit record with the same request ID, or lies in a gap that a search reports.
 //!
-//! A node that was killed is no exception: it records its interrupted requests at its next start. The manual allows one
-//! gap, which is the end of the trail of a node whose disk was lost or damaged before the other nodes had copied it.
+//! A node that was killed is no exception: it records its interrupted requests at its next start. Even a reported gap is
+//! acceptable only at the end of the trail of a node whose disk was lost or damaged before the other nodes had copied it.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use types::format::counted;
@@ -29,6 +30,8 @@ pub(crate) struct Observed {
     pub(crate) unavailable_nodes: BTreeSet<u64>,
     /// The nodes whose audit files were damaged, and when.
     pub(crate) damaged_trails: Vec<(u64, Duration)>,
+    /// The gaps that the latest search reported: the node that wrote the records, and the period.
+    pub(crate) gaps: Vec<(u64, RangeInclusive<Duration>)>,
 }
 
 #[derive(Clone, Debug)]
@@ -51,8 +54,10 @@ pub(super) fn check(observed: &Observed) -> Finding {
         None => Finding::inconclusive("not checked: the audit trail was not searched"),
         Some(Err(error)) => Finding::inconclusive(format!("not checked: cannot search the audit trail: {error}")),
         Some(Ok(())) if !missing.is_empty() => {
-            let describe = |ReturnedValue { request_id, node, at }: &ReturnedValue| {
-                format!("node {node} returned a value at {} in request {request_id:?}", time(*at))
+            let describe = |value: &ReturnedValue| {
+                let ReturnedValue { request_id, node, at } = value;
+                let gap = if observed.is_in_gap(value) { "in a reported gap" } else { "and no gap is reported" };
+                format!("node {node} returned a value at {} in request {request_id:?}, {gap}", time(*at))
             };
             Finding::violated(format!("no node has a record of {} of {values} returned values", missing.len()))
                 .with(missing.into_iter().map(describe))
@@ -67,7 +72,7 @@ pub(super) fn check(observed: &Observed) -> Finding {
         Some(Ok(())) => match observed.unrecorded().count() {
             0 => Finding::held(format!("found the records of all {values} returned values")),
             excused => Finding::held(format!(
-                "found the records of all {values} returned values, except for the last {} before the loss of data on {}",
+                "found the records of all {values} returned values, except for {} in the reported gaps of {}",
                 counted(excused, "read"),
                 node_list(observed.unrecorded().map(|value| value.node)),
             )),
@@ -90,7 +95,16 @@ impl Observed {
             (self.lost_nodes.contains(&value.node) || self.unavailable_nodes.contains(&value.node))
                 && last_recorded.get(&value.node).is_none_or(|last| *last < value.at + REORDERING)
         };
-        self.unrecorded().filter(|value| !is_excused(value) && !self.may_be_destroyed(value)).collect()
+        // The members may still be in contact with a node that the clients cannot use.
+        let is_reported = |value: &ReturnedValue| self.is_in_gap(value) || self.unavailable_nodes.contains(&value.node);
+        self.unrecorded()
+            .filter(|value| !(is_reported(value) && (is_excused(value) || self.may_be_destroyed(value))))
+            .collect()
+    }
+
+    fn is_in_gap(&self, value: &ReturnedValue) -> bool {
+        let mut gaps = self.gaps.iter().filter(|(node, _)| *node == value.node);
+        gaps.any(|(_, period)| (*period.start()..=period.end().saturating_add(REORDERING)).contains(&value.at))
     }
 
     /// Returns whether a damaged file may have held the only copy of the record.
@@ -115,7 +129,8 @@ mod tests {
             |second: u64| ReturnedValue { request_id: second.to_string(), node: 1, at: Duration::from_secs(second) };
         let records = (0..60).filter(|second| !unrecorded.contains(second)).map(|second| (second.to_string(), 1));
         let values = (0..60).map(value).collect();
-        Observed { values, records: records.collect(), search: Some(Ok(())), ..Observed::default() }
+        let gaps = vec![(1, Duration::ZERO..=Duration::MAX)];
+        Observed { values, gaps, records: records.collect(), search: Some(Ok(())), ..Observed::default() }
     }
 
     #[test]
@@ -123,7 +138,7 @@ mod tests {
         assert_eq!(check(&observed(&[])).verdict, Verdict::Held);
         let finding = check(&observed(&[59]));
         assert_eq!(finding.verdict, Verdict::Violated);
-        assert_eq!(finding.evidence, [r#"node 1 returned a value at 59.000 s in request "59""#]);
+        assert_eq!(finding.evidence, [r#"node 1 returned a value at 59.000 s in request "59", in a reported gap"#]);
     }
 
     #[test]
@@ -131,6 +146,14 @@ mod tests {
         let verdict = |unrecorded: &[u64]| check(&Observed { lost_nodes: [1].into(), ..observed(unrecorded) }).verdict;
         assert_eq!(verdict(&[57, 59]), Verdict::Held);
         assert_eq!(verdict(&[30, 59]), Verdict::Violated);
+    }
+
+    #[test]
+    fn lost_record_must_lie_in_a_reported_gap() {
+        for (node, end, expected) in [(1, 59, Verdict::Held), (1, 50, Verdict::Violated), (2, 59, Verdict::Violated)] {
+            let gaps = vec![(node, Duration::from_secs(40)..=Duration::from_secs(end))];
+            assert_eq!(check(&Observed { lost_nodes: [1].into(), gaps, ..observed(&[59]) }).verdict, expected);
+        }
     }
 
     #[test]

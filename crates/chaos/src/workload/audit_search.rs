@@ -1,9 +1,10 @@
 //! Finds the audit records of the values that the clients received.
 
 use std::collections::HashSet;
-use std::time::Duration;
+use std::ops::RangeInclusive;
+use std::time::{Duration, SystemTime};
 
-use proto::audit::v1::{LookupAttribute, SearchEventsRequest};
+use proto::audit::v1::{LookupAttribute, SearchEventsRequest, TrailGap};
 use serde::Deserialize;
 use tokio::time::{Instant, sleep};
 
@@ -16,6 +17,7 @@ const PAGE_SIZE: i32 = 1_000;
 const MAX_PAGES: usize = 10_000;
 /// How far a node's clock may be behind. Signatures tolerate no more.
 const CLOCK_SKEW: Duration = Duration::from_mins(15);
+const LOCAL_CLOCK_ERROR: Duration = Duration::from_millis(100);
 /// How long a record may take to become searchable. In `two-machines` mode, a witness writes it after about 13 s.
 const RECORD_DELAY: Duration = Duration::from_secs(15);
 const SEARCH_INTERVAL: Duration = Duration::from_secs(1);
@@ -87,12 +89,31 @@ impl Search<'_> {
         self.wanted.is_empty() || self.context.observations().audit.missing().is_empty()
     }
 
+    /// Converts a gap's period to the time of the run, allowing for the error of the nodes' clocks.
+    fn period_of(&self, gap: &TrailGap) -> RangeInclusive<Duration> {
+        let options = &self.context.options;
+        let error = match options.is_throwaway {
+            true if options.shifts_clocks => Duration::MAX,
+            true => LOCAL_CLOCK_ERROR,
+            false => CLOCK_SKEW,
+        };
+        let [start, end] = [gap.start_time, gap.end_time].map(|time| {
+            let age = time.and_then(|time| SystemTime::try_from(time).ok()?.elapsed().ok());
+            self.context.now().saturating_sub(age.unwrap_or_default())
+        });
+        start.saturating_sub(error)..=end.saturating_add(error)
+    }
+
     async fn scan(&mut self, node: &Node, mut request: SearchEventsRequest) -> Result<(), Failure> {
         if self.is_done() {
             return Ok(());
         }
         for _ in 0..MAX_PAGES {
             let page = self.context.call_node(node, request.clone()).await?;
+            if request.next_token.is_none() {
+                self.context.observations().audit.gaps =
+                    page.gaps.iter().map(|gap| (gap.node, self.period_of(gap))).collect();
+            }
             for event in page.events {
                 let event: Event = serde_json::from_str(&event.cloud_trail_event)
                     .map_err(|error| Failure::Unknown(format!("an audit record is malformed: {error}")))?;
