@@ -17,7 +17,7 @@ pub(crate) fn run(args: &CheckArgs) -> Result<()> {
 
     let after = git_status()?;
     ensure!(before == after, "clean tree: the run modified the working tree\nbefore:\n{before}\nafter:\n{after}");
-    print_status("left out `prove` and the fuzz targets: run `cargo xtask release-check`")?;
+    print_status("left out `prove`, slow tools and the fuzz targets: run `cargo xtask release-check`")?;
     print_status("ci: all passed")
 }
 

@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use clap::{Args, ValueEnum};
 
 use crate::step::print_status;
-use crate::test::{Plan, Scope, TestArgs, UPGRADE_TEST};
+use crate::test::{Plan, SLOW_TOOL_TESTS, Scope, TestArgs, UPGRADE_TEST};
 use crate::{check, fuzz, previous_release, prove};
 
 #[derive(Debug, Args)]
@@ -30,6 +30,8 @@ enum Part {
     Platforms,
     /// Test the Python library on the oldest and newest Python, under gunicorn's sync and gevent workers
     Python,
+    /// Test the third-party tools that CI leaves out
+    Tools,
 }
 
 /// Runs the selected parts, and fails at the end if any of them did, or if a part that was named could not run.
@@ -70,6 +72,7 @@ impl Part {
             Self::Fuzz => fuzz::run(),
             Self::Platforms => platforms::run(),
             Self::Python => python::run(),
+            Self::Tools => SLOW_TOOL_TESTS.into_iter().try_for_each(tool_tests),
         }
     }
 }
@@ -78,4 +81,10 @@ fn upgrade() -> Result<()> {
     let previous = Some(previous_release::build(previous_release::LAST_RELEASE)?);
     let scope = Scope { packages: vec!["tests".to_owned()], filter: Some(UPGRADE_TEST.to_owned()), ..Scope::default() };
     Plan::new(TestArgs { scope, previous, ..TestArgs::default() })?.run()
+}
+
+fn tool_tests(filter: &str) -> Result<()> {
+    let scope =
+        Scope { all: true, packages: vec!["tests".to_owned()], filter: Some(filter.to_owned()), ..Scope::default() };
+    Plan::new(TestArgs { scope, ..TestArgs::default() })?.run()
 }

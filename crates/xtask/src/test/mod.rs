@@ -22,7 +22,7 @@ use catalog::Test;
 pub(crate) use selection::Scope;
 use selection::Selection;
 use tools::Tool;
-pub(crate) use tools::UPGRADE_TEST;
+pub(crate) use tools::{SLOW_TOOL_TESTS, UPGRADE_TEST};
 
 /// The environment variable that selects database versions: `newest` or `all`.
 const DATABASES: &str = "CONCLAVE_TEST_DATABASES";

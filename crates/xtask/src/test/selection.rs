@@ -4,7 +4,7 @@ use clap::Args;
 
 use super::TestArgs;
 use super::catalog::Test;
-use super::tools::{MEASUREMENTS, TOOLS, Tool, UPGRADE_TEST};
+use super::tools::{MEASUREMENTS, SLOW_TOOL_TESTS, TOOLS, Tool, UPGRADE_TEST};
 
 /// The tests that the user asked for.
 #[derive(Clone, Debug, Default, Args)]
@@ -67,6 +67,10 @@ impl Selection {
         if args.previous.is_none() {
             let remedy = "run `cargo xtask release-check upgrade`";
             selection.exclude("the previous release", remedy, |test| test.matches(UPGRADE_TEST));
+        }
+        if args.is_ci {
+            let is_slow = |test: &Test| SLOW_TOOL_TESTS.iter().any(|pattern| test.matches(pattern));
+            selection.exclude("more time than CI has", "run `cargo xtask release-check tools`", is_slow);
         }
         if !scope.all {
             let remedy = format!("run `{}`", scope.command(Some("--all")));

@@ -24,6 +24,8 @@ pub(super) struct Tool {
 
 /// The test that needs the binary of the previous release.
 pub(crate) const UPGRADE_TEST: &str = "operations::upgrade::previous_release_";
+/// The tests of third-party tools that take too long for CI.
+pub(crate) const SLOW_TOOL_TESTS: [&str; 1] = ["clients::terraform::"];
 /// Measurements that are meaningful only with a release build.
 pub(super) const MEASUREMENTS: [&str; 2] = ["clients::agent::memory::", "clients::run::run_overhead_"];
 
