@@ -85,6 +85,7 @@ fn folders_are_compared(developer: &Developer<'_>) {
         &["? text unreadable in prod/", "access grant prod/"],
     );
     developer.expect("secret diff dev/ other/", "", 1, &["access grant other/"]);
+    developer.expect("secret diff dev staging", "", 1, &["end both names with a slash"]);
     developer.expect("secret diff dev/a/ dev/b/", "", 4, &["no secrets"]);
     developer.expect("secret diff dev/ staging/ --reveal", "", 2, &[]);
 

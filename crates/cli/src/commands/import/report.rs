@@ -95,7 +95,15 @@ fn write_problems(out: &mut dyn Write, secret: &Outcome) -> io::Result<()> {
     if let Some(reason) = &secret.reason {
         writeln!(out, "{:<8} {}: {reason}", secret.action.name(), secret.source)?;
     }
-    secret.warnings.iter().try_for_each(|warning| writeln!(out, "{:<8} {}: {warning}", "warning", secret.source))
+    for warning in &secret.warnings {
+        // With --each, the source is the key with which a warning starts.
+        if warning.starts_with(&format!("{} ", secret.source)) {
+            writeln!(out, "{:<8} {warning}", "warning")?;
+        } else {
+            writeln!(out, "{:<8} {}: {warning}", "warning", secret.source)?;
+        }
+    }
+    Ok(())
 }
 
 fn summary(report: &Report, is_preview: bool) -> String {

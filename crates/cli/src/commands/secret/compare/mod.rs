@@ -5,7 +5,7 @@ mod report;
 
 use anyhow::Context;
 use clap::Args;
-use client::{Client, Reason};
+use client::Client;
 use diff::{Change, KeyChanges, Part};
 use inject::json::JsonObject;
 use inject::{Source, Version, fetch};
@@ -16,7 +16,7 @@ use self::folders::Folder;
 use super::history::with_released_exit_code;
 use crate::commands::connect;
 use crate::connection::Connection;
-use crate::error::{Different, with_hint};
+use crate::error::Different;
 use crate::output::{Output, Table, warn};
 
 #[derive(Debug, Args)]
@@ -72,13 +72,9 @@ async fn read_both(client: &Client, args: &DiffArgs) -> anyhow::Result<[Part; 2]
 
 /// Reads one of two secrets. An error says which.
 async fn current_text(client: &Client, secret_id: &str) -> anyhow::Result<Part> {
-    let read = text(client, Source::current(secret_id)).await.with_context(|| format!("cannot read {secret_id}"));
-    read.map_err(|error| match error.downcast_ref().and_then(client::Error::reason) {
-        Some(Reason::SecretNotFound) => {
-            with_hint(error, format!("there is no secret {secret_id}. To compare folders, end both names with a slash"))
-        }
-        _ => error,
-    })
+    // A caller with a grant for the folder gets a denial rather than "not found", so every error has the advice.
+    let context = || format!("cannot read the secret {secret_id} (to compare folders, end both names with a slash)");
+    text(client, Source::current(secret_id)).await.with_context(context)
 }
 
 fn added_and_removed(before: &str, after: &str) -> Vec<Change> {
