@@ -598,8 +598,8 @@ mod tests {
         assert!(!format!("{builder:?}").contains("hunter2"));
     }
 
-    #[test]
-    fn errors_hold_no_misplaced_key() {
+    #[tokio::test]
+    async fn errors_hold_no_misplaced_key() {
         let key = KeyPair::generate().unwrap().serialize_pem();
         let mut errors = vec![Builder::default().ca_file(&key).unwrap_err()];
         for variable in [CA, CERTIFICATE, KEY, TOKEN_FILE, ENDPOINTS, REGION] {

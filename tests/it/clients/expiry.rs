@@ -63,6 +63,13 @@ fn invalid_dates_write_nothing(cluster: &Cluster) {
         let refused = conclave(cluster, &format!("secret create a --expires {options}")).stdin("canary").run().unwrap();
         assert!(refused.code == Some(2) && !refused.stderr.contains("canary"), "{}", refused.stderr);
     }
+    for (when, code) in [("from-value", 2), ("1d", 1)] {
+        let refused = conclave(cluster, &format!("secret create a --expires {when}"))
+            .stdin("a".repeat(65_537).as_str())
+            .run()
+            .unwrap();
+        assert!(refused.code == Some(code) && refused.stderr.contains("65536"), "{}", refused.stderr);
+    }
     assert_eq!(succeed(conclave(cluster, "secret list")), "");
 }
 

@@ -30,10 +30,9 @@ fn values_of(arguments: &[String]) -> impl Iterator<Item = String> {
 fn without(text: &str, values: impl Iterator<Item = String>) -> String {
     let mut text = text.to_owned();
     for value in values.filter(|value| redact::is_confidential(value)) {
-        let value = value.trim();
         let debug = format!("{value:?}");
-        for form in [value, &debug[1..debug.len() - 1], &super::stdio::escape(value)] {
-            if text.contains(form) && !Path::new(value).exists() {
+        for form in [&value, &debug[1..debug.len() - 1], &super::stdio::escape(&value), value.trim()] {
+            if text.contains(form) && !Path::new(&value).exists() {
                 text = text.replace(form, PLACEHOLDER);
             }
         }

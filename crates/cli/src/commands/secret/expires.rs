@@ -36,6 +36,14 @@ impl ExpiresArgs {
         self.expires == Some(When::FromValue)
     }
 
+    /// A value that `from-value` cannot use is a usage error, even if the cause is its size.
+    pub(super) fn classify_read_error(self, error: anyhow::Error) -> anyhow::Error {
+        match error.downcast_ref() {
+            Some(client::Error::Refused(refusal)) if self.needs_value() => Usage(refusal.message.clone()).into(),
+            _ => error,
+        }
+    }
+
     /// Determines the date. Call this before writing anything.
     pub(super) fn resolve(self, value: Option<&SecretValue>) -> Result<Change, Usage> {
         let date = match self.expires {

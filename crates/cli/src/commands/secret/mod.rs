@@ -34,7 +34,7 @@ use types::report::Usage;
 use types::{Plaintext, Timestamp};
 
 use self::args::{PasswordArgs, SecretCommand, ValueArgs};
-use self::expires::Change;
+use self::expires::{Change, ExpiresArgs};
 use self::json::{description_json, secret_json, version_json};
 use super::cluster::resume;
 use super::{block_on, connect, connect_for};
@@ -100,7 +100,7 @@ fn execute(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output 
                     request = request.client_request_token(token);
                 }
                 value::refuse_on_command_line(&value.refused)?;
-                let value = if no_value { None } else { Some(read_whole_value(&name, &value)?) };
+                let value = if no_value { None } else { Some(read_whole_value(&name, &value, expires)?) };
                 let change = expires.resolve(value.as_ref())?;
                 if let Change::Set(date) = change {
                     request = request.tag(expiry::TAG, date.to_string());
@@ -140,7 +140,7 @@ fn execute(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output 
                 if expires.is_given() && !is_current {
                     return Err(Usage(EXPIRY_OF_OTHER_VERSION.to_owned()).into());
                 }
-                let value = read_whole_value(&secret_id, &value)?;
+                let value = read_whole_value(&secret_id, &value, expires)?;
                 let change = expires.resolve(Some(&value))?;
                 let mut request = PutSecretValue::new(secret_id, value);
                 for label in version_stages {
@@ -221,7 +221,8 @@ fn execute(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output 
                     return Err(Usage(NOTHING_TO_CHANGE.to_owned()).into());
                 }
                 let source = ValueArgs { from_file, binary, trim, refused };
-                let value = source.from_file.is_some().then(|| read_whole_value(&secret_id, &source)).transpose()?;
+                let value =
+                    source.from_file.is_some().then(|| read_whole_value(&secret_id, &source, expires)).transpose()?;
                 let client = connect(&connection)?;
                 let change = if value.is_none() && expires.needs_value() {
                     let current = client.get_secret_value(GetSecretValue::new(&secret_id)).await?;
@@ -318,8 +319,8 @@ fn execute(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output 
 }
 
 /// Reads a value that is to replace all of a secret, rather than one key.
-fn read_whole_value(secret_id: &str, args: &ValueArgs) -> anyhow::Result<SecretValue> {
-    let value = read_value(args)?;
+fn read_whole_value(secret_id: &str, args: &ValueArgs, expires: ExpiresArgs) -> anyhow::Result<SecretValue> {
+    let value = read_value(args).map_err(|error| expires.classify_read_error(error))?;
     if let Some(warning) = variables::dotenv_warning(secret_id, &value) {
         warn(&warning);
     }
