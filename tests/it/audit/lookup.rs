@@ -78,7 +78,7 @@ fn unmodified_clients_find_secret_readers() {
     let second = found["events"][0]["eventTime"].as_str().unwrap().trim_end_matches('Z');
     let between = cluster.conclave(["audit", "lookup", "--since", second, "--until", second]).run().unwrap();
     assert!(between.stdout.contains("StopLogging") && between.stderr.contains("(UTC)"), "{}", between.stderr);
-    assert_eq!(run_json(cluster.conclave(["secret", "unused", "--output", "json"])), json!({"secrets": []}));
+    assert_eq!(run_json(cluster.conclave(["secret", "unused", "--output", "json"]))["secrets"], json!([]));
 }
 
 #[ignore = "needs `cargo xtask test`"]

@@ -2,6 +2,8 @@
 
 mod attribution;
 mod completeness;
+mod filters;
+mod gaps;
 mod lookup;
 mod restore;
 mod retention;

@@ -27,7 +27,7 @@ fn health_at(cluster: &Cluster, id: u64) -> Program {
 }
 
 /// Makes a command authenticate with an access key instead of root's certificate.
-fn signed_with(program: Program, id: &str, secret: &str) -> Program {
+pub(crate) fn signed_with(program: Program, id: &str, secret: &str) -> Program {
     let program = program.envs([("CONCLAVE_CERT", ""), ("CONCLAVE_KEY", "")]);
     program.envs([("AWS_ACCESS_KEY_ID", id), ("AWS_SECRET_ACCESS_KEY", secret)])
 }

@@ -2,7 +2,7 @@
 
 pub(crate) mod backup;
 mod certificates;
-mod cluster_health;
+pub(crate) mod cluster_health;
 mod drill;
 mod health;
 mod health_fixes;

@@ -175,8 +175,7 @@ async fn one_plan_and_one_apply_recover_a_survivor() {
     assert_eq!(recovery_records(&cluster), 1);
     assert!(!json(&cluster, &["audit", "lookup", "--event", "CreateSecret"])["events"].as_array().unwrap().is_empty());
     let verified = cluster.conclave(["audit", "verify"]).run().unwrap();
-    // Exit code 3 means that the only missing records are those that the recovery reported.
-    assert!(matches!(verified.code, Some(0 | 3)), "{verified:?}");
+    assert_eq!(verified.code, Some(3), "the lost nodes leave known gaps: {verified:?}");
     assert!(Canary::new([("value", VALUE)]).unwrap().scan([&data_dir]).unwrap().findings.is_empty());
 }
 

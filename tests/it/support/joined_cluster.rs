@@ -353,6 +353,6 @@ impl JoinedCluster {
     }
 }
 
-fn token_of(created: &Value) -> (u64, String) {
+pub(crate) fn token_of(created: &Value) -> (u64, String) {
     (created["id"].as_u64().unwrap(), created["token"].as_str().unwrap().to_owned())
 }
