@@ -52,6 +52,8 @@ pub enum Warning {
     AttachedComment,
     #[error("has a space after the =, so a shell would leave it empty: remove the space")]
     LeadingSpace,
+    #[error("looks like the end of a base64 value from the line before: quote a value that spans several lines")]
+    Wrapped,
 }
 
 /// What the text before the `=` reveals about a line's intended reader.
@@ -165,11 +167,17 @@ pub fn assignments(text: &str) -> Result<Vec<Entry>, ParseError> {
         if let Some((name, (value, warning))) = parsed.map_err(|problem| ParseError { line, problem })? {
             variables.set(name, &value);
             let warning = foreign_value(&value).map(Warning::Foreign).or(warning);
+            let warning = warning.or(is_padded_base64(name, &value).then_some(Warning::Wrapped));
             entries.push(Entry { name: name.to_owned(), value, line, warning });
         }
         line += consumed.matches('\n').count();
     }
     Ok(entries)
+}
+
+fn is_padded_base64(name: &str, value: &str) -> bool {
+    let is_random = name.len() >= 16 && name.contains(char::is_lowercase) && name.contains(char::is_numeric);
+    name.chars().all(char::is_alphanumeric) && (value == "=" && name.len() > 1 || value.is_empty() && is_random)
 }
 
 /// Returns whether `text` contains `${...}`, which many dotenv readers replace with a variable.
@@ -333,9 +341,10 @@ fn python_quoted(text: &str) -> Result<(Value, &str), Problem> {
 fn double_quoted<'t>(text: &'t str, dialect: Dialect, variables: &mut Variables) -> Result<(Value, &'t str), Problem> {
     let (mut value, mut warning) = (Zeroizing::new(String::new()), None);
     let mut chars = text.chars();
+    // Escapes are the usual way to write a line break, except in a shell script, a Windows path or JSON.
+    let may_be_literal = dialect == Dialect::Shell || text.get(1..3) == Some(r":\") || text.starts_with(r#"{\""#);
     loop {
-        // Without `export`, these escapes are the usual way to write a line break.
-        if dialect == Dialect::Shell && [r"\n", r"\r", r"\t"].iter().any(|escape| chars.as_str().starts_with(escape)) {
+        if may_be_literal && [r"\n", r"\r", r"\t"].iter().any(|escape| chars.as_str().starts_with(escape)) {
             warning = Some(Warning::Escape);
         }
         match chars.next().ok_or(Problem::UnclosedQuote)? {
@@ -560,6 +569,20 @@ mod tests {
         #[test]
         fn no_input_panics(text in "(A=|export |[ \t\r\n#='\"\\\\${}aü\u{feff}]){0,30}") {
             let _any = parse(&text);
+        }
+    }
+
+    #[test]
+    fn values_that_would_arrive_broken_are_flagged() {
+        for (line, warning) in [
+            (r#"A="C:\temp""#, Some(Warning::Escape)),
+            (r#"A="{\"k\":\"a\nb\"}""#, Some(Warning::Escape)),
+            (r#"A="C:\\temp""#, None),
+            ("Zq9MIIEvQIBADANBgkqhkiG9w0BAQEFAAS==", Some(Warning::Wrapped)),
+            ("Zq9MIIEvQIBADANBgkqhkiG9w0BAQEFAASC=", Some(Warning::Wrapped)),
+            ("OAUTH2_CLIENT_SECRET=", None),
+        ] {
+            assert_eq!(parse(line).unwrap()[0].warning, warning, "{line}");
         }
     }
 }

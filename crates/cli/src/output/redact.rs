@@ -29,7 +29,8 @@ fn values_of(arguments: &[String]) -> impl Iterator<Item = String> {
 
 fn without(text: &str, values: impl Iterator<Item = String>) -> String {
     let mut text = text.to_owned();
-    for value in values.filter(|value| redact::is_confidential(value)) {
+    let quotes_path = text.contains("(os error 2)");
+    for value in values.flat_map(|value| confidential_parts(value, quotes_path)) {
         let debug = format!("{value:?}");
         for form in [&value, &debug[1..debug.len() - 1], &super::stdio::escape(&value), value.trim()] {
             if text.contains(form) && !Path::new(&value).exists() {
@@ -38,6 +39,16 @@ fn without(text: &str, values: impl Iterator<Item = String>) -> String {
         }
     }
     redact::message(&text)
+}
+
+/// `NAME=VALUE` can hold a credential in place of a secret's name, or be a dotenv file in place of its path.
+fn confidential_parts(argument: String, quotes_path: bool) -> Vec<String> {
+    let is_variable = |name: &str| name.chars().all(|c| c.is_ascii_uppercase() || c.is_ascii_digit() || c == '_');
+    let assignment = argument.split_once('=');
+    let is_dotenv = quotes_path && assignment.is_some_and(|(name, _)| is_variable(name));
+    let value = assignment.map(|(_, value)| value.to_owned()).filter(|value| redact::is_confidential(value));
+    let whole = (is_dotenv || redact::is_confidential(&argument)).then_some(argument);
+    whole.into_iter().chain(value).collect()
 }
 
 #[cfg(test)]
@@ -55,6 +66,15 @@ mod tests {
         for value in ["USER=a\nPASSWORD=b", r#"{"password": "a"}"#, &"0f".repeat(32)] {
             assert_eq!(shown("--from-file", value), [expected.as_str(); 2]);
         }
+    }
+
+    #[test]
+    fn credentials_in_assignments_are_removed() {
+        let key = "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY";
+        let given = |argument: &str, text: &str| without(text, [argument.to_owned()].into_iter());
+        assert_eq!(given(&format!("A={key}"), key), PLACEHOLDER);
+        assert!(!given("PASS=Summer!", "cannot read PASS=Summer!: (os error 2)").contains("Summer"));
+        assert_eq!(given("A=prod/db", "cannot read prod/db"), "cannot read prod/db");
     }
 
     #[test]

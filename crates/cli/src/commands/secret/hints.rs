@@ -94,9 +94,10 @@ pub(super) async fn add_secret_hint(error: anyhow::Error, target: &Target) -> an
         Some(Reason::SecretNotFound) => Some(not_found(secret_id, connection).await),
         Some(Reason::SecretPendingDeletion) => Some(pending_deletion_hint(secret_id, connection).await),
         _ if *intent == Intent::Create && !failure.is_outcome_unknown() => match failure.code() {
-            Some(ErrorCode::ResourceExists) => {
-                Some(format!("to store a new value for it, run `conclave secret put {secret_id}`"))
-            }
+            Some(ErrorCode::ResourceExists) => Some(format!(
+                "to replace its whole value, run `conclave secret put {secret_id}`. `conclave secret set` changes one \
+                     JSON key and keeps the others"
+            )),
             Some(ErrorCode::InvalidRequest) => {
                 deletion_date(secret_id, connection).await.map(|at| restore_hint(secret_id, Some(at)))
             }
