@@ -8,8 +8,8 @@ use crate::record::{Record, Resource, Value};
 
 const SECRET_MARKER: &str = ":secret:";
 const SUFFIX_CHARS: usize = 6;
-/// The parameters in which KMS accepts an alias.
-const KEY_PARAMETERS: [&str; 3] = ["keyId", "sourceKeyId", "destinationKeyId"];
+/// The parameters that accept an alias.
+const KEY_PARAMETERS: [&str; 4] = ["kmsKeyId", "keyId", "sourceKeyId", "destinationKeyId"];
 
 /// Matches an alias, the requests that named it, and all requests for the keys that it refers to now.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,7 +40,7 @@ impl AliasFilter {
         };
         let mut parameters = KEY_PARAMETERS.into_iter().filter_map(|name| record.text_parameter(name));
         record.resources.iter().any(|resource| self.key_arns.contains(&resource.arn) || is_alias(&resource.arn))
-            || record.action.starts_with("kms:") && parameters.any(is_alias)
+            || parameters.any(is_alias)
             // A secret's name can also start with `alias/`.
             || self.scope.is_none() && record.has_resource(&self.name)
     }

@@ -94,6 +94,7 @@ pub(crate) fn of_attribute(attribute: &Attribute) -> Option<AnyOf> {
         Attribute::Alias(alias) => {
             let mut terms = of_attribute(&Attribute::Resource(alias.name.clone()))?;
             terms.push(term(Kind::Service, "kms"));
+            terms.extend(["CreateSecret", "UpdateSecret"].map(|name| term(Kind::EventName, name)));
             terms.extend(alias.key_arns.iter().map(|arn| term(Kind::ResourceName, arn)));
             terms
         }

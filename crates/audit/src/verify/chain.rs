@@ -228,7 +228,7 @@ impl Chain {
         let tail = self.status.tail();
         if let Tail::Lost(cause, period) = &tail {
             let lost =
-                if last == 0 { "all records are lost or only in a backup" } else { "any later records are lost" };
+                if last == 0 { "all records are lost or only in a backup" } else { "later records may be missing" };
             return self.known_gap_fault(*cause, *period.end(), lost).map_or(Ok(()), Err);
         }
         let is_missing = if self.node == self.expected.this {

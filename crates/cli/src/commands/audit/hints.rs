@@ -24,7 +24,7 @@ impl<'a> Hints<'a> {
     /// Says once which keys an alias stands for.
     pub(super) fn announce_keys(&mut self, keys: &[String]) {
         if !keys.is_empty() && !self.has_announced_keys {
-            note(&format!("including all requests for the key that this alias refers to: {}", keys.join(", ")));
+            note(&format!("including all KMS requests for the key that this alias refers to: {}", keys.join(", ")));
             self.has_announced_keys = true;
         }
     }

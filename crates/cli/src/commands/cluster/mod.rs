@@ -228,6 +228,12 @@ async fn confirm_removal(id: u64, confirm: bool, client: &Client) -> anyhow::Res
         Err(_) => return Ok(None),
     };
     let is_member = nodes.iter().any(|node| node.id == id);
+    if nodes.iter().any(|node| node.id == id && node.facts.as_ref().is_none_or(|facts| facts.sealed)) {
+        warn(&format!(
+            "node {id} is not serving, so removing it leaves a gap in the audit trail. Keep its disk: joining that \
+             machine again closes the gap"
+        ));
+    }
     match removal_prompt(id, is_member, nodes.len()) {
         Some(question) if confirm => prompt::confirm(&question, "remove")?,
         _ => {}

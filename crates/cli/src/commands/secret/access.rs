@@ -17,7 +17,7 @@ use crate::period::{self, AgeOrTime};
 const UNKNOWN_VERSION: &str = "-";
 
 /// Summary of one caller's reads.
-struct Reader {
+pub(super) struct Reader {
     name: String,
     /// Version returned by the most recent read.
     version_id: String,
@@ -31,14 +31,7 @@ pub(crate) async fn access(client: &Client, secret_id: &str, since: AgeOrTime, o
     period::announce_until_now(Some(since))?;
     let described = client.describe_secret(secret_id).await?;
     let mut coverage = Coverage::default();
-    let readers = match count_on_node(client, &described.arn, since, &mut coverage).await {
-        Err(client::Error::Refused(refusal))
-            if refusal.code == Some(ErrorCode::UnknownOperation) || refusal.reason == "Unimplemented" =>
-        {
-            count_events(client, &described, since, &mut coverage).await?
-        }
-        readers => readers?,
-    };
+    let readers = readers(client, &described, since, &mut coverage).await?;
     let complete = coverage.report(Some(since.age(period::now())));
     let is_held = |labels: &[String]| labels.iter().any(|label| label == "AWSCURRENT");
     let current = described.version_ids_to_stages.iter().find(|(_, labels)| is_held(labels)).map(|(id, _)| id);
@@ -82,6 +75,22 @@ pub(crate) async fn access(client: &Client, secret_id: &str, since: AgeOrTime, o
 }
 
 /// Returns the readers by principal.
+pub(super) async fn readers(
+    client: &Client,
+    secret: &SecretDescription,
+    since: AgeOrTime,
+    coverage: &mut Coverage,
+) -> anyhow::Result<BTreeMap<String, Reader>> {
+    match count_on_node(client, &secret.arn, since, coverage).await {
+        Err(client::Error::Refused(refusal))
+            if refusal.code == Some(ErrorCode::UnknownOperation) || refusal.reason == "Unimplemented" =>
+        {
+            count_events(client, secret, since, coverage).await
+        }
+        readers => Ok(readers?),
+    }
+}
+
 async fn count_on_node(
     client: &Client,
     arn: &str,

@@ -1,16 +1,19 @@
 //! `conclave secret unused`.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
-use client::Client;
-use client::audit::SearchEventsRequest;
+use client::{Client, SecretDescription};
 use inject::listing::{Filter, describe_all};
 use serde_json::json;
 use types::ErrorCode;
 
-use crate::commands::audit::Coverage;
+use super::access::readers;
+use crate::commands::audit::args::EventArgs;
+use crate::commands::audit::{Coverage, for_each_event};
 use crate::output::format::{date, format_seconds};
 use crate::output::{Output, Table, note};
+use crate::period::AgeOrTime;
 
 /// Lists secrets that have not been read in any region for `days` days. Secrets created more recently count as used,
 /// and so do those that a rotator or the backup schedule needs.
@@ -27,7 +30,15 @@ pub(crate) async fn unused(client: &Client, days: u32, output: Output) -> anyhow
         }
     }
     let mut coverage = Coverage::default();
-    let complete = check_period(client, limit, &mut coverage).await?;
+    let complete = match confirm(client, &mut found, format!("{days}d").parse()?, &mut coverage).await {
+        Err(error) if error.downcast_ref().and_then(client::Error::code) == Some(ErrorCode::AccessDenied) => {
+            note(
+                "without cloudtrail:LookupEvents, reads that were lost in a restore or a takeover cannot be ruled out",
+            );
+            None
+        }
+        confirmed => Some(confirmed?),
+    };
     let json = found.iter().map(|secret| {
         json!({ "name": secret.name, "arn": secret.arn, "last_accessed_date": secret.last_read_date.map(date) })
     });
@@ -42,21 +53,28 @@ pub(crate) async fn unused(client: &Client, days: u32, output: Output) -> anyhow
     )
 }
 
-/// Returns whether the period has no gap, or `None` if the caller may not ask. The loss of a node's audit records can also
-/// have taken the dates of its last reads.
-async fn check_period(client: &Client, start: SystemTime, coverage: &mut Coverage) -> anyhow::Result<Option<bool>> {
-    let start_time = Some(start.max(SystemTime::UNIX_EPOCH).into());
-    let request = SearchEventsRequest { start_time, max_results: Some(1), ..SearchEventsRequest::default() };
-    match client.audit().search_events(request).await {
-        Err(error) if error.code() == Some(ErrorCode::AccessDenied) => {
-            note(
-                "without cloudtrail:LookupEvents, reads that were lost in a restore or a takeover cannot be ruled out",
-            );
-            Ok(None)
+/// Drops the secrets that the trail shows to be in use. Returns whether the period has no gap.
+///
+/// A restore or a takeover loses the dates of reads, and these stay lost when the audit records are recovered. Only then is
+/// a search for each secret worth its cost.
+async fn confirm(
+    client: &Client,
+    unused: &mut Vec<SecretDescription>,
+    since: AgeOrTime,
+    coverage: &mut Coverage,
+) -> anyhow::Result<bool> {
+    let losses = EventArgs { event: Some("AuditGap".to_owned()), since: Some(since), ..EventArgs::default() };
+    let mut may_lack_dates = false;
+    for_each_event(client, &losses, coverage, |_| may_lack_dates = true).await?;
+    if may_lack_dates && !unused.is_empty() {
+        note("the cluster lost data in this period, so each secret is also looked up in the audit trail");
+        let mut used = BTreeSet::new();
+        for secret in unused.iter() {
+            if !readers(client, secret, since, coverage).await?.is_empty() {
+                used.insert(secret.arn.clone());
+            }
         }
-        page => {
-            coverage.add_page(&page?);
-            Ok(Some(coverage.report(None)))
-        }
+        unused.retain(|secret| !used.contains(&secret.arn));
     }
+    Ok(coverage.report(None))
 }

@@ -6,6 +6,7 @@ use std::sync::OnceLock;
 use api::responses;
 use api::settings::UpdateSettingsInput;
 use state::{Applied, Command, LegacyReadOnly, SettingKey, SettingKind};
+use types::byte_size::{self, InvalidSize};
 use types::{ApiError, ErrorCode, Namespace};
 
 use super::{SettingValues, SettingsValidator, reductions};
@@ -82,6 +83,13 @@ fn parse(input: UpdateSettingsInput, _: &Namespace) -> Result<UpdateSettingsRequ
     Ok(request)
 }
 
+/// Converts a size with a unit to a TOML integer, which older nodes can read too.
+fn in_bytes(value: &str) -> Result<String, InvalidSize> {
+    let size = value.trim().trim_matches(['"', '\'']);
+    let has_unit = size.ends_with(char::is_alphabetic) && !size.starts_with("0x");
+    Ok(if has_unit { byte_size::parse(size)?.to_string() } else { size.to_owned() })
+}
+
 impl UpdateSettingsRequest {
     fn add(&mut self, key: SettingKey, value: &str) -> Result<(), ApiError> {
         if self.set.contains(&key) {
@@ -97,10 +105,11 @@ impl UpdateSettingsRequest {
             return Err(invalid(format!("{} must be everywhere or session-policies, or be unset", key.name)));
         }
         self.set.push(key);
-        // A size is stored as a number, which older nodes can read.
-        let size =
-            key.name.ends_with("_bytes").then(|| types::byte_size::parse(value.trim_matches('"')).ok()).flatten();
-        self.values.insert(key, size.map(|bytes| bytes.to_string()).as_deref().unwrap_or(value));
+        if key.name.ends_with("_bytes") {
+            self.values.insert(key, &in_bytes(value).map_err(|error| invalid(format!("{}: {error}", key.name)))?);
+        } else {
+            self.values.insert(key, value);
+        }
         Ok(())
     }
 
@@ -190,4 +199,18 @@ fn unknown_key(name: &str) -> ApiError {
 #[expect(clippy::needless_pass_by_value, reason = "used with `map_err`")]
 pub(super) fn invalid(reason: String) -> ApiError {
     ApiError::new(ErrorCode::InvalidParameter, format!("Invalid settings: {reason}. Nothing was changed."))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sizes_are_stored_as_numbers() {
+        for (given, stored) in [("145GiB", "155692564480"), ("\"1 kB\"", "1000"), ("1_024", "1_024"), ("0xFF", "0xFF")]
+        {
+            assert_eq!(in_bytes(given).as_deref(), Ok(stored));
+        }
+        assert_eq!(in_bytes("300G"), Err(InvalidSize));
+    }
 }
