@@ -8,7 +8,8 @@ use anyhow::{Context, Result, ensure};
 use super::fixture::Site;
 use super::report::{Cost, Probe, Report};
 use super::traffic::{
-    LEAKED_KEY, LEAKED_USER, PROVIDER, RARE_POD, RARE_SECRETS, REGION, pod_name, role_name, secret_name, subject,
+    BUSY_SECRET, LEAKED_KEY, LEAKED_USER, PROVIDER, RARE_POD, RARE_SECRETS, REGION, pod_name, role_name, secret_name,
+    subject,
 };
 
 /// The target for the first page of an indexed search.
@@ -60,6 +61,8 @@ fn reports(site: &Site, report: &mut Report<'_>) -> Result<()> {
     for (name, cost, line, expected) in [
         ("secret access, rare", INDEXED, access(RARE_SECRETS[0]), LEAKED_USER),
         ("secret access, common", Cost::Linear, access(COMMON), "-pod-"),
+        ("secret access, busy", Cost::Linear, access(BUSY_SECRET), "-pod-"),
+        ("lookup of 100,000 events", Cost::Moderate, "audit lookup --max-items 100000".to_owned(), READ),
         ("secret unused", Cost::Moderate, "secret unused".to_owned(), ""),
         ("policy replay --user", Cost::Linear, replay(&format!("--user {}", pod_name(COMMON))), ""),
         ("policy replay --since 1h", Cost::Moderate, replay("--since 1h"), ""),

@@ -22,6 +22,8 @@ pub(super) const LEAKED_USER: &str = "reporting";
 pub(super) const RARE_POD: usize = PODS;
 /// The secrets that only the leaked key, and only the short-lived pod, have read.
 pub(super) const RARE_SECRETS: [usize; 2] = [0, 1];
+/// The secret that receives one in a hundred reads, from all pods.
+pub(super) const BUSY_SECRET: usize = 2;
 
 const PODS: usize = 2_000;
 const PODS_PER_ROLE: usize = 10;
@@ -110,7 +112,7 @@ impl Traffic {
         let pod = |pod: usize| {
             let actor = pod_actor(account, pod, Timestamp::from_millis(now_ms - SPAN_MS), &mut random);
             let own = (0..SECRETS_PER_POD).map(|offset| &common[(pod * common.len() / PODS + offset) % common.len()]);
-            let reads = own.map(|secret| read(actor.clone(), pod, secret)).collect();
+            let reads = own.chain([&secrets[BUSY_SECRET]]).map(|secret| read(actor.clone(), pod, secret)).collect();
             Pod { reads, reads_left: random.u32(..READS_PER_SESSION) }
         };
         let pods = (0..PODS).map(pod).collect();
@@ -135,7 +137,8 @@ impl Traffic {
             return self.other.insert(pod.renew(number, time, &mut self.random));
         }
         pod.reads_left -= 1;
-        let read = &mut pod.reads[self.random.usize(..SECRETS_PER_POD)];
+        let is_busy = self.written.is_multiple_of(100);
+        let read = &mut pod.reads[if is_busy { SECRETS_PER_POD } else { self.random.usize(..SECRETS_PER_POD) }];
         let unusual = match self.written % UNUSUAL_EVERY {
             1 => denied(read.clone()),
             2 => Record { action: "secretsmanager:PutSecretValue".to_owned(), read_only: false, ..read.clone() },
