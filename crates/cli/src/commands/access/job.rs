@@ -28,11 +28,11 @@ pub(super) async fn create_role(
     account: &str,
     created: &mut Created,
 ) -> anyhow::Result<JobRole> {
-    if !args.subject.iter().all(|subject| subject.contains(char::is_alphanumeric)) {
+    let Some((operator, subjects)) = access::claim_condition(&args.subject) else {
         return Err(Usage("--subject must identify the job, and cannot be empty or only a wildcard".to_owned()).into());
-    }
+    };
     let provider = find_or_register(client, args, issuer, account, created).await?;
-    let trust = trust_policy(&provider, &args.subject);
+    let trust = trust_policy(&provider, operator, &subjects);
     print_lint_warnings(&trust, policy::Kind::Trust);
     let request =
         CreateRoleRequest { role_name: args.name.clone(), assume_role_policy_document: trust, ..Default::default() };
@@ -93,13 +93,10 @@ async fn find_or_register(
     }
 }
 
-fn trust_policy(provider: &Provider, subjects: &[String]) -> String {
+fn trust_policy(provider: &Provider, operator: &str, subjects: &[String]) -> String {
     let (_, issuer) = provider.arn.split_once('/').unwrap_or_default();
-    // Only `*` is special in --subject.
-    let escape = |subject: &String| subject.replace('$', "${$}").replace('?', "${?}");
     let mut condition = json!({ "StringEquals": { format!("{issuer}:aud"): provider.audience } });
-    let operator = if subjects.iter().any(|subject| subject.contains('*')) { "StringLike" } else { "StringEquals" };
-    condition[operator][format!("{issuer}:sub")] = subjects.iter().map(escape).collect();
+    condition[operator][format!("{issuer}:sub")] = json!(subjects);
     let statement = json!({
         "Effect": "Allow",
         "Principal": { "Federated": provider.arn },

@@ -1,26 +1,23 @@
 //! `conclave access add-person`.
 
+use access::Login;
 use client::Client;
 use client::console::CreateLoginProfileRequest;
 use client::identity::{AddUserToGroupRequest, CreateGroupRequest, PutUserPolicyRequest};
 use serde_json::json;
 use types::ErrorCode;
-use types::shell::{path_text, quoted};
-use zeroize::Zeroizing;
+use types::shell::path_text;
 
 use super::args::PersonArgs;
 use super::created::Created;
-use super::settings::ClusterSettings;
+use super::settings;
 use crate::commands::connect;
 use crate::output::{Output, warn};
 
-/// The name under which the login command saves the cluster, unless the administrator uses another.
-const DEFAULT_CLUSTER_NAME: &str = "default";
-
 pub(super) async fn add(args: &PersonArgs, output: Output) -> anyhow::Result<()> {
     let client = connect(&args.connection)?;
-    let cluster = ClusterSettings::find(&client, &args.connection).await?;
-    let password = generate_password();
+    let cluster = settings::find(&client, &args.connection).await?;
+    let password = access::one_time_password();
     let mut created = Created::default();
     if let Err(error) = create(&client, args, &password, &mut created).await {
         created.undo(&client).await;
@@ -30,7 +27,7 @@ pub(super) async fn add(args: &PersonArgs, output: Output) -> anyhow::Result<()>
     if let Err(error) = allow_own_credentials(&client, name, &cluster.account).await {
         warn(&format!("after the first login, {name} cannot change the password or add an MFA device: {error}"));
     }
-    let login = login_command(args, &cluster);
+    let login = cluster.login_command(args.connection.details.cluster.as_deref(), Login::Password(name));
     let json = json!({
         "identity": format!("user/{name}"),
         "groups": args.groups,
@@ -82,46 +79,7 @@ async fn join_group(client: &Client, user: &str, group: &str, created: &mut Crea
 }
 
 async fn allow_own_credentials(client: &Client, user: &str, account: &str) -> Result<(), client::Error> {
-    let own = |resource: &str| format!("arn:aws:iam::{account}:{resource}/${{aws:username}}");
-    let policy = json!({
-        "Version": "2012-10-17",
-        "Statement": [
-            {
-                "Effect": "Allow",
-                "Action": ["iam:ChangePassword", "iam:EnableMFADevice", "iam:ListMFADevices"],
-                "Resource": [own("user"), own("user/*")],
-            },
-            {
-                "Effect": "Allow",
-                "Action": ["iam:CreateVirtualMFADevice", "iam:DeleteVirtualMFADevice"],
-                "Resource": [own("mfa"), own("mfa") + "-*"],
-            },
-        ],
-    });
-    let request = PutUserPolicyRequest {
-        user_name: user.to_owned(),
-        policy_name: "own-credentials".to_owned(),
-        policy_document: format!("{policy:#}"),
-    };
+    let (name, policy_document) = access::own_credentials_policy(account);
+    let request = PutUserPolicyRequest { user_name: user.to_owned(), policy_name: name.to_owned(), policy_document };
     client.identity().put_user_policy(request).await.map(drop)
-}
-
-/// Returns 120 random bits, in characters that are hard to confuse.
-fn generate_password() -> Zeroizing<String> {
-    const ALPHABET: &[u8; 32] = b"abcdefghijkmnpqrstuvwxyz23456789";
-    let random = Zeroizing::new(key_service::random::<24>());
-    Zeroizing::new(random.iter().map(|byte| char::from(ALPHABET[usize::from(byte % 32)])).collect())
-}
-
-fn login_command(args: &PersonArgs, cluster: &ClusterSettings) -> String {
-    let ca = path_text(&cluster.ca_file);
-    let options = [
-        ("cluster", args.connection.details.cluster.as_deref().unwrap_or(DEFAULT_CLUSTER_NAME)),
-        ("endpoints", &cluster.endpoints),
-        ("ca", &ca),
-        ("region", &cluster.region),
-        ("account", &cluster.account),
-        ("user", &args.name),
-    ];
-    format!("conclave login {}", options.map(|(option, value)| format!("--{option} {}", quoted(value))).join(" "))
 }

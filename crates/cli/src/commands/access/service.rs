@@ -16,7 +16,7 @@ use types::shell::{path_text, quoted};
 use super::args::ServiceArgs;
 use super::created::Created;
 use super::job;
-use super::settings::{CA_FILE, ClusterSettings, Variables, needs_quotes};
+use super::settings::{self, CA_FILE, Variables, needs_quotes};
 use crate::commands::operator::issue_client::issue_client;
 use crate::commands::operator::{OperatorDir, discard, ensure_empty_dir};
 use crate::commands::{builder_for, connect};
@@ -32,8 +32,8 @@ const KEY_FILE: &str = "client.key";
 pub(super) async fn add(args: &ServiceArgs, output: Output) -> anyhow::Result<()> {
     let directory = installed_directory(args)?;
     let client = connect(&args.connection)?;
-    let cluster = ClusterSettings::find(&client, &args.connection).await?;
-    let variables = cluster.variables(&directory)?;
+    let cluster = settings::find(&client, &args.connection).await?;
+    let variables = settings::variables(&cluster, &directory)?;
     let mut service = Service { args, client, cluster, directory, variables, created: Created::default() };
     let existed = args.out.as_deref().is_some_and(Path::exists);
     if let Some(out) = &args.out {
@@ -82,7 +82,7 @@ enum Credential {
 struct Service<'a> {
     args: &'a ServiceArgs,
     client: Client,
-    cluster: ClusterSettings,
+    cluster: access::Connection,
     /// Where the files are on the service's machine.
     directory: PathBuf,
     variables: Variables,

@@ -1,6 +1,6 @@
 //! The connection settings that a new person or service needs.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use client::Client;
 use client::sessions::GetCallerIdentityRequest;
@@ -12,58 +12,31 @@ use crate::connection::{Connection, Environment};
 
 pub(super) const CA_FILE: &str = "ca.pem";
 
-/// How the administrator reaches the cluster.
-pub(super) struct ClusterSettings {
-    pub(super) account: String,
-    pub(super) region: String,
-    /// Separated by commas.
-    pub(super) endpoints: String,
-    pub(super) ca_file: PathBuf,
-    /// The single endpoint that AWS SDKs accept.
-    aws_url: String,
+/// Returns how the administrator reaches the cluster.
+pub(super) async fn find(client: &Client, connection: &Connection) -> anyhow::Result<access::Connection> {
+    let (given, ca) = connection.endpoints_and_ca()?;
+    let addresses = given.split(',').map(|address| address.trim().trim_start_matches("https://").trim_end_matches('/'));
+    let addresses: Vec<_> = addresses.filter(|address| !address.is_empty()).collect();
+    let caller = client.sessions().get_caller_identity(GetCallerIdentityRequest {}).await?;
+    let region = caller.region.or_else(|| connection.region.clone());
+    let first_node = || format!("https://{}", addresses.first().unwrap_or(&given));
+    Ok(access::Connection {
+        account: caller.account,
+        region: region.ok_or_else(|| Usage("this node does not report its region: pass --region".to_owned()))?,
+        endpoints: addresses.join(","),
+        ca_file: std::path::absolute(ca)?,
+        aws_url: configured_aws_url(given, ca).unwrap_or_else(first_node),
+    })
 }
 
-impl ClusterSettings {
-    pub(super) async fn find(client: &Client, connection: &Connection) -> anyhow::Result<Self> {
-        let (given, ca) = connection.endpoints_and_ca()?;
-        let addresses =
-            given.split(',').map(|address| address.trim().trim_start_matches("https://").trim_end_matches('/'));
-        let addresses: Vec<_> = addresses.filter(|address| !address.is_empty()).collect();
-        let caller = client.sessions().get_caller_identity(GetCallerIdentityRequest {}).await?;
-        let region = caller.region.or_else(|| connection.region.clone());
-        let first_node = || format!("https://{}", addresses.first().unwrap_or(&given));
-        Ok(Self {
-            account: caller.account,
-            region: region.ok_or_else(|| Usage("this node does not report its region: pass --region".to_owned()))?,
-            endpoints: addresses.join(","),
-            ca_file: std::path::absolute(ca)?,
-            aws_url: configured_aws_url(given, ca).unwrap_or_else(first_node),
-        })
+/// Returns the variables of a service whose files are in `directory`, except for its credential.
+pub(super) fn variables(cluster: &access::Connection, directory: &Path) -> Result<Variables, Usage> {
+    let ca = path_text(&directory.join(CA_FILE));
+    let mut variables = Variables::default();
+    for (name, value) in cluster.service_variables(&ca) {
+        variables.set(name, value)?;
     }
-
-    /// Returns the variables of a service whose files are in `directory`, except for its credential.
-    pub(super) fn variables(&self, directory: &Path) -> Result<Variables, Usage> {
-        let ca = path_text(&directory.join(CA_FILE));
-        let mut variables = Variables::default();
-        for (name, value) in [
-            ("CONCLAVE_ENDPOINTS", self.endpoints.as_str()),
-            ("CONCLAVE_CA", &ca),
-            ("AWS_ENDPOINT_URL", &self.aws_url),
-            // The AWS SDK for Go ignores the general endpoint when it assumes a role.
-            ("AWS_ENDPOINT_URL_STS", &self.aws_url),
-            ("AWS_CA_BUNDLE", &ca),
-            ("NODE_EXTRA_CA_CERTS", &ca),
-            ("AWS_REGION", &self.region),
-            ("AWS_DEFAULT_REGION", &self.region),
-            // The SDKs' defaults give up before an election has finished.
-            ("AWS_RETRY_MODE", "standard"),
-            ("AWS_MAX_ATTEMPTS", "10"),
-            ("AWS_EC2_METADATA_DISABLED", "true"),
-        ] {
-            variables.set(name, value)?;
-        }
-        Ok(variables)
-    }
+    Ok(variables)
 }
 
 /// Returns the shell's AWS endpoint, which may be a load balancer, if the shell is set up for this cluster.
