@@ -76,7 +76,7 @@ pub use audit::{READ_SEARCHES, caller_attribute_key, caller_name, is_read_of};
 pub use cloudtrail::verify::{NodeTrail, TrailAnchorsOutput, VerifyTrailOutput};
 pub use cloudwatch::{MailServer, MailTls, Monitoring, MonitoringSettings, NotifySettings};
 pub use consensus::Role;
-pub use console::UserSearch;
+pub use console::{EnvironmentQuery, UserSearch};
 pub use console::{ConsoleEndpoint, LoadSample, Permission, Permissions, SessionTimeouts, SignIn, Visitor};
 pub use console::{SsoCallback, SsoGrant, SsoProvider, SsoRedirect, SsoRequest, SsoRole};
 pub use iam::policy_lint::{FindingKind, PolicyFinding, PolicyKind, policy_findings};

@@ -4,6 +4,8 @@
 //! cookie as the credential.
 
 pub(crate) mod access;
+mod environments;
+mod folder;
 mod node_load;
 mod password_session;
 mod passwords;
@@ -18,6 +20,7 @@ mod step_up;
 mod user_search;
 
 pub(crate) use access::{ExplainOwnAccess, ListAllowedPrincipals};
+pub use environments::EnvironmentQuery;
 pub use node_load::LoadSample;
 pub(crate) use node_load::{DescribeNodeLoad, Load};
 pub(crate) use passwords::{DeleteLoginProfile, GetLoginProfile, Hashing};

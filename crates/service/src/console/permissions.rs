@@ -7,7 +7,7 @@ use std::fmt;
 use std::sync::{Arc, OnceLock};
 
 use consensus::Published;
-use state::Owner;
+use state::{BuiltInPolicy, Owner};
 use types::{ApiError, ErrorCode, Namespace, Principal, SecretArn, Steps, limits};
 
 use crate::pipeline::authenticate::Authenticated;
@@ -125,6 +125,12 @@ impl Permissions {
             ("cloudwatch", Some(("alarm", name))) => state.monitoring().alarm(&home, name).is_some(),
             _ => false,
         }
+    }
+
+    /// Describes the version in effect of the built-in policy `arn`, which is public. ListPolicies omits it, as in AWS.
+    pub fn built_in_description(&self, arn: &str) -> Option<&'static str> {
+        let policy = BuiltInPolicy::ALL.iter().find(|policy| policy.arn() == arn)?;
+        Some(self.published.state.built_in_version(*policy).description)
     }
 
     /// Returns whether an MFA code was entered for this session.

@@ -65,7 +65,7 @@ use_case! {
 #[derive(Clone)]
 pub(crate) struct Search {
     words: Vec<String>,
-    prefix: String,
+    pub(super) prefix: String,
     tags: Vec<String>,
     names: Option<Vec<SecretName>>,
     key: Option<String>,
@@ -74,7 +74,7 @@ pub(crate) struct Search {
     order: Order,
     size: usize,
     cursor: Option<Cursor>,
-    accessible_only: bool,
+    pub(super) accessible_only: bool,
 }
 
 impl Target for Search {
@@ -100,7 +100,7 @@ enum Order {
 }
 
 /// A secret's sort key: a rank that is lower for newer dates, then the name.
-type SortKey<'a> = (u64, &'a SecretName);
+type SortKey<'a> = (u64, &'a str);
 
 /// A position between two pages, just after the secret with this sort key. That secret need not exist any more.
 #[derive(Clone)]
@@ -119,7 +119,7 @@ impl Cursor {
     }
 
     fn follows(&self, key: SortKey<'_>) -> bool {
-        key <= (self.rank, &self.name)
+        key <= (self.rank, self.name.as_str())
     }
 }
 
@@ -133,7 +133,7 @@ struct Page<'a> {
     folders: Vec<Folder>,
 }
 
-fn parse(input: SearchSecretsInput, _: &Namespace) -> Result<Search, ApiError> {
+pub(super) fn parse(input: SearchSecretsInput, _: &Namespace) -> Result<Search, ApiError> {
     let mut constraints = Constraints::default();
     // The longest ARN has about 600 characters.
     let words = constraints.text("words", input.words, 0..=1_024).unwrap_or_default();
@@ -185,23 +185,46 @@ impl Read for SearchSecrets {
     const SHOWS_ACCESS_DATES: bool = true;
 
     async fn act(search: Authorized<'_, Search>, ctx: &RequestContext<'_>) -> Result<SearchResults, ApiError> {
-        let (search, state, home, now) = (Search::clone(&search), ctx.state().clone(), ctx.namespace.clone(), ctx.now);
+        let search = Search::clone(&search);
+        let home = ctx.namespace.clone();
+        let now = ctx.now;
         if search.needs_only_names() && search.prefix.is_empty() && search.cursor.is_none() {
-            return search.find(&state, &home, None, now, &ctx.work.steps);
+            return search.find(ctx.state(), &home, None, now, &ctx.work.steps);
         }
-        let slot =
-            tokio::time::timeout_at(ctx.deadline.into(), ctx.extension::<Searches>().0.acquire(home.account)).await;
-        let Ok(Ok(slot)) = slot else {
-            return Err(ApiError::new(
-                ErrorCode::Throttling,
-                "The node is busy with other searches. Try again in a moment.",
-            ));
-        };
-        let accessible = if search.accessible_only { Some(accessible_secrets(ctx).await?) } else { None };
         let work = ctx.work.clone();
-        let find = move || (search.find(&state, &home, accessible.as_deref(), now, &work.steps), slot).0;
-        tasks::blocking(find).await.map_err(|_| ErrorCode::InternalService)?
+        let accessible_only = search.accessible_only;
+        run_scan(ctx, accessible_only, move |state, uids| search.find(state, &home, uids, now, &work.steps)).await?
     }
+}
+
+/// Runs `scan` on a blocking thread. With `accessible_only`, it also gets the sorted secrets that the caller may describe.
+pub(super) async fn run_scan<T: Send + 'static>(
+    ctx: &RequestContext<'_>,
+    accessible_only: bool,
+    scan: impl FnOnce(&State, Option<&[SecretUid]>) -> T + Send + 'static,
+) -> Result<T, ApiError> {
+    let slot = ctx.extension::<Searches>().0.acquire(ctx.namespace.account);
+    let Ok(Ok(slot)) = tokio::time::timeout_at(ctx.deadline.into(), slot).await else {
+        return Err(ApiError::new(
+            ErrorCode::Throttling,
+            "The node is busy with other searches. Try again in a moment.",
+        ));
+    };
+    let accessible = if accessible_only { Some(accessible_secrets(ctx).await?) } else { None };
+    let state = ctx.state().clone();
+    let run = move || (scan(&state, accessible.as_deref()), slot).0;
+    Ok(tasks::blocking(run).await.map_err(|_| ErrorCode::InternalService)?)
+}
+
+/// Returns the names that start with `prefix`, in order. `accessible` limits them as in [`run_scan`].
+pub(super) fn visible_names<'a>(
+    state: &'a State,
+    home: &Namespace,
+    accessible: Option<&[SecretUid]>,
+    prefix: &str,
+) -> Vec<(&'a SecretName, &'a SecretUid)> {
+    let names = state.namespace(home).into_iter().flat_map(|index| names_under(index, prefix));
+    names.filter(|(_, uid)| accessible.is_none_or(|uids| uids.binary_search(uid).is_ok())).collect()
 }
 
 impl Search {
@@ -249,7 +272,7 @@ impl Search {
 
     /// Returns the offset of the page and the positions of [`Page::secrets`], given the sort keys of the matches. Keys
     /// beyond the cursor may be left out.
-    fn locate<'a>(&self, keys: impl Iterator<Item = SortKey<'a>>, total: usize) -> (usize, Range<usize>) {
+    pub(super) fn locate<'a>(&self, keys: impl Iterator<Item = SortKey<'a>>, total: usize) -> (usize, Range<usize>) {
         let offset = self.cursor.as_ref().map_or(0, |cursor| {
             let passed = keys.filter(|key| cursor.follows(*key)).count();
             if cursor.is_backward { passed.saturating_sub(self.size) } else { passed }
@@ -261,7 +284,7 @@ impl Search {
         let entries = || names_under(index, &self.prefix);
         let total = if self.prefix.is_empty() { index.by_name.len() } else { entries().count() };
         let is_passed = |key: &SortKey<'_>| self.cursor.as_ref().is_some_and(|cursor| cursor.follows(*key));
-        let (offset, window) = self.locate(entries().map(|(name, _)| (0, name)).take_while(is_passed), total);
+        let (offset, window) = self.locate(entries().map(|(name, _)| (0, name.as_str())).take_while(is_passed), total);
         let secrets = entries().skip(window.start).take(window.len()).filter_map(|(_, uid)| state.secret(*uid));
         let folders = if offset > 0 {
             Vec::new()
@@ -295,7 +318,7 @@ impl Search {
         for secret in candidates.filter_map(|uid| state.secret(*uid)) {
             steps.take(STEPS_PER_SECRET);
             if self.matches_filters(secret, state, now, steps) {
-                matches.push(((self.rank(secret, state), &secret.name), secret));
+                matches.push(((self.rank(secret, state), secret.name.as_str()), secret));
             }
             if steps.is_exhausted() {
                 return Err(budget_exceeded());
@@ -303,7 +326,7 @@ impl Search {
         }
         let total = matches.len();
         let (offset, window) = self.locate(matches.iter().map(|(key, _)| *key), total);
-        let names = matches.iter().map(|((_, name), _)| *name);
+        let names = matches.iter().map(|(_, secret)| &secret.name);
         let folders = if offset > 0 { Vec::new() } else { count_folders(names, &self.prefix) };
         // Two selections isolate the page in linear time, so that only the page is sorted.
         if window.end < total {
@@ -410,7 +433,7 @@ fn names_under<'a>(
 }
 
 /// Returns the folder directly under `prefix` that contains `name`, if there is one.
-fn folder_of<'a>(name: &'a SecretName, prefix: &str) -> Option<&'a str> {
+pub(super) fn folder_of<'a>(name: &'a SecretName, prefix: &str) -> Option<&'a str> {
     let end = name.as_str().get(prefix.len()..)?.find('/')?;
     name.as_str().get(..=prefix.len() + end)
 }
@@ -478,7 +501,7 @@ pub(crate) struct Row {
 }
 
 impl Row {
-    fn of(secret: &Arc<Secret>, state: &State, now: Timestamp) -> Self {
+    pub(super) fn of(secret: &Arc<Secret>, state: &State, now: Timestamp) -> Self {
         Self {
             secret: secret.clone(),
             last_read: last_read(secret, state),
