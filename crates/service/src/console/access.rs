@@ -184,7 +184,9 @@ fn parse_own_access_query(
     let (mut constraints, names) = (Constraints::default(), input.action_names.unwrap_or_default());
     constraints.list_length("actionNames", Some(names.len()), 0..=OWN_ACTIONS);
     constraints.finish()?;
-    let actions = names.iter().map(|name| action(name)).collect::<Result<_, _>>()?;
+    let parse =
+        |name: &String| if name == Action::LookupEvents.name() { Ok(Action::LookupEvents) } else { action(name) };
+    let actions = names.iter().map(parse).collect::<Result<_, _>>()?;
     Ok(AnyCaller((SecretQuery { secret: secret_target(input.secret_id, home)? }, actions)))
 }
 
@@ -194,6 +196,7 @@ impl Read for ExplainOwnAccess {
         let denial = |action: &Action| {
             let decided = match action {
                 Action::GetSecretValue => also_allowed(ctx, *action, &CurrentValue::Named(&of.secret)),
+                Action::LookupEvents => must_be_allowed(ctx, *action, &Object::Any, None).map(drop),
                 _ => also_allowed(ctx, *action, of),
             };
             let decided = decided.and_then(|()| may_use_keys(*action, of, ctx));

@@ -4,15 +4,14 @@ use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
 use client::{Client, SecretDescription};
-use inject::listing::{Filter, describe_all};
+use inject::listing::{Filter, describe_all, predict_denial};
 use serde_json::json;
-use types::ErrorCode;
 
 use super::access::readers;
 use crate::commands::audit::args::EventArgs;
 use crate::commands::audit::{Coverage, for_each_event};
 use crate::output::format::{date, format_seconds};
-use crate::output::{Output, Table, note};
+use crate::output::{Output, Table, note, warn};
 use crate::period::AgeOrTime;
 
 /// Lists secrets that have not been read in any region for `days` days. Secrets created more recently count as used,
@@ -30,14 +29,13 @@ pub(crate) async fn unused(client: &Client, days: u32, output: Output) -> anyhow
         }
     }
     let mut coverage = Coverage::default();
-    let complete = match confirm(client, &mut found, format!("{days}d").parse()?, &mut coverage).await {
-        Err(error) if error.downcast_ref().and_then(client::Error::code) == Some(ErrorCode::AccessDenied) => {
-            note(
-                "without cloudtrail:LookupEvents, reads that were lost in a restore or a takeover cannot be ruled out",
-            );
-            None
-        }
-        confirmed => Some(confirmed?),
+    // The secret is irrelevant to this action. Nodes of release 0.5.0 reject the question.
+    let complete = if matches!(predict_denial(client, "cloudtrail:LookupEvents", "any").await, Ok(None)) {
+        let confirmed = confirm(client, &mut found, format!("{days}d").parse()?, &mut coverage).await;
+        confirmed.inspect_err(|error| warn(&format!("cannot check the audit trail for gaps: {error:#}"))).ok()
+    } else {
+        note("not checked for reads that were lost in a restore or a takeover, which needs cloudtrail:LookupEvents");
+        None
     };
     let json = found.iter().map(|secret| {
         json!({ "name": secret.name, "arn": secret.arn, "last_accessed_date": secret.last_read_date.map(date) })
