@@ -151,7 +151,7 @@ pub(crate) struct AffectedSecret {
 impl AffectedSecret {
     /// Builds a row from the `Secret` field of a `DescribeSecret` response, or from a `SearchSecrets` result.
     pub(crate) fn described(secret: &Doc) -> Self {
-        let last_read = secret["LastReadDate"].timestamp().or(secret["LastAccessedDate"].timestamp());
+        let last_read = secret.if_declared("LastReadDate").timestamp().or(secret["LastAccessedDate"].timestamp());
         Self::new(secret["Name"].text(), last_read)
     }
 

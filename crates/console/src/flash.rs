@@ -27,6 +27,9 @@ const FLASH_MESSAGES: &[(&str, &str)] = &[
     ("rotation-off", "Rotation turned off."),
     ("rotator-created", "Rotator created."),
     ("rotator-deleted", "Rotator deleted."),
+    // Access
+    ("granted", "Access granted."),
+    ("revoked", "Grant revoked."),
     // Operations
     ("leader-changed", "Leadership transferred."),
     ("test-queued", "Test notification queued. Check that it arrives."),

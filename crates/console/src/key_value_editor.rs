@@ -9,7 +9,7 @@ use crate::form::{Fields, normalize_newlines};
 use crate::request::form_error;
 
 /// Maximum number of keys in a value that can be edited as rows.
-const MAX_ROWS: usize = 200;
+pub(crate) const MAX_ROWS: usize = 200;
 
 /// Returns the form's non-empty rows. The spare rows of a page without JavaScript come last and have no origin.
 pub(crate) fn edited_fields(form: &Fields) -> Vec<EditedField> {

@@ -1,5 +1,6 @@
 //! The layout shared by all pages, and simple message pages.
 
+use access::Connection;
 use askama::Template;
 use axum::response::{Html, IntoResponse, Response};
 use http::StatusCode;
@@ -45,6 +46,17 @@ impl Visit<'_> {
     /// Returns the `--region` suffix for sample commands. Empty in the default region.
     pub(crate) fn region_option(&self) -> String {
         if self.regions().first() == Some(&self.region) { String::new() } else { format!(" --region {}", self.region) }
+    }
+
+    /// Returns how a client reaches this node, once it has downloaded the CA certificate.
+    pub(crate) fn connection(&self) -> Connection {
+        Connection {
+            account: self.visitor.account.to_string(),
+            region: self.region.to_string(),
+            endpoints: self.settings.endpoint.trim_start_matches("https://").to_owned(),
+            ca_file: "conclave-ca.pem".into(),
+            aws_url: self.settings.endpoint.clone(),
+        }
     }
 
     /// Renders a page. If the form submission failed, the HTTP status reflects the error.

@@ -9,9 +9,7 @@ use crate::request::Visit;
 struct Section {
     name: &'static str,
     label: &'static str,
-    /// What the section is for, as shown on the home page.
-    purpose: &'static str,
-    /// The section is useful if any of these actions is allowed. Empty if it needs no permission.
+    /// The section is useful if any of these actions is allowed.
     actions: &'static [Action],
     /// The other pages that belong to the section.
     pages: &'static [&'static str],
@@ -22,48 +20,20 @@ struct Section {
 /// The group that only the cluster's initial account sees.
 const ADMINISTRATION: &str = "Administration";
 
-const GROUPS: [(&str, &[Section]); 5] = [
-    (
-        "",
-        &[
-            Section {
-                name: "home",
-                label: "Home",
-                purpose: "",
-                actions: &[],
-                pages: &[],
-                icon: "M2 7.5 8 2l6 5.5V14h-4v-4H6v4H2z",
-            },
-            Section {
-                name: "overview",
-                label: "Overview",
-                purpose: "See what needs attention",
-                actions: &[
-                    Action::DescribeCluster,
-                    Action::DescribeAlarms,
-                    Action::ListSecrets,
-                    Action::DescribeBackups,
-                ],
-                pages: &[],
-                icon: "M2 2h5v6H2zM2 10.5h5V14H2zM9.5 2H14v3.5H9.5zM9.5 8H14v6H9.5z",
-            },
-        ],
-    ),
+const GROUPS: [(&str, &[Section]); 4] = [
     (
         "Secrets Manager",
         &[
             Section {
                 name: "secrets",
                 label: "Secrets",
-                purpose: "Browse and search secrets",
                 actions: &[],
-                pages: &["secret", "store", "grant"],
+                pages: &["secret", "store", "import", "compare", "home"],
                 icon: "M3 7h10v7H3zM5 7V5a3 3 0 0 1 6 0v2M8 9.5v2",
             },
             Section {
                 name: "rotators",
                 label: "Rotators",
-                purpose: "See what rotates your secrets",
                 actions: &[Action::ListRotators, Action::CreateRotator],
                 pages: &[],
                 icon: "M13.5 6.5A5.7 5.7 0 0 0 3 5.2M2.5 9.5A5.7 5.7 0 0 0 13 10.8M3 2v3.2h3.2M13 14v-3.2H9.8",
@@ -71,7 +41,6 @@ const GROUPS: [(&str, &[Section]); 5] = [
             Section {
                 name: "keys",
                 label: "KMS keys",
-                purpose: "See the keys that encrypt secrets",
                 actions: &[Action::ListKeys, Action::DescribeKey, Action::CreateKey],
                 pages: &["key"],
                 icon: "M8 11a3 3 0 1 1-6 0 3 3 0 0 1 6 0M7.2 8.8 13.5 2.5M11.5 4.5l2 2",
@@ -82,9 +51,15 @@ const GROUPS: [(&str, &[Section]); 5] = [
         "Access management",
         &[
             Section {
+                name: "access",
+                label: "Grants",
+                actions: &[Action::ListPolicies],
+                pages: &["grant", "add-person", "add-service"],
+                icon: "M1.5 3h5L8 5h6.5v8h-13zM5.8 9l1.6 1.6 2.9-3",
+            },
+            Section {
                 name: "people",
                 label: "Users",
-                purpose: "See users and their credentials",
                 actions: &[Action::ListUsers],
                 pages: &[],
                 icon: "M10.5 5a2.5 2.5 0 1 1-5 0 2.5 2.5 0 0 1 5 0M3 14c0-5.3 10-5.3 10 0",
@@ -92,7 +67,6 @@ const GROUPS: [(&str, &[Section]); 5] = [
             Section {
                 name: "groups",
                 label: "Groups",
-                purpose: "See groups and their members",
                 actions: &[Action::ListGroups],
                 pages: &[],
                 icon: "M8 5.5a2 2 0 1 1-4 0 2 2 0 0 1 4 0M1.5 13.5c0-5 9-5 9 0M10.5 3.5a2 2 0 0 1 0 4M12 10c1.5.5 2.5 1.5 2.5 3.5",
@@ -100,7 +74,6 @@ const GROUPS: [(&str, &[Section]); 5] = [
             Section {
                 name: "roles",
                 label: "Roles",
-                purpose: "See roles and who may assume them",
                 actions: &[Action::ListRoles],
                 pages: &[],
                 icon: "M2 5h12v8.5H2zM5.5 5V2.5h5V5M2 9h12",
@@ -108,7 +81,6 @@ const GROUPS: [(&str, &[Section]); 5] = [
             Section {
                 name: "policies",
                 label: "Policies",
-                purpose: "See managed policies",
                 actions: &[Action::ListPolicies],
                 pages: &[],
                 icon: "M8 1.8 13.5 4v4c0 3-2.3 5.2-5.5 6.3C4.8 13.2 2.5 11 2.5 8V4zM5.8 8l1.6 1.6 2.9-3",
@@ -119,9 +91,20 @@ const GROUPS: [(&str, &[Section]); 5] = [
         "Monitoring",
         &[
             Section {
+                name: "overview",
+                label: "Overview",
+                actions: &[
+                    Action::DescribeCluster,
+                    Action::DescribeAlarms,
+                    Action::ListSecrets,
+                    Action::DescribeBackups,
+                ],
+                pages: &["health"],
+                icon: "M1.5 8h3l2-5 3 10 2-5h3",
+            },
+            Section {
                 name: "alarms",
                 label: "Alarms",
-                purpose: "See alarms and their state",
                 actions: &[Action::DescribeAlarms],
                 pages: &["alarm", "new-alarm", "subscriptions"],
                 icon: "M2.5 11.5 4 9V6a4 4 0 0 1 8 0v3l1.5 2.5zM6.5 14h3",
@@ -129,7 +112,6 @@ const GROUPS: [(&str, &[Section]); 5] = [
             Section {
                 name: "audit",
                 label: "Audit trail",
-                purpose: "Find out who did what, and when",
                 actions: &[Action::LookupEvents],
                 pages: &["event"],
                 icon: "M3 2h10v12H3zM5.5 5h5M5.5 8h5M5.5 11h3",
@@ -137,7 +119,6 @@ const GROUPS: [(&str, &[Section]); 5] = [
             Section {
                 name: "usage",
                 label: "Usage",
-                purpose: "See API calls and their cost",
                 actions: &[Action::DescribeUsage],
                 pages: &[],
                 icon: "M2 14h12M4 11.5V8M8 11.5v-9M12 11.5v-6",
@@ -150,23 +131,13 @@ const GROUPS: [(&str, &[Section]); 5] = [
             Section {
                 name: "cluster",
                 label: "Cluster",
-                purpose: "See nodes, load and quotas",
                 actions: &[Action::DescribeCluster],
                 pages: &[],
                 icon: "M2 2.5h12V7H2zM2 9h12v4.5H2zM4.5 4.75h.5M4.5 11.25h.5",
             },
             Section {
-                name: "health",
-                label: "Health",
-                purpose: "Run the cluster's health checks",
-                actions: &[Action::DescribeCluster],
-                pages: &[],
-                icon: "M1.5 8h3l2-5 3 10 2-5h3",
-            },
-            Section {
                 name: "accounts",
                 label: "Accounts",
-                purpose: "See the accounts on this cluster",
                 actions: &[Action::ListAccounts],
                 pages: &[],
                 icon: "M3 14V2h7v12M10 6h3v8M1.5 14h13M5.5 5h2M5.5 8h2M5.5 11h2",
@@ -178,10 +149,8 @@ const GROUPS: [(&str, &[Section]); 5] = [
 /// An entry in the navigation.
 pub(crate) struct NavItem {
     pub(crate) label: &'static str,
-    pub(crate) purpose: &'static str,
     pub(crate) icon: &'static str,
-    /// `None` if the user cannot use the section.
-    pub(crate) url: Option<String>,
+    pub(crate) url: String,
     /// Whether the link leads to the MFA prompt first.
     pub(crate) needs_mfa: bool,
     pub(crate) is_current: bool,
@@ -197,28 +166,28 @@ pub(crate) fn mfa_url(next: &str) -> String {
 }
 
 impl Visit<'_> {
-    /// Returns the navigation's groups with their headings.
+    /// Returns the sections that the user can open, in groups with their headings.
     pub(crate) fn navigation(&self) -> Vec<(&'static str, Vec<NavItem>)> {
         let is_shown = |heading: &str| heading != ADMINISTRATION || self.visitor.account_name.is_none();
         let groups = GROUPS.into_iter().filter(|(heading, _)| is_shown(heading));
-        groups.map(|(heading, sections)| (heading, sections.iter().map(|one| self.nav_item(one)).collect())).collect()
+        let items = |sections: &[Section]| sections.iter().filter_map(|one| self.nav_item(one)).collect::<Vec<_>>();
+        groups.map(|(heading, sections)| (heading, items(sections))).filter(|(_, items)| !items.is_empty()).collect()
     }
 
-    fn nav_item(&self, section: &Section) -> NavItem {
+    fn nav_item(&self, section: &Section) -> Option<NavItem> {
         let permission = self.section_permission(section.name);
         let url = match permission {
-            Permission::Allowed => Some(self.section_url(section.name)),
-            Permission::NeedsMfa => self.can_use_mfa().then(|| mfa_url(&self.section_url(section.name))),
-            Permission::Denied => None,
+            Permission::Allowed => self.section_url(section.name),
+            Permission::NeedsMfa if self.can_use_mfa() => mfa_url(&self.section_url(section.name)),
+            Permission::NeedsMfa | Permission::Denied => return None,
         };
-        NavItem {
+        Some(NavItem {
             label: section.label,
-            purpose: section.purpose,
             icon: section.icon,
             url,
             needs_mfa: permission == Permission::NeedsMfa,
             is_current: self.current_section() == Some(section.name),
-        }
+        })
     }
 
     /// Returns whether the user can use a section, or the wizard (`store`).
@@ -229,7 +198,9 @@ impl Visit<'_> {
     fn section_permission(&self, name: &str) -> Permission {
         match sections().find(|section| section.name == name).map(|section| section.actions) {
             _ if name == "secrets" => self.permissions.check_accessible_search(),
-            Some([]) => Permission::Allowed,
+            _ if name == "access" => [Action::ListPolicies, Action::GetPolicyVersion, Action::ListEntitiesForPolicy]
+                .into_iter()
+                .fold(Permission::Allowed, |worst, action| worst.min(self.permissions.check(action, Resource::Any))),
             Some(actions) => self.best_permission(actions, Resource::Any),
             None if name == "store" => self.permissions.check(Action::CreateSecret, Resource::Any),
             None => Permission::Denied,
@@ -256,15 +227,21 @@ impl Visit<'_> {
         self.url_in(&self.region, section)
     }
 
-    /// Returns the URL of the user's first page: the secrets list if it would be complete, or else the home page.
+    /// Returns the URL of the user's first page: the secrets list or, if that is denied, the form that opens one by name.
     pub(crate) fn start_url(&self) -> String {
-        let may_list = self.permissions.check(Action::ListSecrets, Resource::Any) == Permission::Allowed;
+        let may_list = self.section_permission("secrets") == Permission::Allowed;
         self.section_url(if may_list { "secrets" } else { "home" })
     }
 
     /// Returns the URL of the list of secrets whose names start with `prefix`.
     pub(crate) fn prefix_url(&self, prefix: &str) -> String {
-        format!("{}?{}", self.section_url("secrets"), query([("prefix", prefix)]))
+        self.regional_url("secrets", &[("prefix", prefix)])
+    }
+
+    /// Returns the URL of a page that has the region in its path. Empty parameters are omitted.
+    pub(crate) fn regional_url(&self, page: &str, parameters: &[(&str, &str)]) -> String {
+        let query = query(parameters.iter().copied().filter(|(_, value)| !value.is_empty()));
+        format!("/{}/{page}?{query}", self.region).trim_end_matches('?').to_owned()
     }
 
     /// Returns the label of the section that this page belongs to.
@@ -277,7 +254,7 @@ impl Visit<'_> {
     /// user navigates to another page.
     pub(crate) fn url_in(&self, region: &Region, section: &str) -> String {
         let url = match section {
-            "secrets" | "keys" | "rotators" | "store" | "grant" => return format!("/{region}/{section}"),
+            "secrets" | "keys" | "rotators" | "store" | "access" => return format!("/{region}/{section}"),
             "groups" => "/people?kind=group".to_owned(),
             "roles" => "/people?kind=role".to_owned(),
             "policies" => "/people?kind=policy".to_owned(),
@@ -287,10 +264,10 @@ impl Visit<'_> {
         if self.regions().first() == Some(region) { url } else { format!("{url}{separator}region={region}") }
     }
 
-    /// Returns the URL of the current section in another region, or of the home page if the user cannot open it.
+    /// Returns the URL of the current section in another region, or of the start page if the user cannot open it.
     pub(crate) fn list_in(&self, region: &Region) -> String {
         let section = self.current_section().filter(|name| self.section_permission(name) == Permission::Allowed);
-        self.url_in(region, section.unwrap_or("home"))
+        section.map_or_else(|| format!("/{region}/"), |section| self.url_in(region, section))
     }
 
     pub(crate) fn regions(&self) -> Vec<Region> {

@@ -97,25 +97,34 @@ impl Visit<'_> {
         self.call_if(input, |_| Ok(())).await
     }
 
+    /// Like [`Self::call`], in another region.
+    pub(crate) async fn call_in<I: RequestInput>(&self, region: Region, input: I) -> Result<Doc, ApiError> {
+        Box::pin(self.send(region, request_for(input)?, I::OPERATION)).await
+    }
+
     /// Like [`Self::call`], for a write on which `set_precondition` sets a condition.
     pub(crate) async fn call_if<I: RequestInput>(
         &self,
         input: I,
         set_precondition: impl FnOnce(&mut Request) -> Result<(), ApiError>,
     ) -> Result<Doc, ApiError> {
-        let mut request = Request::new(&OPERATIONS[I::OPERATION]);
-        *(request.input() as &mut dyn Any).downcast_mut().ok_or(ErrorCode::InternalService)? = input;
+        let mut request = request_for(input)?;
         set_precondition(&mut request)?;
-        let attempt = Attempt::of(&OPERATIONS[I::OPERATION], &mut request);
-        Box::pin(self.send(request, attempt)).await
+        Box::pin(self.send(self.region.clone(), request, I::OPERATION)).await
     }
 
-    async fn send(&self, request: Request, attempt: Attempt) -> Result<Doc, ApiError> {
-        let response = self.service.call(&self.caller(), request).await;
+    async fn send(&self, region: Region, mut request: Request, operation: usize) -> Result<Doc, ApiError> {
+        let attempt = Attempt::of(&OPERATIONS[operation], &mut request);
+        let response = self.service.call(&caller(self.head, region), request).await;
         if response.as_ref().is_err_and(|error| error.code == ErrorCode::AccessDenied) {
             attempt.denied(self);
         }
         Ok(Doc::from_output(response.map_err(validation::reword)?.output.as_ref()))
+    }
+
+    /// Lists the key names of a secret's value. This is audited, but does not count as a read.
+    pub(crate) async fn secret_fields(&self, secret: &str, version: Option<String>) -> Result<Doc, ApiError> {
+        Ok(Doc::from_output(Box::pin(self.service.secret_fields(&self.caller(), secret, version)).await?.as_ref()))
     }
 
     pub(crate) fn caller(&self) -> Caller {
@@ -136,9 +145,9 @@ impl Visit<'_> {
         self.form.get("do")
     }
 
-    /// Returns the `name` query parameter, which identifies the page's resource.
+    /// Returns the `name` query parameter, which identifies the page's resource. The import form chooses its own.
     pub(crate) fn name(&self) -> &str {
-        self.query.get("name")
+        if self.is_post() && self.page() == "import" { self.form.get("name").trim() } else { self.query.get("name") }
     }
 
     /// Redirects to the same page with a flash message.
@@ -150,6 +159,12 @@ impl Visit<'_> {
     pub(crate) fn secret_url(&self, name: &str) -> String {
         format!("/{}/secret?{}", self.region, query([("name", name)]))
     }
+}
+
+fn request_for<I: RequestInput>(input: I) -> Result<Request, ApiError> {
+    let mut request = Request::new(&OPERATIONS[I::OPERATION]);
+    *(request.input() as &mut dyn Any).downcast_mut().ok_or(ErrorCode::InternalService)? = input;
+    Ok(request)
 }
 
 /// Redirects to `url` with a flash message.

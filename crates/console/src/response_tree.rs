@@ -20,10 +20,14 @@ pub(crate) enum Doc {
     Number(f64),
     Timestamp(Timestamp),
     List(Vec<Self>),
+    /// Has every declared field, even an absent one.
     Object(Vec<(String, Self)>),
+    Map(Vec<(String, Self)>),
     /// An error message, such as an access denial, shown in place of one section of a page.
     Failed(String),
 }
+
+static ABSENT: Doc = Doc::Absent;
 
 struct FieldWriter(Vec<(String, Doc)>);
 
@@ -65,7 +69,7 @@ impl Doc {
             Value::Map(pairs) => {
                 let mut members = Vec::new();
                 pairs.each(&mut |name, value| members.push((name.to_owned(), Self::from_value(value))));
-                Self::Object(members)
+                Self::Map(members)
             }
         }
     }
@@ -73,6 +77,16 @@ impl Doc {
     /// Returns the field `name`. Templates use this instead of indexing, which would borrow the whole expression.
     pub(crate) fn at(&self, name: &str) -> &Self {
         &self[name]
+    }
+
+    /// Like [`Self::at`], for code that handles several types of response, of which only some declare the field.
+    pub(crate) fn if_declared(&self, name: &str) -> &Self {
+        self.field(name).unwrap_or(&ABSENT)
+    }
+
+    fn field(&self, name: &str) -> Option<&Self> {
+        let (Self::Object(fields) | Self::Map(fields)) = self else { return None };
+        fields.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, field)| field)
     }
 
     /// Returns whether there is anything to show. Absent values, errors, `false`, empty strings and empty lists do not
@@ -164,11 +178,11 @@ pub(crate) fn last_segment(arn: &str) -> &str {
 impl Index<&str> for Doc {
     type Output = Self;
 
-    /// Looks up a field case-insensitively. A missing field yields an absent value.
+    /// Looks up a field case-insensitively. An undeclared field panics in debug builds, so that a typo fails the tests.
     fn index(&self, name: &str) -> &Self {
-        static ABSENT: Doc = Doc::Absent;
-        let Self::Object(members) = self else { return &ABSENT };
-        members.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)).map_or(&ABSENT, |(_, member)| member)
+        let field = self.field(name);
+        debug_assert!(field.is_some() || !matches!(self, Self::Object(_)), "the response has no field {name}");
+        field.unwrap_or(&ABSENT)
     }
 }
 
@@ -181,7 +195,16 @@ impl fmt::Display for Doc {
             Self::Number(number) => write!(f, "{number:.1}"),
             Self::Timestamp(moment) => f.write_str(&format_timestamp(*moment, "%Y-%m-%d %H:%M UTC")),
             Self::List(entries) => f.write_str(&entries.iter().map(Self::to_string).collect::<Vec<_>>().join(", ")),
-            Self::Absent | Self::Bytes(_) | Self::Object(_) | Self::Failed(_) => Ok(()),
+            Self::Absent | Self::Bytes(_) | Self::Object(_) | Self::Map(_) | Self::Failed(_) => Ok(()),
         }
+    }
+}
+
+#[cfg(all(test, debug_assertions))]
+mod tests {
+    #[test]
+    #[should_panic = "the response has no field Nmae"]
+    fn mistyped_field_fails() {
+        super::Doc::from_output(&()).at("Nmae");
     }
 }

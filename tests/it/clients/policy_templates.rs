@@ -25,8 +25,6 @@ fn every_template_does_what_its_title_says() {
             write(&cluster, "secret create my-app/db", r#"{"PASSWORD": "x"}"#);
             let template = serde_json::from_str::<Value>(&example.text).unwrap().to_string();
             let task = match example.title {
-                "Read the secrets under a prefix" => read_prefix,
-                "Manage the secrets under a prefix" => manage_prefix,
                 "Use KMS keys through Secrets Manager" => use_keys,
                 "Require MFA, and let users enrol a device" => require_mfa,
                 "Principals in this account whose policies allow it" => trust_account,
@@ -43,8 +41,13 @@ fn every_template_does_what_its_title_says() {
     }
 }
 
-fn read_prefix(cluster: &Cluster, template: &str) {
-    let ann = Actor::user(cluster, "ann", &[template]);
+#[ignore = "needs `cargo xtask test`"]
+#[test]
+fn folder_grant_needs_no_template() {
+    let cluster = &Cluster::start(1).unwrap();
+    write(cluster, "secret create my-app/db", r#"{"PASSWORD": "x"}"#);
+    let ann = Actor::user(cluster, "ann", &[]);
+    write(cluster, "access grant my-app/ --to ann", "");
     ann.can(&[READ, "secret describe my-app/db", "run --secret my-app/db -- true", "run --path my-app/ -- true"]);
     ann.cannot(&["secret get other", "secret put my-app/db", "secret list other"]);
 
@@ -57,13 +60,6 @@ fn read_prefix(cluster: &Cluster, template: &str) {
     assert_eq!(hidden.success().unwrap(), "");
     let listed = ann.command("secret list --accessible -o json").run().unwrap().json().unwrap();
     assert_eq!(listed, conclave(cluster, "secret list my-app/ -o json").run().unwrap().json().unwrap());
-}
-
-fn manage_prefix(cluster: &Cluster, template: &str) {
-    let ann = Actor::user(cluster, "ann", &[template]);
-    ann.can(&["secret create my-app/new", "secret put my-app/new", "secret list", "secret random-password"]);
-    ann.can(&["export my-app/", "run --path my-app/ -- true", "secret delete my-app/new", "secret restore my-app/new"]);
-    ann.cannot(&["secret create other"]);
 }
 
 fn use_keys(cluster: &Cluster, template: &str) {

@@ -249,7 +249,10 @@
       current = step;
       for (const [index, section] of steps.entries()) section.hidden = index !== step;
       for (const [index, item] of elements(".steps li").entries()) item.ariaCurrent = index === step ? "step" : null;
-      [byId("previous").hidden, byId("next").hidden, byId("store").hidden] = [step === 0, step === last, step !== last];
+      byId("previous").hidden = step === 0;
+      byId("store").hidden = step === 0;
+      byId("next").hidden = step === last;
+      byId("next").classList.toggle("primary", step === 0);
       refresh();
       // The review focuses its heading, so that pressing Enter once too often does not store the secret.
       const first = step === last ? undefined : fields(steps[step]).find((field) => field.matches(":checked, :not([type=radio])"));
@@ -291,7 +294,13 @@
     window.addEventListener("popstate", (event) => form.isConnected && show(reachable(event.state?.step ?? 0)));
     form.addEventListener("input", refresh);
     form.addEventListener("preview", refresh);
-    form.addEventListener("submit", (event) => current !== last && event.preventDefault());
+    form.addEventListener("submit", (event) => {
+      if (current === last || (current > 0 && reachable(last) === last)) return;
+      event.preventDefault();
+      go(last);
+    });
+    // "Store" appears where "Next" was, so the second click of a double click must not press it.
+    byId("store").addEventListener("click", (event) => event.detail > 1 && event.preventDefault());
     form.addEventListener("rejected", (event) => go(rejectedStep(/** @type {CustomEvent} */ (event).detail.page)));
     form.addEventListener("keydown", (event) => {
       if (event.key !== "Enter" || event.isComposing || !(event.target instanceof HTMLInputElement)) return;

@@ -161,12 +161,16 @@ pub(super) fn error_page(visit: &Visit<'_>, error: &ApiError) -> Response {
     render_page(status, &ErrorPage { visit, title, message: &cause.message, exits, is_secret })
 }
 
-/// Returns the pages to continue with. The home page makes no calls, so it always works.
+/// Returns the pages to continue with.
 fn exits(visit: &Visit<'_>, status: StatusCode) -> Vec<(&'static str, String)> {
+    let mut exits = Vec::new();
     // The cluster page works without a quorum.
-    let (label, section) =
-        if status.is_server_error() { ("Check the cluster", "cluster") } else { ("Back to secrets", "secrets") };
-    let other = (visit.page() != section && visit.can_open(section)).then_some((label, section));
-    let exits = other.into_iter().chain([("Go to Home", "home")]);
-    exits.map(|(label, section)| (label, visit.section_url(section))).collect()
+    if status.is_server_error() && visit.page() != "cluster" && visit.can_open("cluster") {
+        exits.push(("Check the cluster", visit.section_url("cluster")));
+    }
+    exits.push(match visit.page() {
+        "secrets" => ("Open a secret by name", visit.section_url("home")),
+        _ => ("Back to secrets", visit.start_url()),
+    });
+    exits
 }

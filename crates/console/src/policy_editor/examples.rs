@@ -5,23 +5,6 @@ type Source = (&'static str, &'static [&'static str]);
 
 const IDENTITY: &[Source] = &[
     (
-        "Read the secrets under a prefix",
-        &[r#""Effect": "Allow",
-"Action": ["secretsmanager:GetSecretValue", "secretsmanager:DescribeSecret"],
-"Resource": "arn:aws:secretsmanager:REGION:ACCOUNT:secret:my-app/*""#],
-    ),
-    (
-        "Manage the secrets under a prefix",
-        &[
-            r#""Effect": "Allow",
-"Action": "secretsmanager:*",
-"Resource": "arn:aws:secretsmanager:REGION:ACCOUNT:secret:my-app/*""#,
-            r#""Effect": "Allow",
-"Action": ["secretsmanager:ListSecrets", "secretsmanager:GetRandomPassword"],
-"Resource": "*""#,
-        ],
-    ),
-    (
         "Use KMS keys through Secrets Manager",
         &[r#""Effect": "Allow",
 "Action": ["kms:Decrypt", "kms:GenerateDataKey"],

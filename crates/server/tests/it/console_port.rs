@@ -127,7 +127,7 @@ impl Case {
             (format!("{}?{}", self.route, self.query), self.form.split('&').map(expand).collect::<Vec<_>>());
         let (name, before) = (format!("{}, as {user}", self.name), turns());
         let (status, page) = meter.measure(&name, browser.send(&line, &form.join("&"))).await;
-        if self.form.contains("do=password") {
+        if self.form.contains("do=password") || self.route == "POST /add-person" {
             meter.allow_password_hash();
         }
         let is_unknown =

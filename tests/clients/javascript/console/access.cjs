@@ -69,15 +69,15 @@ async function whoCanRead(page) {
 }
 
 async function passwords(root) {
-  await root.goto("/us-east-1/grant?name=prod/db");
-  await root.getByLabel("User, group or role name").fill("anna");
-  await root.send("Review");
+  await root.goto("/add-service");
+  await root.textbox("Name").fill("anna");
+  await root.send("Add service");
+  const [, id, key] = /ID=(\S+)\s+AWS_SECRET_ACCESS_KEY=(\S+)/.exec(await root.getByText("AWS_ACCESS_KEY_ID").textContent());
+  await root.send("Grant access to anna", "link");
+  await root.textbox("Folders or secrets").fill("prod/db");
   await root.send("Grant access");
-  const [, id, key] = /ID=(\S+)\s+export AWS_SECRET_ACCESS_KEY=(\S+)/.exec(await root.getByText("AWS_ACCESS_KEY_ID").textContent());
   const read = `boto3.client("secretsmanager", aws_access_key_id="${id}", aws_secret_access_key="${key}").get_secret_value(SecretId="prod/db")`;
   assert.equal(python(`print(${read}["SecretString"])`), CANARY);
-  await root.sees('SecretId="prod/db"');
-  await root.send("Done", "link");
   await root.send("Password and MFA", "link");
   await root.getByLabel("New password").fill(`${CANARY}-first`);
   await root.send("Set password");
@@ -99,7 +99,7 @@ async function passwords(root) {
   await page.sees(CANARY);
   assert.match(await page.button("Edit").getAttribute("title"), /anna is not authorized to perform: secretsmanager:PutSecretValue/);
   await page.goto("/us-east-1/secrets");
-  await page.sees("only the secrets that you may describe");
+  await page.sees("only the secrets that you have access to");
   assert.equal((await page.goto("/cluster")).status(), 403);
   python(`iam.put_user_policy(UserName="anna", PolicyName="self", PolicyDocument=json.dumps({"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "iam:GetUser", "Resource": "*"}]}))`);
   await page.goto("/person?kind=user&name=anna");

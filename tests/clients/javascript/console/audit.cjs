@@ -24,6 +24,8 @@ print(json.dumps({"count": len(rows) - 1, "widths": list({len(row) for row in ro
 async function presets(page) {
   await page.send("Audit trail", "link");
   await shots(page, "audit");
+  const activity = await column(page, EVENT);
+  assert(activity.includes("GetSecretValue") && !activity.some((name) => name.startsWith("Search")), activity.join());
   await page.send("Reads", "link");
   assert.deepEqual(await column(page, EVENT), ["GetSecretValue"]);
   assert.deepEqual(await column(page, USER), ["anna", "root"]);

@@ -70,6 +70,14 @@ for user, text in json.loads(${JSON.stringify(JSON.stringify(users.map((user, in
   }
   // The script inserts revealed values into the page.
   await secrets.createSecret({ Name: "all", SecretString: JSON.stringify(Object.fromEntries(TEXTS.map((text) => [text, text]))) });
+  await secrets.createSecret({ Name: "dev/all", SecretString: JSON.stringify(Object.fromEntries(TEXTS.map((text) => [text, ""]))) });
+  await secrets.createSecret({ Name: "prod/all", SecretString: '{"a":""}' });
+  assert.equal((await parse("/us-east-1/compare")).cells.filter((cell) => cell.startsWith("Missing")).length, TEXTS.length + 1);
+  const hostile = TEXTS.filter((text) => text.includes("<img")).join("");
+  const fields = `${new URLSearchParams(["name", "path", "to", "text", "identity", "who"].map((name) => [name, hostile]))}`;
+  for (const path of ["compare", "access", "grant", "import"]) {
+    for (const form of [undefined, fields]) await parse(`/us-east-1/${path}?${fields}`, form);
+  }
   await visit(secretUrl("all"));
   await page.button("Show").click();
   await page.link("Hide").waitFor();

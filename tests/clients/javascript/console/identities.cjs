@@ -71,7 +71,7 @@ async function createRoles(page) {
   await choose(page, "read-app");
   await page.button("Create role").click();
   await page.sees("Enter the group or subject to trust.");
-  await page.textbox("Group or subject").fill("platform");
+  await page.textbox("Group or subject").fill("plat*");
   await shots(page, "iam-create-role");
   await page.send("Create role");
   const decide = (group) => {
@@ -98,6 +98,7 @@ async function searchAndPaging(page) {
   await page.sees("1–5 of 5");
   await page.goto("/people?kind=policy&q=read");
   assert.match(await row(page, "read-app").innerText(), /Customer managed\s+Permissions policy \(2\)/);
+  assert.match(await row(page, "ReadOnlyAccess").innerText(), /but not to secret values/);
   await axe(page);
   await page.send("read-app", "link");
   await page.send("Delete policy");

@@ -34,16 +34,14 @@ async function fill() {
 async function filtersCombine(page) {
   await page.goto(LIST);
   await shots(page, "list");
-  const rowsInView = await page.locator("tbody tr").evaluateAll((rows) => rows.filter((row) => row.getBoundingClientRect().bottom <= 800).length);
-  assert(rowsInView >= 14, `${rowsInView} rows fit 800 pixels`);
-  await page.getByText("More folders").click();
-  await page.link("tenants/").waitFor();
+  assert.deepEqual((await cells(page)).map(([, name]) => name), ["ci/", "dev/", "edge/", "legacy/", "mail/", "prod/", "tenants/"]);
 
   await page.send("dev/", "link");
   assert.deepEqual((await cells(page))[0], ["Folder", "checkout/", "2 secrets"]);
+  assert.deepEqual(await listed(page), []);
+  await page.getByRole("combobox", { name: "Sort by" }).selectOption("Last read");
   await page.send("team=checkout", "link");
   assert.deepEqual(await listed(page), ["dev/checkout/db", "dev/checkout/smtp"]);
-  assert.equal(await page.link("payments/").count(), 0, "a folder without matches is hidden");
   await page.send("tier=data", "link");
   assert.deepEqual(await listed(page), ["dev/checkout/db"]);
 
@@ -57,11 +55,8 @@ async function filtersCombine(page) {
   await page.send("Remove filter Text: login", "link");
   await page.send("Remove filter Tag: team=checkout", "link");
   assert.deepEqual(await listed(page), ["dev/checkout/db", "dev/payments/db"]);
-  await page.send("payments/", "link");
-  await page.send("dev", "link");
-  assert.deepEqual(await listed(page), ["dev/checkout/db", "dev/payments/db"]);
   await page.send("All secrets", "link");
-  assert.deepEqual(await listed(page), ["dev/checkout/db", "dev/payments/db", "prod/checkout/db", "prod/payments/db"]);
+  assert.deepEqual(await listed(page), ["prod/checkout/db", "dev/checkout/db", "dev/payments/db", "prod/payments/db"]);
 
   const { ARN } = await describe("prod/checkout/smtp");
   for (const [q, names] of [["team=payments", ["dev/payments/db", "prod/payments/db"]], [ARN, ["prod/checkout/smtp"]]]) {
@@ -70,12 +65,14 @@ async function filtersCombine(page) {
   }
   assert.equal((await page.goto(`${LIST}?prefix=dev/&state=unknown`)).status(), 400);
   await page.send("Remove filter Status: unknown", "link");
-  await page.send("Store in this folder", "link");
+  await page.send("Store a new secret", "link");
   assert.equal(await page.getByLabel("Secret name").inputValue(), "dev/");
 }
 
 async function paging(page) {
   await page.goto(`${LIST}?prefix=tenants/`);
+  const rowsInView = await page.locator("tbody tr").evaluateAll((rows) => rows.filter((row) => row.getBoundingClientRect().bottom <= 800).length);
+  assert(rowsInView >= 14, `${rowsInView} rows fit 800 pixels`);
   const steps = [[null, "1–50", "000"], ["Next", "51–100", "050"], ["Next", "101–110", "100"], ["Previous", "51–100", "050"], ["Previous", "1–50", "000"]];
   for (const [link, range, first] of steps) {
     if (link) await page.send(`${link} page`, "link");
@@ -88,7 +85,7 @@ async function paging(page) {
 async function deleteAndUndo(page) {
   const names = ["prod/checkout/db", "prod/checkout/smtp", "prod/payments/db"];
   await secrets.deleteSecret({ SecretId: names[2] });
-  await page.goto(`${LIST}?prefix=prod/`);
+  await page.goto(`${LIST}?prefix=prod/&sort=name`);
   await page.button("Select all").click();
   await page.sees("Selected secrets: 3");
   await shots(page, "list-selected");
@@ -132,7 +129,7 @@ async function tagAndUndoWithoutScript() {
     await page.textbox("Tag value").fill(value);
     await page.send(button);
   };
-  await page.goto(`${LIST}?prefix=dev/`);
+  await page.goto(`${LIST}?prefix=dev/checkout/`);
   await submit("Add tag", "", "typed");
   await page.sees("Enter a tag key.");
   assert(await page.checkbox(names[1]).isChecked());

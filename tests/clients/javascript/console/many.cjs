@@ -12,7 +12,7 @@ run(async () => {
   await page.sees(`${count.toLocaleString("en")} secrets`);
   await screenshot(page, `many-${count}`);
   const measurements = { secrets: count, bytes: 0 };
-  for (const [name, url] of Object.entries({ first_page_p95_ms: "/us-east-1/secrets", rare_word_p95_ms: "/us-east-1/secrets?q=zebra" })) {
+  for (const [name, url] of Object.entries({ first_page_p95_ms: "/us-east-1/secrets?sort=name", rare_word_p95_ms: "/us-east-1/secrets?q=zebra" })) {
     const times = [];
     for (let round = 0; round < ROUNDS; round += 1) {
       await page.goto(url);
@@ -30,16 +30,17 @@ run(async () => {
   await page.waitForURL(/q=ZEBRA/);
   assert.equal(await page.getByRole("checkbox").count(), 1);
 
-  await page.goto("/us-east-1/secrets");
-  const names = await page.evaluate(async () => {
+  const namesFrom = (start) => page.evaluate(async (next) => {
     const names = [];
-    for (let next = location.href; next; ) {
+    while (next) {
       const list = new DOMParser().parseFromString(await (await fetch(next)).text(), "text/html");
-      names.push(...[...list.querySelectorAll("[type=checkbox]")].map((box) => box.ariaLabel));
+      names.push(...[...list.querySelectorAll("td:nth-child(2)")].map((cell) => cell.textContent));
       next = [...list.links].find((link) => link.text === "Next page")?.getAttribute("href");
     }
-    return names;
-  });
-  assert.deepEqual([names.length, new Set(names).size], [count, count]);
+    return [names.length, new Set(names).size];
+  }, start);
+  assert.deepEqual(await namesFrom("?q=db"), [count, count]);
+  const folders = Math.ceil(count / 12);
+  assert.deepEqual(await namesFrom("?prefix=team-0/"), [folders, folders]);
   return measurements;
 });

@@ -30,7 +30,7 @@ async function cards(page, backups) {
   const urls = await page.getByRole("region").getByRole("link").evaluateAll((all) => all.map((link) => link.href));
   for (const url of urls) assert.equal((await page.goto(url.split("#")[0])).status(), 200, url);
   await page.goto("/health");
-  await page.getByRole("link", { name: "rotation", exact: true }).first().click();
+  await card(page, "Cluster health").locator("[href$='#check-rotation']").first().click();
   await page.locator("tr:target > :last-child a").click();
   await page.locator("h2:target", { hasText: "Fix a failed rotation" }).waitFor();
   assert.equal(await page.locator("header").evaluate((header) => getComputedStyle(header).position), "sticky");

@@ -71,7 +71,7 @@ async function secretPages(page, at) {
   await page.goto(secretUrl("stage/payments/db", "rotation"));
   await reloadWhen(page, "Failed attempts", 90);
   await shots(page, "secret-rotation");
-  await at("/us-east-1/secrets", "secrets");
+  await at("/us-east-1/secrets?sort=name", "secrets");
   await page.goto(secretUrl("stage/payments/db"));
   await page.sees("The last rotation or connection test failed.");
   await page.button("Show").click();
@@ -99,9 +99,9 @@ async function secretPages(page, at) {
 
 async function grant(page, at) {
   await at("/us-east-1/grant?name=prod/payments/db", "grant");
-  await page.getByLabel("User, group or role name").fill("billing");
-  await page.send("Review");
-  await page.send("Grant access");
+  await page.goto("/add-service");
+  await page.textbox("Name").fill("billing");
+  await page.send("Add service");
   await page.sees("AWS_ACCESS_KEY_ID=AKIA");
   await shots(page, "new-key");
 }
@@ -122,5 +122,4 @@ run(async () => {
   await page.goto("/cluster");
   await reloadWhen(page, "<figure", 90);
   await shots(page, "cluster");
-  await at("/health", "health");
 });

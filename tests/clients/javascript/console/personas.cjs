@@ -3,7 +3,8 @@
 
 const { execFileSync } = require("node:child_process");
 const { crawl } = require("./crawler.cjs");
-const { CANARY, PASSWORD, allow, assert, conclave, createUsers, open, python, run, screenshot, secretUrl, secrets, shots, signIn, signedIn, signedInAs, totp, valueOf: storedValue } = require("./kit.cjs");
+const { teamWorkflow } = require("./team.cjs");
+const { CANARY, PASSWORD, allow, assert, conclave, createUsers, open, python, run, screenshot, secretUrl, secrets, shots, signIn, signedIn, signedInAs, totp } = require("./kit.cjs");
 
 const SECRET = "prod/checkout/db";
 const PREFIX = "arn:aws:secretsmanager:*:*:secret:prod/checkout/*";
@@ -70,33 +71,25 @@ async function readsValue(page) {
 
 async function root() {
   const page = await signedIn();
-  await page.send("Home", "link");
-  await shots(page, "home-root");
-  await page.send("Store a new secret", "link");
-  await page.textbox("Key").fill("token");
-  await page.textbox("Value").fill(CANARY);
-  await page.button("Next").click();
-  await page.textbox("Secret name").fill("prod/checkout/api");
-  for (let step = 2; step < 4; step += 1) await page.button("Next").click();
-  await page.send("Store");
-  assert.deepEqual(JSON.parse(await storedValue("prod/checkout/api")), { token: CANARY });
+  await teamWorkflow(page, explore);
   const { visited, commands } = await explore(page, "root");
   // The CLI must accept the command in each page's footer.
   assert(commands.length > 15, commands.join("\n"));
   for (const command of commands) execFileSync("sh", ["-c", `conclave() { "$CONCLAVE_BIN" "$@"; }; ${command.replace(" < FILE", "").replace(/ -- |$/, " --help$&")}`]);
-  for (const path of ["/overview", "/alarm", "/person", "/us-east-1/key", "/us-east-1/secret", "/accounts"]) {
+  for (const path of ["/overview", "/alarm", "/person", "/us-east-1/key", "/us-east-1/secret", "/us-east-1/compare", "/us-east-1/access", "/accounts"]) {
     assert(visited.some((url) => url.split("?")[0] === path), path);
   }
 }
 
 async function developer(user, name) {
   const page = await signedInAs(user);
-  await page.heading("Home").waitFor();
-  assert.deepEqual(await sections(page), ["Home", "Secrets"]);
-  await page.getByRole("region", { name: "Your secrets in us-east-1" }).getByText("prod/checkout/*").waitFor();
-  assert.equal(await page.link("prod/checkout/*").count(), user === "developer" ? 1 : 0);
-  if (user === "developer") await shots(page, "home-developer");
-  await openByName(page, name);
+  assert.deepEqual(await sections(page), ["Secrets"]);
+  if (user === "developer") {
+    for (const part of name.split(/(?<=\/)/)) await page.send(part, "link");
+  } else {
+    await page.sees("Your policies allow prod/checkout/*.");
+    await openByName(page, name);
+  }
   await readsValue(page);
   await explore(page, user, ["/", page.url()]);
   return page;
@@ -105,22 +98,20 @@ async function developer(user, name) {
 /** Without ListSecrets, every way to the list shows the developer's own secret, and no trace of the others. */
 async function findsOwnSecrets(page) {
   const onlyOwn = async () => {
-    await page.link(SECRET).waitFor();
     assert.equal(await page.locator("#count").textContent(), "1 secret");
     assert.doesNotMatch(await page.content(), /billing|legacy/);
   };
-  await page.send("Home", "link");
-  await page.send("prod/checkout/*", "link");
+  await page.send("checkout", "link");
   await onlyOwn();
   await shots(page, "secrets-developer");
-  await page.send("Home", "link");
+  await page.goto("/home");
   await openByName(page, "prod/");
   await onlyOwn();
 
-  await page.send("Home", "link");
+  await page.goto("/home");
   await page.setViewportSize({ width: 390, height: 800 });
   assert.equal(await section(page).count(), 0);
-  await page.button("Menu Home").click();
+  await page.button("Menu Secrets").click();
   await screenshot(page, "menu-narrow");
   await page.send("Secrets", "link");
   await page.button("Menu Secrets").waitFor();
@@ -130,7 +121,7 @@ async function findsOwnSecrets(page) {
 
 /** An error page offers only pages that work, and never itself. */
 async function errorPages(page) {
-  await page.send("Home", "link");
+  await page.goto("/home");
   await openByName(page, "prod/billing/db");
   await page.heading("Access denied").waitFor();
   await page.sees("not authorized to perform: secretsmanager:GetSecretValue");
@@ -141,7 +132,7 @@ async function errorPages(page) {
   for (const url of ["/people", "/audit", "/cluster", "/nowhere"]) {
     assert([403, 404].includes((await page.goto(url)).status()), url);
     const links = await page.locator("a[href^='/']").evaluateAll((all) => all.map((link) => link.getAttribute("href")));
-    assert(links.includes("/home") && !links.includes(url), `${url}: ${links}`);
+    assert(links.includes("/us-east-1/secrets") && !links.includes(url), `${url}: ${links}`);
     assert.deepEqual((await crawl(page, links)).deadEnds, []);
   }
 }
@@ -159,7 +150,7 @@ async function auditor() {
 
 async function newcomer() {
   const [page, other] = [await signedInAs("newcomer"), await signedInAs("newcomer")];
-  await page.heading("Home").waitFor();
+  await page.heading("Your secrets").waitFor();
   assert((await sections(page)).includes("Secrets MFA"));
   await shots(page, "home-newcomer");
   await explore(page, "newcomer");
@@ -181,7 +172,7 @@ async function newcomer() {
   const step = currentStep();
   await enrol(step - 1, step);
   await page.heading("Secrets").waitFor();
-  await page.send("Home", "link");
+  await page.goto("/home");
   await openByName(page, SECRET);
   await readsValue(page);
   await explore(page, "newcomer with MFA");
@@ -209,8 +200,7 @@ async function stepUp({ page, other, seed, step }) {
   await stale.heading("Sign in").waitFor();
 
   // Removing the device revokes both sessions that used it.
-  await page.send("Home", "link");
-  await page.locator("main").getByRole("link", { name: "Security credentials" }).click();
+  await page.goto("/me");
   await page.send("Remove");
   await page.sees("console sessions that used it are signed out");
   await page.send("Remove device");
@@ -228,7 +218,7 @@ run(async () => {
   await auditor();
   await root();
   const enrolled = await newcomer();
-  faults.push(...denials(["developer", "reader", "auditor", "newcomer"]).map((denial) => `denied while following links: ${denial}`));
+  faults.push(...denials(["developer", "reader", "auditor", "newcomer", "maria"]).map((denial) => `denied while following links: ${denial}`));
   await stepUp(enrolled);
   await errorPages(page);
   assert.deepEqual(faults, []);

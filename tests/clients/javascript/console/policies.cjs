@@ -125,7 +125,7 @@ async function templatesAndFormatting(page) {
   await page.sees(/^Error$/);
   await page.getByText("Start from a template").click();
   await shots(page, "policy-templates");
-  await page.button("Use template: Read the secrets under a prefix").click();
+  await page.button("Use template: Use KMS keys through Secrets Manager").click();
   await page.sees("No errors or warnings.");
   await page.textbox("Policy name").fill("p");
   await page.button("Create policy").click();
@@ -133,7 +133,7 @@ async function templatesAndFormatting(page) {
   await page.textbox("Policy name").fill("reads");
   await page.send("Create policy");
   await page.send("reads", "link");
-  assert.match(await editorOf(page).inputValue(), /us-east-1:123456789012:secret:my-app\/\*/);
+  assert.match(await editorOf(page).inputValue(), /us-east-1:123456789012:key\/\*/);
 }
 
 async function worksWithoutScripts(page) {
@@ -171,18 +171,19 @@ old, new = (kms.create_key()["KeyMetadata"]["KeyId"] for _ in range(2))
 kms.create_alias(AliasName="alias/moved", TargetKeyId=old)
 boto3.client("secretsmanager").create_secret(Name="aliased", SecretString="${CANARY}", KmsKeyId="alias/moved")
 kms.update_alias(AliasName="alias/moved", TargetKeyId=new)`);
+  await page.goto("/add-service");
+  await page.textbox("Name").fill("my program");
+  await page.send("Add service");
+  await page.sees("The user name may contain only letters, digits and + = , . @ _ -");
+  await page.textbox("Name").fill("program");
+  await page.send("Add service");
+  const [, id, key] = /ID=(\S+)\s+AWS_SECRET_ACCESS_KEY=(\S+)/.exec(await page.getByText("AWS_ACCESS_KEY_ID").textContent());
+  await page.reload();
+  await page.sees("already exists");
   await page.goto(secretUrl("aliased", "access"));
   await page.send("Grant access", "link");
-  await page.getByLabel("User, group or role name").fill("my program");
-  await page.send("Review");
+  await page.combobox("Name").fill("user/program");
   await page.send("Grant access");
-  await page.sees("The user name may contain only letters, digits and + = , . @ _ -");
-  await page.getByLabel("User, group or role name").fill("program");
-  await page.send("Review");
-  await page.send("Grant access");
-  const [, id, key] = /ID=(\S+)\s+export AWS_SECRET_ACCESS_KEY=(\S+)/.exec(await page.getByText("AWS_ACCESS_KEY_ID").textContent());
-  await page.reload();
-  await page.sees(`The access key ${id} was created after this form was loaded`);
   const output = python(`
 print(boto3.client("secretsmanager", aws_access_key_id="${id}", aws_secret_access_key="${key}").get_secret_value(SecretId="aliased")["SecretString"])
 print(len(iam.list_access_keys(UserName="program")["AccessKeyMetadata"]))`);

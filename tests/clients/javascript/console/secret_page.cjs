@@ -26,6 +26,9 @@ async function viewing(page) {
   await page.locator('[data-name="line break"]').waitFor();
   await shots(page, "secret-value");
 
+  const [download] = await Promise.all([page.waitForEvent("download"), page.button("Download").click()]);
+  assert.equal(download.suggestedFilename(), "prod-db.json");
+
   assert(!(await page.link("cluster's CA certificate").isVisible()));
   await page.getByText("Sample code").click();
   assert.equal(await page.link("cluster's CA certificate").getAttribute("href"), "/ca.pem");
@@ -38,7 +41,7 @@ async function leastPrivilege() {
   const openAs = async (user) => {
     const page = await signedInAs(user);
     assert.equal((await page.goto(secretUrl("prod/db"))).status(), 200, user);
-    await page.getByTitle("Requires secretsmanager:ListSecretVersionIds").waitFor();
+    assert.equal(await page.getByText("Versions", { exact: true }).count(), 0);
     return page;
   };
   const reader = await openAs("reader");
@@ -114,15 +117,24 @@ async function uploading(page, Name) {
     await page.getByLabel("File (up to 64 KiB)").setInputFiles({ name: "file", mimeType: "text/plain", buffer });
   };
   await choose(Buffer.alloc(65_537));
-  await page.button("Upload").click();
+  await page.button("Review changes").click();
   await page.sees("the limit is 65536");
   const bytes = Buffer.from(Array.from({ length: 65_536 }, (_, index) => index % 256));
   await choose(bytes);
-  await page.send("Upload");
+  await page.send("Review changes");
+  await page.send("Save");
   assert(bytes.equals((await secrets.getSecretValue({ SecretId: Name })).SecretBinary));
   await choose(Buffer.from("\ufeffa\r\nb\n\0"));
-  await page.send("Upload");
+  await page.send("Review changes");
+  await page.send("Save");
   assert.equal(await read(Name), "\ufeffa\r\nb\n\0");
+
+  await secrets.putSecretValue({ SecretId: Name, SecretString: '{"KEPT":1,"A":"old"}' });
+  await choose(Buffer.from(`\ufeffA=${CANARY}\r\nB=2\r\n`));
+  await page.send("Review changes");
+  assert.equal(await read(Name), '{"KEPT":1,"A":"old"}');
+  await page.send("Save");
+  assert.deepEqual(JSON.parse(await read(Name)), { KEPT: 1, A: CANARY, B: "2" });
 }
 
 run(async () => {

@@ -59,7 +59,7 @@ async function roles(page) {
   await switchRole(page, "second");
   const switched = (await page.context().cookies()).sort((one, other) => one.name.localeCompare(other.name));
   await page.send("Switch back to ann");
-  await page.sees("Signed in as ann");
+  await page.locator("header").getByText("ann", { exact: true }).waitFor();
   assert.equal(await page.getByRole("button", { name: /^Switch back/ }).count(), 0);
   assert.deepEqual(await validities(switched), [false, true], "switching back revokes the role's session");
 

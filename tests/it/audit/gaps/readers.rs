@@ -31,7 +31,7 @@ impl Period {
 type Reader = fn(&Site, Period) -> Option<bool>;
 
 /// Each reader, with the file that implements it.
-pub(super) const READERS: [(&str, Reader); 11] = [
+pub(super) const READERS: [(&str, Reader); 12] = [
     ("cli/src/commands/audit/tail.rs", |site, period| Some(tail(site, period))),
     ("cli/src/commands/audit/lookup.rs", |site, period| {
         flag(site, &format!("audit lookup --user x --since {}", period.age()))
@@ -57,6 +57,11 @@ pub(super) const READERS: [(&str, Reader); 11] = [
     }),
     ("console/src/pages/operations/audit/export.rs", |site, period| {
         Some(!page(site, &format!("/audit?csv=1&from={}", period.age())).contains("INCOMPLETE"))
+    }),
+    ("console/src/pages/iam/exposure.rs", |site, period| {
+        let name = period.subject();
+        let form = format!("do=delete&confirm={name}");
+        Some(!send(site, &format!("/person?kind=user&name={name}"), Some(&form)).contains("list is incomplete"))
     }),
     ("console/src/pages/secret/readers.rs", |site, period| {
         Some(!page(site, &format!("/us-east-1/secret?name={}", period.subject())).contains("list is incomplete"))
@@ -111,6 +116,10 @@ fn health(site: &Site, period: Period) -> Option<bool> {
 }
 
 fn page(site: &Site, path: &str) -> String {
+    send(site, path, None)
+}
+
+fn send(site: &Site, path: &str, fields: Option<&str>) -> String {
     let env = site.cluster.env();
     let form =
         format!("do=key&id={}&secret={}", env["AWS_ACCESS_KEY_ID"], env["AWS_SECRET_ACCESS_KEY"].replace('+', "%2B"));
@@ -119,7 +128,10 @@ fn page(site: &Site, path: &str) -> String {
     let response = runtime.block_on(post_form(address, "/sign-in", "", &form));
     let cookie = response.split_once("set-cookie: ").unwrap().1.split(';').next().unwrap();
     let request = format!("GET {path} HTTP/1.1\r\nhost: {address}\r\ncookie: {cookie}\r\nconnection: close\r\n\r\n");
-    let page = runtime.block_on(exchange(address, &request));
+    let page = match fields {
+        Some(fields) => runtime.block_on(post_form(address, path, cookie, fields)),
+        None => runtime.block_on(exchange(address, &request)),
+    };
     assert!(page.starts_with("HTTP/1.1 200"), "{path}: {page}");
     page
 }

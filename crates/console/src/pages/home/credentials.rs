@@ -141,7 +141,7 @@ async fn create_key(visit: &Visit<'_>) -> Result<Response, ApiError> {
              its secret, delete it and create a new one.",
         ));
     }
-    show_new_key(visit, &call!(visit, CreateAccessKeyInput { user_name: user_name(visit)? })?, None, "/me")
+    show_new_key(visit, &call!(visit, CreateAccessKeyInput { user_name: user_name(visit)? })?, "/me")
 }
 
 async fn change_key(visit: &Visit<'_>) -> Result<Response, ApiError> {

@@ -62,6 +62,6 @@ async fn create(visit: &Visit<'_>) -> Result<Response, ApiError> {
         Err(error) if error.code == ErrorCode::ResourceExists => {
             Err(form_error("This form has already created an account, so no other account was created."))
         }
-        created => show_new_key(visit, &created?, None, "/accounts"),
+        created => show_new_key(visit, &created?, "/accounts"),
     }
 }

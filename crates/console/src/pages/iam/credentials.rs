@@ -128,7 +128,7 @@ async fn submit_key(visit: &Visit<'_>) -> Result<Response, ApiError> {
     match visit.action() {
         "new-key" => {
             let created = create_access_key(visit, name).await?;
-            return show_new_key(visit, &created, None, &tab_url(visit, Kind::User, "keys"));
+            return show_new_key(visit, &created, &tab_url(visit, Kind::User, "keys"));
         }
         "Inactive" | "delete-key" if !visit.is_confirmed() => return confirm_key(visit, key).await,
         "delete-key" => call!(visit, DeleteAccessKeyInput { user_name: name, access_key_id: key }),

@@ -4,8 +4,8 @@ use api::access::RemoveIdentityInput;
 use axum::response::Response;
 use types::ApiError;
 
-use super::credentials;
 use super::kind::Kind;
+use super::{credentials, exposure};
 use crate::confirmation::Confirmation;
 use crate::request::{Visit, call, redirect_to};
 use crate::response_tree::{Doc, last_segment};
@@ -19,7 +19,8 @@ pub(super) async fn submit(visit: &Visit<'_>, kind: Kind) -> Result<Response, Ap
         return confirm(visit, kind, name, preview["Items"].list()).await;
     }
     call!(visit, RemoveIdentityInput { identity_name: identity })?;
-    Ok(redirect_to(&kind.list_or_start_url(visit), "deleted"))
+    let next = kind.list_or_start_url(visit);
+    if kind == Kind::Group { Ok(redirect_to(&next, "deleted")) } else { exposure::show(visit, &preview, next).await }
 }
 
 async fn confirm(visit: &Visit<'_>, kind: Kind, name: &str, removed: &[Doc]) -> Result<Response, ApiError> {

@@ -64,8 +64,12 @@ impl Page<'_> {
         Kind::parse(self.tab.kind).and_then(|kind| kind.action("Create*")).is_some_and(|action| self.visit.can(action))
     }
 
-    fn can_grant(&self) -> bool {
-        super::grant_access::is_available(self.visit)
+    fn description<'r>(&self, row: &'r Doc) -> &'r str {
+        self.built_in_description(row).unwrap_or(row.if_declared("Description").text())
+    }
+
+    fn built_in_description(&self, row: &Doc) -> Option<&'static str> {
+        self.visit.permissions.built_in_description(row.if_declared("Arn").text())
     }
 
     fn link(&self, row: &Doc) -> Link {
@@ -120,7 +124,9 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     } else {
         let mut found = list_all(visit, tab).await?;
         let fields = ["GroupName", "RoleName", "PolicyName", "CertificateUri", "PrincipalArn"];
-        found.retain(|row| fields.iter().any(|field| row[*field].text().to_ascii_lowercase().contains(&text)));
+        found.retain(|row| {
+            fields.iter().any(|field| row.if_declared(field).text().to_ascii_lowercase().contains(&text))
+        });
         let total = found.len();
         (found.into_iter().skip(offset).take(PAGE_SIZE).collect(), total)
     };

@@ -9,7 +9,7 @@ use types::{ApiError, ErrorCode};
 
 use super::kind::{Kind, Link};
 use super::picker::{BUILT_IN_PREFIX, Picker};
-use super::{credentials, deletion, managed_policy, memberships, permissions};
+use super::{credentials, deletion, grants, managed_policy, memberships, permissions};
 use crate::request::{Visit, call, redirect_to, unknown_action};
 use crate::response_tree::Doc;
 
@@ -43,12 +43,20 @@ impl<'a> Identity<'a> {
         &self.response[self.kind.title()][field]
     }
 
+    pub(super) fn description(&self) -> &Doc {
+        self.response[self.kind.title()].if_declared("Description")
+    }
+
     pub(super) fn arn(&self) -> &str {
         self.at("Arn").text()
     }
 
     pub(super) fn name(&self) -> &str {
         self.at("Arn").last_part()
+    }
+
+    pub(super) fn qualified_name(&self) -> String {
+        format!("{}/{}", self.kind.name(), self.name())
     }
 
     /// Returns whether the user could perform an [action](Kind::action) on this identity.
@@ -154,6 +162,7 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
         (Kind::Policy, "version") => Box::pin(managed_policy::save(visit)).await,
         (Kind::Policy, "delete") => managed_policy::delete(visit).await,
         (Kind::Policy, _) => Err(unknown_action()),
+        (_, "revoke-grant") => grants::revoke(visit).await,
         (_, "delete") => Box::pin(deletion::submit(visit, kind)).await,
         (_, "attach" | "detach" | "add" | "put" | "drop" | "trust" | "boundary" | "no-boundary") => {
             Box::pin(permissions::submit(visit, kind)).await

@@ -101,6 +101,17 @@ pub(super) struct Link {
     pub(super) url: Option<String>,
 }
 
+impl Link {
+    /// Links to an identity such as `group/developers`. Any other principal is plain text.
+    pub(super) fn to_identity(visit: &Visit<'_>, identity: &str) -> Self {
+        let parts = identity.split_once('/').and_then(|(kind, name)| Some((Kind::parse(kind)?, name)));
+        Self {
+            text: identity.to_owned(),
+            url: parts.and_then(|(kind, name)| kind.link(visit, &kind.arn(visit, name)).url),
+        }
+    }
+}
+
 /// The template escapes both fields.
 impl HtmlSafe for Link {}
 

@@ -4,13 +4,17 @@ mod accounts;
 mod create;
 mod credentials;
 mod deletion;
-pub(super) mod grant_access;
+mod exposure;
+mod folder_access;
+mod grant_access;
+mod grants;
 mod identities;
 mod identity;
 mod kind;
 mod managed_policy;
 mod memberships;
 pub(crate) mod new_key;
+mod onboarding;
 mod permissions;
 mod picker;
 pub(super) mod secret_access;
@@ -30,6 +34,9 @@ use crate::response_tree::Doc;
 
 pub(super) const ROUTES: &[Route] = &[
     (Method::GET, "/{region}/grant", |visit| Box::pin(grant_access::show(visit))),
+    (Method::GET, "/{region}/access", |visit| Box::pin(folder_access::show(visit))),
+    (Method::GET, "/add-person", |visit| Box::pin(onboarding::show(visit))),
+    (Method::GET, "/add-service", |visit| Box::pin(onboarding::show(visit))),
     (Method::GET, "/people", |visit| match visit.query.has("create") || visit.is_post() {
         true => Box::pin(create::show(visit)),
         false => Box::pin(identities::show(visit)),
@@ -37,6 +44,9 @@ pub(super) const ROUTES: &[Route] = &[
     (Method::GET, "/person", |visit| Box::pin(identity::show(visit))),
     (Method::GET, "/accounts", |visit| Box::pin(accounts::show(visit))),
     (Method::POST, "/{region}/grant", |visit| Box::pin(grant_access::submit(visit))),
+    (Method::POST, "/{region}/access", |visit| Box::pin(grants::revoke(visit))),
+    (Method::POST, "/add-person", |visit| Box::pin(onboarding::submit(visit))),
+    (Method::POST, "/add-service", |visit| Box::pin(onboarding::submit(visit))),
     (Method::POST, "/people", |visit| Box::pin(create::submit(visit))),
     (Method::POST, "/person", |visit| Box::pin(identity::submit(visit))),
     (Method::POST, "/accounts", |visit| Box::pin(accounts::submit(visit))),

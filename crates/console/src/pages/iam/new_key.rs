@@ -20,8 +20,6 @@ struct Page<'a> {
     secret: &'a str,
     /// The ID of the new account, if this is its root user's key.
     account: &'a str,
-    /// The secret that the sample code reads.
-    sample: Option<&'a str>,
     back: &'a str,
 }
 
@@ -50,13 +48,9 @@ async fn reject_resubmission(visit: &Visit<'_>, user: &str) -> Result<(), ApiErr
 }
 
 /// Shows the access key from a CreateAccessKey or CreateAccount response.
-pub(crate) fn show_new_key(
-    visit: &Visit<'_>,
-    created: &Doc,
-    sample: Option<&str>,
-    back: &str,
-) -> Result<Response, ApiError> {
-    let id = if created["AccessKey"].is_present() { &created["AccessKey"] } else { created }["AccessKeyId"].text();
-    let (secret, account) = (created["SecretAccessKey"].text(), created["AccountId"].text());
-    visit.show(&Page { visit, id, secret, account, sample, back })
+pub(crate) fn show_new_key(visit: &Visit<'_>, created: &Doc, back: &str) -> Result<Response, ApiError> {
+    let id = if created.if_declared("AccessKey").is_present() { &created["AccessKey"] } else { created }["AccessKeyId"]
+        .text();
+    let (secret, account) = (created["SecretAccessKey"].text(), created.if_declared("AccountId").text());
+    visit.show(&Page { visit, id, secret, account, back })
 }

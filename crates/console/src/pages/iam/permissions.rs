@@ -1,13 +1,14 @@
 //! The policies of a user, group or role: attached, inline, trust policy and permissions boundary.
 
 use api::identity::{
-    DeleteRolePermissionsBoundaryInput, DeleteUserPermissionsBoundaryInput, PutRolePermissionsBoundaryInput,
-    PutUserPermissionsBoundaryInput, UpdateAssumeRolePolicyInput,
+    DeleteRolePermissionsBoundaryInput, DeleteUserPermissionsBoundaryInput, ListGroupsForUserInput,
+    PutRolePermissionsBoundaryInput, PutUserPermissionsBoundaryInput, UpdateAssumeRolePolicyInput,
 };
 use askama::Template;
 use axum::response::Response;
 use types::{ApiError, ErrorCode};
 
+use super::grants::Grants;
 use super::identity::{Identity, PickPage, saved};
 use super::kind::{Kind, Link, by_kind};
 use super::picker::{BUILT_IN_PREFIX, Picker, picked_policies};
@@ -25,6 +26,7 @@ const MAX_INLINE_POLICIES: i64 = 1_000;
 struct Page<'a> {
     visit: &'a Visit<'a>,
     identity: Identity<'a>,
+    granted: Grants,
     attached: Doc,
     inline: Doc,
 }
@@ -81,7 +83,27 @@ pub(super) async fn list_inline(visit: &Visit<'_>, identity: &Identity<'_>) -> R
 
 pub(super) async fn show(visit: &Visit<'_>, identity: Identity<'_>) -> Result<Response, ApiError> {
     let (attached, inline) = (list_attached(visit, &identity).await?, list_inline(visit, &identity).await?);
-    visit.show(&Page { visit, identity, attached, inline })
+    let granted = list_grants(visit, &identity).await?;
+    visit.show(&Page { visit, identity, granted, attached, inline })
+}
+
+/// Includes the grants of a user's groups.
+async fn list_grants(visit: &Visit<'_>, identity: &Identity<'_>) -> Result<Grants, ApiError> {
+    let groups = match identity.kind {
+        Kind::User => {
+            read_section(visit, Some(identity.arn()), input!(ListGroupsForUserInput { user_name: identity.name() }))
+                .await?
+        }
+        _ => Doc::Absent,
+    };
+    let mut holders: Vec<_> =
+        groups["Groups"].list().iter().map(|group| format!("group/{}", group["GroupName"])).collect();
+    holders.push(identity.qualified_name());
+    let mut grants = Grants::load(visit, |_, holder| holders.iter().any(|name| name == holder)).await?;
+    if let Some(reason) = groups.error() {
+        grants.gap.get_or_insert_with(|| format!("The grants of the user's groups are not shown. {reason}"));
+    }
+    Ok(grants)
 }
 
 pub(super) async fn show_picker(visit: &Visit<'_>, identity: Identity<'_>) -> Result<Response, ApiError> {

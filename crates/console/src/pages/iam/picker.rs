@@ -38,6 +38,7 @@ struct Choice {
     value: String,
     label: String,
     note: &'static str,
+    description: Option<&'static str>,
 }
 
 impl Picker {
@@ -54,6 +55,10 @@ impl Picker {
         picker.add(visit, Kind::User, true).await?;
         picker.add(visit, Kind::Role, true).await?;
         Ok(picker)
+    }
+
+    pub(super) fn values(&self) -> impl Iterator<Item = &str> {
+        self.choices.iter().map(|choice| choice.value.as_str())
     }
 
     /// Removes the choices whose value is the `field` of an entry in `present`.
@@ -101,7 +106,8 @@ impl Picker {
                 _ if by_arn => kind.name(),
                 _ => "",
             };
-            Choice { value: if by_arn { arn } else { name }.to_owned(), label: name.to_owned(), note }
+            let description = visit.permissions.built_in_description(arn);
+            Choice { value: if by_arn { arn } else { name }.to_owned(), label: name.to_owned(), note, description }
         }));
         Ok(())
     }

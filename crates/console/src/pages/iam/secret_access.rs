@@ -12,6 +12,7 @@ use service::Action;
 use types::ApiError;
 
 use super::denied;
+use super::grants::{self, Grants};
 use super::kind::{Kind, Link};
 use crate::confirmation::Confirmation;
 use crate::pages::secret::tabs::Head;
@@ -26,6 +27,7 @@ const ACTIONS: [&str; 6] =
 struct Page<'a> {
     visit: &'a Visit<'a>,
     head: Head,
+    granted: Grants,
     action: &'static str,
     allowed: Doc,
     stored: Doc,
@@ -47,10 +49,6 @@ impl Page<'_> {
     fn link(&self, principal: &Doc) -> Link {
         let other = || Link { text: principal["Name"].to_string(), url: None };
         Kind::parse(principal["Kind"].text()).map_or_else(other, |kind| kind.link(self.visit, principal["Arn"].text()))
-    }
-
-    fn can_grant(&self) -> bool {
-        super::grant_access::is_available(self.visit)
     }
 }
 
@@ -75,7 +73,8 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
         false => denied(Action::GetResourcePolicy),
     };
     let trial = if visit.action() == "check" { Some(validate_draft(visit, action, &allowed).await?) } else { None };
-    visit.show(&Page { visit, head, action, allowed, stored, trial })
+    let granted = Grants::on_path(visit, head.secret["Name"].text()).await?;
+    visit.show(&Page { visit, head, granted, action, allowed, stored, trial })
 }
 
 async fn validate_draft(visit: &Visit<'_>, action: &str, now: &Doc) -> Result<ValidationResult, ApiError> {
@@ -108,6 +107,7 @@ fn changes(now: &Doc, then: &Doc) -> Vec<(String, &'static str)> {
 pub(crate) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     match visit.action() {
         "check" => return show(visit).await,
+        "revoke-grant" => return grants::revoke(visit).await,
         "save" => {}
         _ => return Err(unknown_action()),
     }

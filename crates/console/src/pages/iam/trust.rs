@@ -50,9 +50,11 @@ fn web_identity(visit: &Visit<'_>) -> Result<Value, ApiError> {
     let issuer = issuer(&provider).trim_start_matches("https://");
     // Without a condition on the caller, everyone who has an account at the provider could assume the role.
     let value = form.non_empty("claim_value").ok_or_else(|| form_error("Enter the group or subject to trust."))?;
+    let (operator, patterns) = access::claim_condition(&[value])
+        .ok_or_else(|| form_error("The group or subject must identify the caller, and cannot be only a wildcard."))?;
     let mut condition = match form.get("claim") {
-        "sub" => json!({ "StringEquals": { format!("{issuer}:sub"): value } }),
-        _ => json!({ "ForAnyValue:StringEquals": { format!("{issuer}:groups"): value } }),
+        "sub" => json!({ operator: { format!("{issuer}:sub"): patterns } }),
+        _ => json!({ format!("ForAnyValue:{operator}"): { format!("{issuer}:groups"): patterns } }),
     };
     if let Some(audience) = form.non_empty("audience") {
         condition["StringEquals"][format!("{issuer}:aud")] = json!(audience);

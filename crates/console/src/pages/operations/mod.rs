@@ -4,7 +4,6 @@ mod alarms;
 mod audit;
 mod ca;
 mod cluster;
-mod health;
 mod overview;
 mod status;
 mod usage;
@@ -25,7 +24,7 @@ pub(super) const ROUTES: &[Route] = &[
     (Method::GET, "/event", |visit| Box::pin(audit::details::show(visit))),
     (Method::GET, "/usage", |visit| Box::pin(usage::show(visit))),
     (Method::GET, "/cluster", |visit| Box::pin(cluster::show(visit))),
-    (Method::GET, "/health", |visit| Box::pin(health::show(visit))),
+    (Method::GET, "/health", |visit| Box::pin(overview::show(visit))),
     (Method::GET, "/ca.pem", |visit| Box::pin(async { Ok(ca::download(visit)) })),
     (Method::POST, "/alarm", |visit| Box::pin(alarms::details::submit(visit))),
     (Method::POST, "/new-alarm", |visit| Box::pin(alarms::create::submit(visit))),

@@ -1,4 +1,4 @@
-//! The outcome of a check, as the overview and the health page show it.
+//! The outcome of a check, as the overview shows it.
 
 use crate::response_tree::Doc;
 

@@ -4,7 +4,7 @@
 //! write but not read starts from an empty editor.
 
 use api::console::DescribeSecretHistoryInput;
-use api::secrets::PutSecretValueInput;
+use api::secrets::{CreateSecretInput, PutSecretValueInput};
 use askama::Template;
 use axum::response::Response;
 use diff::{Change, EditedField, Part};
@@ -49,13 +49,18 @@ impl Draft {
         if let Some(reason) = unsupported(&draft.text) {
             return Err(form_error(format!("The value {reason}, which the editor cannot preserve. Upload a file.")));
         }
-        // A form can be several times larger than the value limit. Do not diff text that is too large to save.
-        let (length, limit) = (draft.text.len(), limits::SECRET_VALUE_BYTES);
-        if length > limit {
-            return Err(form_error(format!("The value is {length} bytes long, but the limit is {limit}. Shorten it.")));
-        }
+        check_size(draft.text.len())?;
         Ok(draft)
     }
+}
+
+/// A form can be several times larger than the value limit, so this check precedes the diff.
+pub(super) fn check_size(length: usize) -> Result<(), ApiError> {
+    let limit = limits::SECRET_VALUE_BYTES;
+    if length > limit {
+        return Err(form_error(format!("The value is {length} bytes long, but the limit is {limit}. Shorten it.")));
+    }
+    Ok(())
 }
 
 fn has_bare_line_feed(text: &str) -> bool {
@@ -77,15 +82,19 @@ fn unsupported(text: &str) -> Option<&'static str> {
 }
 
 /// The value that an edit replaces.
-struct Current {
+pub(super) struct Current {
     version: String,
     /// `None` if the user may not read the value, or it is binary.
-    text: Option<Part>,
+    pub(super) text: Option<Part>,
     is_binary: bool,
 }
 
 impl Current {
-    async fn load(visit: &Visit<'_>, head: &Head) -> Result<Self, ApiError> {
+    pub(super) async fn load(visit: &Visit<'_>, head: &Head) -> Result<Self, ApiError> {
+        let empty = Self { version: String::new(), text: Some(Part::default()), is_binary: false };
+        if head.is_new {
+            return Ok(empty);
+        }
         if !head.denial("GetSecretValue").is_empty() {
             return Ok(Self { version: head.current_version().to_owned(), text: None, is_binary: false });
         }
@@ -93,11 +102,13 @@ impl Current {
             Ok(Value { version, text, is_binary }) => {
                 Ok(Self { version, text: (!is_binary).then_some(text), is_binary })
             }
-            Err(error) if error.code == ErrorCode::ResourceNotFound => {
-                Ok(Self { version: String::new(), text: Some(Part::default()), is_binary: false })
-            }
+            Err(error) if error.code == ErrorCode::ResourceNotFound => Ok(empty),
             Err(error) => Err(error),
         }
+    }
+
+    pub(super) fn is_json(&self) -> bool {
+        self.text.as_ref().is_some_and(|text| diff::json_fields(text).is_some())
     }
 
     /// Returns the changes that saving `text` would make. Against an unknown value, everything is an addition.
@@ -139,7 +150,7 @@ impl<'a> Editor<'a> {
 
 #[derive(Template)]
 #[template(path = "secret_review.html")]
-struct Review<'a> {
+pub(super) struct Review<'a> {
     visit: &'a Visit<'a>,
     head: Head,
     draft: Draft,
@@ -147,6 +158,41 @@ struct Review<'a> {
     /// Whether the changes could not be compared with the current value.
     is_blind: bool,
     is_no_longer_json: bool,
+    /// Whether the value is the submitted file, which the editor could not preserve.
+    is_verbatim: bool,
+    warnings: Vec<String>,
+}
+
+impl<'a> Review<'a> {
+    fn new(visit: &'a Visit<'a>, head: Head, current: &Current, draft: Draft) -> Self {
+        let changes = current.changes(&draft.text);
+        let is_blind = current.text.is_none();
+        let is_no_longer_json = current.is_json() && diff::json_fields(&draft.text).is_none();
+        Self { visit, head, draft, changes, is_blind, is_no_longer_json, is_verbatim: false, warnings: Vec::new() }
+    }
+
+    /// Shows the review of a value that came from a file. `text` is `None` if it is binary.
+    pub(super) fn show_file(
+        visit: &'a Visit<'a>,
+        head: Head,
+        current: &Current,
+        text: Option<Part>,
+        warnings: Vec<String>,
+    ) -> Result<Response, ApiError> {
+        if text.is_some() && text == current.text {
+            return Err(form_error("The secret already has these values. There is nothing to save."));
+        }
+        let is_verbatim = text.as_ref().is_none_or(|text| unsupported(text).is_some());
+        let text = text.unwrap_or_default();
+        check_size(text.len())?;
+        let draft = Draft { base: current.version.clone(), uses_crlf: text.contains("\r\n"), text, token: new_token() };
+        visit.show(&Self { is_verbatim, warnings, ..Self::new(visit, head, current, draft) })
+    }
+
+    fn returns_to_rows(&self) -> bool {
+        let was_text = self.visit.action() == "review" && !self.visit.form.has("in_rows");
+        !was_text && key_value_editor::from_json(&self.draft.text).is_some()
+    }
 }
 
 pub(super) async fn open(visit: &Visit<'_>) -> Result<Response, ApiError> {
@@ -161,7 +207,15 @@ pub(super) async fn open(visit: &Visit<'_>) -> Result<Response, ApiError> {
     });
     let text = text.filter(|_| reason.is_none()).unwrap_or_default();
     let draft = Draft { base: version, uses_crlf: text.contains("\r\n"), text, token: new_token() };
-    visit.show(&Editor { notice, ..Editor::new(visit, head, draft, true) })
+    let mut editor = Editor { notice, ..Editor::new(visit, head, draft, true) };
+    // The comparison of environments asks for a missing key.
+    if let Some(key) = visit.form.non_empty("add") {
+        editor.notice.get_or_insert_with(|| format!("Enter a value for {key}, then review the change."));
+        if let Some(rows) = editor.rows.as_mut().filter(|rows| rows.iter().all(|row| row.key != key)) {
+            rows.push(EditedField { key, text: Part::default(), origin: None });
+        }
+    }
+    visit.show(&editor)
 }
 
 /// Renders the editor again with the input of a rejected form.
@@ -200,14 +254,20 @@ pub(super) async fn review(visit: &Visit<'_>) -> Result<Response, ApiError> {
     if current.version != draft.base {
         return show_conflict(visit, head, draft, current).await;
     }
-    let changes = current.changes(&draft.text);
-    if changes.is_empty() {
+    if current.text.as_ref() == Some(&draft.text) {
         let notice = Some("The values are identical. There is nothing to save.".to_owned());
         return visit.show(&Editor { notice, ..Editor::new(visit, head, draft, visit.form.has("in_rows")) });
     }
-    let is_json = |text: &str| diff::json_fields(text).is_some();
-    let is_no_longer_json = current.text.as_ref().is_some_and(|text| is_json(text)) && !is_json(&draft.text);
-    visit.show(&Review { visit, head, draft, changes, is_blind: current.text.is_none(), is_no_longer_json })
+    visit.show(&Review::new(visit, head, &current, draft))
+}
+
+/// Saves the reviewed value as a new secret.
+pub(super) async fn create(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let value = Plaintext::copy_from(Draft::edited(&visit.form)?.text.as_bytes());
+    let token = visit.form.get("token");
+    call!(visit, CreateSecretInput { name: visit.name(), client_request_token: token, secret_string: value })?;
+    let url = if visit.can_open_secret(visit.name()) { visit.secret_url(visit.name()) } else { visit.start_url() };
+    Ok(redirect_to(&url, "stored"))
 }
 
 pub(super) async fn save(visit: &Visit<'_>) -> Result<Response, ApiError> {

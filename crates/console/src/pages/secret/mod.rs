@@ -1,6 +1,7 @@
 //! The pages of a single secret.
 
 mod editor;
+mod import;
 pub(super) mod invisible;
 mod readers;
 mod regions;
@@ -16,5 +17,7 @@ use super::Route;
 
 pub(super) const ROUTES: &[Route] = &[
     (Method::GET, "/{region}/secret", |visit| Box::pin(tabs::show(visit))),
+    (Method::GET, "/{region}/import", |visit| Box::pin(async { import::show(visit) })),
+    (Method::POST, "/{region}/import", |visit| Box::pin(import::submit(visit))),
     (Method::POST, "/{region}/secret", |visit| Box::pin(tabs::submit(visit))),
 ];

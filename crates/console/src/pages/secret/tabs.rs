@@ -47,15 +47,15 @@ pub(crate) struct Head {
     pub(crate) tab: &'static str,
     /// Whether the latest rotation failed or is retrying a failed step.
     pub(crate) is_failing: bool,
+    /// Whether the secret is about to be created by an import.
+    pub(super) is_new: bool,
     denials: Vec<(Action, String)>,
 }
 
 pub(crate) struct Tab {
     pub(crate) label: &'static str,
-    /// `None` if the user cannot use the tab.
-    pub(crate) url: Option<String>,
+    pub(crate) url: String,
     pub(crate) is_current: bool,
-    pub(crate) required_action: &'static str,
 }
 
 impl Head {
@@ -68,7 +68,17 @@ impl Head {
         };
         let is_failing = history["Rotations"].list().first().is_some_and(rotation::has_failed);
         let denied = ACTIONS.into_iter().filter(|action| !can(*action));
-        Ok(Self { secret, tab, is_failing, denials: denied.map(|action| (action, denial(visit, action))).collect() })
+        Ok(Self {
+            secret,
+            tab,
+            is_failing,
+            is_new: false,
+            denials: denied.map(|action| (action, denial(visit, action))).collect(),
+        })
+    }
+
+    pub(super) fn of_new_secret(name: &str) -> Self {
+        Self { secret: name_only(name), tab: "value", is_failing: false, is_new: true, denials: Vec::new() }
     }
 
     /// Returns why a Secrets Manager action such as `TagResource` would be denied, or an empty string if it is allowed.
@@ -77,13 +87,11 @@ impl Head {
         self.denials.iter().find(|(denied, _)| is_named(denied)).map_or("", |(_, message)| message)
     }
 
-    pub(crate) fn tabs(&self, visit: &Visit<'_>) -> [Tab; 5] {
-        TABS.map(|(name, label, actions)| Tab {
-            label,
-            url: can_use(visit, actions).then(|| format!("?{}", query([("name", visit.name()), ("tab", name)]))),
-            is_current: name == self.tab,
-            required_action: actions[0].name(),
-        })
+    /// Returns the tabs that the user can open.
+    pub(crate) fn tabs(&self, visit: &Visit<'_>) -> Vec<Tab> {
+        let usable = TABS.into_iter().filter(|(.., actions)| !self.is_new && can_use(visit, actions));
+        let url = |tab| visit.regional_url("secret", &[("name", visit.name()), ("tab", tab)]);
+        usable.map(|(name, label, _)| Tab { label, url: url(name), is_current: name == self.tab }).collect()
     }
 
     /// Returns the name and list URL of each folder above the secret. Empty if the user cannot open the list.
@@ -129,7 +137,7 @@ impl Head {
 
     /// Returns the ID of the current version, or an empty string if there is none or it is unknown.
     pub(super) fn current_version(&self) -> &str {
-        let Doc::Object(versions) = &self.secret["VersionIdsToStages"] else { return "" };
+        let Doc::Map(versions) = &self.secret["VersionIdsToStages"] else { return "" };
         versions.iter().find(|(_, stages)| stages.has(CURRENT)).map_or("", |(id, _)| id)
     }
 
@@ -140,6 +148,10 @@ impl Head {
             false => AffectedSecret::unknown(self.secret["Name"].text()),
         }
     }
+}
+
+fn name_only(name: &str) -> Doc {
+    Doc::Map(vec![("Name".to_owned(), Doc::Text(name.to_owned().into()))])
 }
 
 fn can_use(visit: &Visit<'_>, actions: &[Action]) -> bool {
@@ -160,12 +172,11 @@ async fn describe(visit: &Visit<'_>, tab: &str) -> Result<Doc, ApiError> {
     let actions = TABS.iter().filter(|(known, ..)| *known == tab).flat_map(|(.., actions)| actions.iter().copied());
     let others: Vec<Action> = actions.filter(|action| *action != Action::DescribeSecret).collect();
     let is_optional = is_plain && can_use(visit, &others);
-    let name_only = || Doc::Object(vec![("Name".to_owned(), Doc::Text(name.to_owned().into()))]);
     if is_optional && !visit.can_on_secret(Action::DescribeSecret, name) {
-        return Ok(name_only());
+        return Ok(name_only(name));
     }
     match call!(visit, DescribeSecretInput { secret_id: name }) {
-        Err(error) if is_optional && error.code == ErrorCode::AccessDenied => Ok(name_only()),
+        Err(error) if is_optional && error.code == ErrorCode::AccessDenied => Ok(name_only(name)),
         // DescribeSecret alone would open the page, but not allow the task that the user came for.
         Err(error) if error.code == ErrorCode::AccessDenied && !others.is_empty() && !can_use(visit, &others) => {
             let action = if visit.query.get("tab") == "upload" { Action::PutSecretValue } else { others[0] };
@@ -182,6 +193,7 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
         "access" => secret_access::show(visit).await,
         "more" => settings::show(visit).await,
         "upload" => upload::show(visit).await,
+        _ if visit.form.has("file") => upload::show(visit).await,
         _ if visit.form.has("token") => editor::show_rejected(visit).await,
         _ => value::show(visit).await,
     }
@@ -199,6 +211,8 @@ pub(crate) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
         (_, "edit") => editor::open(visit).await,
         (_, "as-text" | "as-rows") => editor::switch_mode(visit).await,
         (_, "review") => editor::review(visit).await,
+        (_, "create") => editor::create(visit).await,
+        (_, "save") if visit.form.has("file") => upload::save(visit).await,
         (_, "save") => editor::save(visit).await,
         (_, "compare" | "reveal-comparison") => versions::compare(visit).await,
         (_, "roll-back") => versions::roll_back(visit).await,

@@ -1,36 +1,62 @@
-//! Stores the content of a file, byte for byte, as a new version.
+//! Uploads a file as a new version, through the editor's review.
 
 use api::secrets::PutSecretValueInput;
 use askama::Template;
 use axum::response::Response;
-use types::{ApiError, ErrorCode, Plaintext, limits};
+use types::{ApiError, ErrorCode, Plaintext};
 use zeroize::Zeroizing;
 
+use super::editor::{Current, Review, check_size};
+use super::import;
 use super::tabs::Head;
-use crate::request::{Visit, call, form_error, new_token, redirect_to};
+use crate::request::{Visit, call, form_error, redirect_to};
 
 #[derive(Template)]
 #[template(path = "secret_upload.html")]
 struct Page<'a> {
     visit: &'a Visit<'a>,
     head: Head,
-    token: String,
 }
 
 pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    visit.show(&Page { visit, head: Head::load(visit, "value").await?, token: new_token() })
+    visit.show(&Page { visit, head: Head::load(visit, "value").await? })
 }
 
 pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let form = &visit.form;
-    let content = Zeroizing::new(hex::decode(form.get("file")).map_err(|_| form_error("Choose a file to upload."))?);
-    let (length, limit) = (content.len(), limits::SECRET_VALUE_BYTES);
-    if length == 0 {
-        return Err(form_error("The file is empty. Choose another file."));
-    } else if length > limit {
-        return Err(form_error(format!("The file is {length} bytes long, but the limit is {limit}.")));
+    let content = file(visit)?;
+    let head = Head::load(visit, "value").await?;
+    let current = Current::load(visit, &head).await?;
+    let text = as_text(visit, &content);
+    let mut warnings = Vec::new();
+    if let Some(text) = text.filter(|text| env_file::looks_like_dotenv(text)) {
+        if !visit.form.has("format") && current.is_json() {
+            return import::review(visit, head, &current, text);
+        }
+        warnings.push("This .env file is stored as one text, so “conclave run” sets a single variable. To store its variables as keys, use “Import .env”.".to_owned());
     }
-    let is_text = form.get("format") != "binary" && std::str::from_utf8(&content).is_ok();
+    Review::show_file(visit, head, &current, text.map(|text| text.to_owned().into()), warnings)
+}
+
+/// Returns the content of the submitted file.
+pub(super) fn file(visit: &Visit<'_>) -> Result<Zeroizing<Vec<u8>>, ApiError> {
+    let content =
+        Zeroizing::new(hex::decode(visit.form.get("file")).map_err(|_| form_error("Choose a file to upload."))?);
+    if content.is_empty() {
+        return Err(form_error("The file is empty. Choose another file."));
+    }
+    check_size(content.len())?;
+    Ok(content)
+}
+
+fn as_text<'c>(visit: &Visit<'_>, content: &'c [u8]) -> Option<&'c str> {
+    std::str::from_utf8(content).ok().filter(|_| visit.form.get("format") != "binary")
+}
+
+/// Stores a reviewed file byte for byte.
+pub(super) async fn save(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let form = &visit.form;
+    let content = file(visit)?;
+    let is_text = as_text(visit, &content).is_some();
     let value = || Plaintext::copy_from(&content);
     let saved = call!(
         visit,

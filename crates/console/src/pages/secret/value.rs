@@ -1,20 +1,21 @@
 //! The Value tab. A GET lists the value's field names; revealing, copying and downloading a value use POST.
 
+use access::{Connection, Login};
 use api::secrets::GetSecretValueInput;
 use askama::Template;
 use axum::response::{IntoResponse, Response};
 use diff::Part;
 use http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
 use service::Action;
-use types::{ApiError, ErrorCode};
+use types::shell::quoted;
+use types::{ApiError, ErrorCode, Principal};
 
 use super::readers::Readers;
 use super::tabs::Head;
 use crate::fetch;
 use crate::form::query;
-use crate::pages::iam::grant_access;
 use crate::request::{Visit, call, form_error, inline_error, unknown_action};
-use crate::response_tree::Doc;
+use crate::response_tree::{Doc, last_segment};
 
 pub(super) struct Value {
     pub(super) version: String,
@@ -98,8 +99,32 @@ impl Page<'_> {
         self.visit.can_open("audit").then(|| format!("/audit?{}", query(filter)))
     }
 
-    fn can_grant(&self) -> bool {
-        self.head.is_described() && grant_access::is_available(self.visit)
+    /// Returns the command that gives a terminal the identity of this session.
+    fn login_command(&self) -> String {
+        let visit = self.visit;
+        let own = visit.original.as_ref().unwrap_or(&visit.visitor);
+        let account = own.account.to_string();
+        let cluster = Connection { account: account.clone(), ..visit.connection() };
+        let login = match &own.principal {
+            Principal::User(user) if visit.original.is_some() || visit.permissions.has_password() => {
+                Login::Password(user.name.as_str())
+            }
+            Principal::Session(_) if !visit.service.sso_providers(&account).is_empty() => Login::SingleSignOn,
+            _ => Login::AccessKey,
+        };
+        let command = cluster.login_command(None, login);
+        let Principal::Session(session) = &visit.visitor.principal else { return command };
+        let role = format!("arn:aws:iam::{}:role{}{}", session.account, session.role_path.as_str(), session.role_name);
+        format!("{command} --role-arn {}", quoted(&role))
+    }
+
+    fn run_command(&self) -> String {
+        let name = quoted(self.head.secret["Name"].text());
+        let region = self.visit.region_option();
+        match self.is_binary {
+            true => format!("conclave secret get {name}{region} > FILE"),
+            false => format!("conclave run --secret {name}{region} -- ./your-program"),
+        }
     }
 }
 
@@ -124,8 +149,7 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
 }
 
 async fn list_fields(visit: &Visit<'_>, head: &Head) -> Result<Doc, ApiError> {
-    let listed = Box::pin(visit.service.secret_fields(&visit.caller(), visit.name(), selected_version(visit))).await;
-    match listed.map(|output| Doc::from_output(output.as_ref())) {
+    match visit.secret_fields(visit.name(), selected_version(visit)).await {
         // Nothing else would be on the page.
         Err(error) if !head.is_described() && !head.denial("PutSecretValue").is_empty() => Err(error),
         Err(error) if error.code == ErrorCode::ResourceNotFound && selected_version(visit).is_some() => Err(error),
@@ -176,7 +200,15 @@ async fn copy(visit: &Visit<'_>) -> Result<Response, ApiError> {
 async fn download(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let response = call!(visit, GetSecretValueInput { secret_id: visit.name(), version_id: selected_version(visit) })?;
     let bytes = response["SecretBinary"].bytes().unwrap_or(response["SecretString"].text().as_bytes()).to_vec();
-    let headers =
-        [(CONTENT_TYPE, "application/octet-stream"), (CONTENT_DISPOSITION, "attachment; filename=secret.bin")];
+    let extension = match response["SecretString"].text() {
+        "" => ".bin",
+        text if diff::json_fields(text).is_some() => ".json",
+        _ => ".txt",
+    };
+    let name = response["Name"].text();
+    let extension = if last_segment(name).contains('.') { "" } else { extension };
+    // No character of a secret's name needs escaping here.
+    let disposition = format!("attachment; filename=\"{}{extension}\"", name.trim_matches('/').replace('/', "-"));
+    let headers = [(CONTENT_TYPE, "application/octet-stream"), (CONTENT_DISPOSITION, &disposition)];
     Ok((headers, bytes).into_response())
 }

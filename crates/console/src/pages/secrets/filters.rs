@@ -91,6 +91,16 @@ impl Filters {
         self.pairs().find(|(known, _)| *known == name).map_or("", |(_, value)| value)
     }
 
+    /// Returns the current folder, which is empty at the top level.
+    pub(super) fn folder(&self) -> &str {
+        self.get("prefix").trim_end_matches(|character| character != '/')
+    }
+
+    /// Returns whether the list shows a folder's direct children. A search or a sort order covers all its descendants.
+    pub(super) fn is_browsing(&self) -> bool {
+        self.pairs().all(|pair| pair == ("prefix", self.folder()))
+    }
+
     pub(super) fn tags(&self) -> impl Iterator<Item = &str> {
         self.pairs().filter(|(name, _)| *name == "tag").map(|(_, value)| value)
     }

@@ -10,15 +10,11 @@ use types::{ApiError, ErrorCode};
 
 use super::filters::{Filters, Link, STATES};
 use super::receipt::Receipt;
-use crate::form::query;
 use crate::layout::render_page;
 use crate::request::Visit;
 use crate::response_tree::Doc;
+use crate::validation;
 
-/// The number of folders that get a row of their own. The others are collapsed, so that secrets stay in view.
-const FOLDER_ROWS: usize = 5;
-/// The number of folders that `SearchSecrets` returns at most.
-const MAX_FOLDERS: usize = 50;
 const TAGS_PER_ROW: usize = 2;
 
 #[derive(Template)]
@@ -28,33 +24,24 @@ struct Page<'a> {
     view: Filters,
     /// The search results, or the reason why the filters are invalid.
     found: Doc,
+    /// The number of matching secrets, including those in subfolders.
+    count: u64,
     /// The bulk action that has just completed.
     receipt: Option<Receipt>,
     /// Whether the list has only the secrets that the user may describe.
     accessible_only: bool,
 }
 
-struct Folder {
-    link: Link,
-    /// Empty if the secrets were not counted.
-    size: String,
-}
-
 pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let view = Filters::parse(&visit.query);
     let accessible_only = visit.searches_accessible_only();
-    let found = match view.search() {
-        Ok(search) => {
-            visit.call(SearchSecretsInput { accessible_only: accessible_only.then_some(true), ..search }).await
-        }
-        Err(error) => Err(error),
-    };
-    match found {
-        Ok(found) => visit.show(&Page { visit, view, found, receipt: Receipt::parse(&visit.query), accessible_only }),
+    let mut page = Page { visit, view, found: Doc::Absent, count: 0, receipt: None, accessible_only };
+    match page.load().await {
+        Ok(()) => visit.show(&Page { receipt: Receipt::parse(&visit.query), ..page }),
         // The chips stay on the page, so that the user can remove the invalid filter.
         Err(error) if is_invalid_filter(&error) => {
-            let found = Doc::Failed(error.message.into_owned());
-            Ok(render_page(StatusCode::BAD_REQUEST, &Page { visit, view, found, receipt: None, accessible_only }))
+            let found = Doc::Failed(validation::reword(error).message.into_owned());
+            Ok(render_page(StatusCode::BAD_REQUEST, &Page { found, ..page }))
         }
         Err(error) => Err(error),
     }
@@ -75,41 +62,52 @@ fn chip_tags(secret: &Doc) -> impl Iterator<Item = &Doc> {
 }
 
 impl Page<'_> {
+    async fn load(&mut self) -> Result<(), ApiError> {
+        let visit = self.visit;
+        let search =
+            SearchSecretsInput { accessible_only: self.accessible_only.then_some(true), ..self.view.search()? };
+        if self.view.is_browsing() {
+            let folder = Doc::from_output(Box::pin(visit.service.list_folder(&visit.caller(), search)).await?.as_ref());
+            self.found = folder["Children"].clone();
+            self.count = folder["SecretCount"].integer();
+        } else {
+            self.found = visit.call(search).await?;
+            self.count = self.found["TotalCount"].integer();
+        }
+        Ok(())
+    }
+
     fn secrets(&self) -> &[Doc] {
         self.found["Secrets"].list()
     }
 
     fn total(&self) -> String {
-        count_secrets(self.found["TotalCount"].integer())
+        count_secrets(self.count)
     }
 
     /// Returns the position of this page: `51–100 of 200`.
     fn range(&self) -> String {
         let offset = self.found["Offset"].integer();
-        let [first, last] = [offset + 1, offset + self.secrets().len() as u64].map(|n| Doc::Integer(n).count());
+        let [first, last] = [offset + 1, offset + self.row_count() as u64].map(|n| Doc::Integer(n).count());
         format!("{first}–{last} of {}", self.found["TotalCount"].count())
     }
 
-    fn folders(&self) -> impl Iterator<Item = Folder> {
-        self.found["MatchingFolders"].list().iter().map(|folder| {
-            let path = folder["Name"].text();
-            let label = path.strip_prefix(self.view.get("prefix")).unwrap_or(path).to_owned();
-            let count = &folder["SecretCount"];
-            let size = if count.is_present() { count_secrets(count.integer()) } else { String::new() };
-            Folder { link: Link { label, url: self.view.with("prefix", path) }, size }
-        })
+    fn folders(&self) -> &[Doc] {
+        if self.view.is_browsing() { self.found["MatchingFolders"].list() } else { &[] }
     }
 
-    fn folder_rows(&self) -> Vec<Folder> {
-        self.folders().take(FOLDER_ROWS).collect()
+    fn row_count(&self) -> usize {
+        self.folders().len() + self.secrets().len()
     }
 
-    fn collapsed_folders(&self) -> Vec<Folder> {
-        self.folders().skip(FOLDER_ROWS).collect()
+    fn folder_size(folder: &Doc) -> String {
+        count_secrets(folder["SecretCount"].integer())
     }
 
-    fn may_have_unlisted_folders(&self) -> bool {
-        self.found["MatchingFolders"].list().len() >= MAX_FOLDERS
+    /// Returns a child's name within its folder, or a search result's full name.
+    fn label<'d>(&self, row: &'d Doc) -> &'d str {
+        let name = row["Name"].text();
+        name.strip_prefix(self.view.folder()).filter(|rest| self.view.is_browsing() && !rest.is_empty()).unwrap_or(name)
     }
 
     /// Returns links that add a secret's first tags to the filters. Tags that would narrow the list come first.
@@ -136,10 +134,29 @@ impl Page<'_> {
         options
     }
 
-    /// Returns the URL of the wizard, with the current folder as the start of the name.
-    fn store_here_url(&self) -> Option<String> {
-        let folder = self.view.get("prefix");
-        (folder.ends_with('/') && self.visit.can_open("store")).then(|| format!("store?{}", query([("name", folder)])))
+    /// Returns the URL of another page about the current folder.
+    fn folder_url(&self, page: &str) -> String {
+        self.visit.regional_url(page, &[("name", self.view.folder())])
+    }
+
+    fn can_store(&self) -> bool {
+        let folder = self.view.folder();
+        let leads_to_own = || {
+            self.visit.permissions.allowed_names().iter().any(|names| {
+                let example = names.pattern.replace(['*', '?'], "x");
+                example.starts_with(folder) && self.visit.can_on_secret(Action::CreateSecret, &example)
+            })
+        };
+        self.visit.can_open("store")
+            && (folder.is_empty()
+                || self.visit.can_on_secret(Action::CreateSecret, &format!("{folder}x"))
+                || leads_to_own())
+    }
+
+    /// Returns whether the user may be able to read secrets that the list cannot show.
+    fn offers_opening_by_name(&self) -> bool {
+        let has_unlisted = || self.visit.permissions.allowed_names().iter().any(|names| !names.is_describable);
+        self.accessible_only && (self.count == 0 && self.view.is_browsing() || has_unlisted())
     }
 
     /// Returns whether a failed submission had selected `secret`.
@@ -160,7 +177,8 @@ impl Page<'_> {
     }
 
     fn has_bulk_actions(&self) -> bool {
-        [Action::TagResource, Action::UntagResource].into_iter().any(|action| self.visit.can(action))
+        !self.secrets().is_empty()
+            && [Action::TagResource, Action::UntagResource].into_iter().any(|action| self.visit.can(action))
             || self.can_delete_any()
             || self.can_restore_any()
     }

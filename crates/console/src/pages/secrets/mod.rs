@@ -1,6 +1,8 @@
 //! The lists of secrets and keys, and bulk actions.
 
 mod bulk;
+mod compare;
+mod comparison;
 mod filters;
 mod key;
 pub(super) mod key_picker;
@@ -14,6 +16,7 @@ use super::Route;
 
 pub(super) const ROUTES: &[Route] = &[
     (Method::GET, "/{region}/secrets", |visit| Box::pin(list::show(visit))),
+    (Method::GET, "/{region}/compare", |visit| Box::pin(compare::show(visit))),
     (Method::GET, "/{region}/keys", |visit| Box::pin(keys::show(visit))),
     (Method::GET, "/{region}/key", |visit| Box::pin(key::show(visit))),
     (Method::GET, "/{region}/public-key", |visit| Box::pin(key::download_public_key(visit))),

@@ -1,7 +1,7 @@
 //! The "Store a new secret" wizard, with the same four steps as the AWS console.
 //!
 //! All steps are one form, which the script reveals step by step. The secret value is therefore sent only once, on
-//! "Store".
+//! "Store", which is offered as soon as the secret has a name.
 
 use askama::Template;
 use axum::response::Response;
@@ -35,6 +35,8 @@ const ENGINES: [(&str, &str); 6] = [
 struct Page<'a> {
     visit: &'a Visit<'a>,
     token: String,
+    /// The keys of the same secret in another environment.
+    model: Doc,
     aliases: Doc,
     rotators: Doc,
     rotation: RotationForm,
@@ -43,7 +45,8 @@ struct Page<'a> {
 
 impl Page<'_> {
     fn rows(&self) -> Vec<(&str, Part)> {
-        key_value_editor::from_form(&self.visit.form)
+        let keys = self.model["Fields"].list().iter().take(key_value_editor::MAX_ROWS);
+        keys.map(|key| (key.text(), Part::default())).chain(key_value_editor::from_form(&self.visit.form)).collect()
     }
 
     /// Returns the typed name, or the folder that the wizard was opened in.
@@ -121,7 +124,11 @@ async fn render(visit: &Visit<'_>, rejection: Option<Rejection>) -> Result<Respo
         rotation
     };
     let token = visit.form.non_empty("token").unwrap_or_else(new_token);
-    Ok(render_page(status, &Page { visit, token, aliases, rotators, rotation, rejection }))
+    let model = match visit.query.non_empty("like").filter(|_| !visit.is_post()) {
+        Some(secret) => visit.secret_fields(&secret, None).await?,
+        None => Doc::Absent,
+    };
+    Ok(render_page(status, &Page { visit, token, model, aliases, rotators, rotation, rejection }))
 }
 
 /// Returns the page that shows the result, among those that the user may open.

@@ -47,7 +47,8 @@ impl Page<'_> {
 
     /// Returns the audit search for the events that the alarm counts, if there is one.
     fn audit_url(&self) -> Option<String> {
-        let filter = match (self.alarm.at("Namespace").text(), self.alarm.at("MetricName").text()) {
+        let filter = match (self.alarm.0.if_declared("Namespace").text(), self.alarm.0.if_declared("MetricName").text())
+        {
             (SECURITY, "AccessDenied") => ("show", "denied"),
             (SECURITY, "RotationFailed") => ("event", "RotationFailed"),
             (SECURITY, "RootActivity") => ("user", "root"),

@@ -118,10 +118,14 @@ impl Alarm {
         pairs.collect::<Vec<_>>().join(", ")
     }
 
+    fn is_composite(&self) -> bool {
+        self.0.if_declared("AlarmRule").is_present()
+    }
+
     /// Describes when the alarm fires, such as `Sum of AccessDenied ≥ 1 in 1 minute`.
     fn condition(&self) -> String {
         let alarm = &self.0;
-        if alarm["AlarmRule"].is_present() {
+        if self.is_composite() {
             return alarm["AlarmRule"].to_string();
         }
         let period = exact_duration(Duration::from_secs(alarm["Period"].integer()));

@@ -104,9 +104,9 @@ pub(super) async fn delete(visit: &Visit<'_>, metric: &str) -> Result<(), ApiErr
 
 /// Returns the metric of the alarm's own filter, if the user may delete that filter and no other alarm depends on it.
 pub(super) async fn removable_with<'a>(visit: &Visit<'_>, alarm: &'a Alarm) -> Result<Option<&'a str>, ApiError> {
-    let metric = alarm.at("MetricName").text();
+    let metric = alarm.0.if_declared("MetricName").text();
     let is_own = metric.rsplit_once('-').is_some_and(|(prefix, _)| prefix == metric_prefix(alarm.name()));
-    let has_filter = is_own && alarm.at("Namespace").text() == SECRET_READS;
+    let has_filter = is_own && alarm.0.if_declared("Namespace").text() == SECRET_READS;
     if !(has_filter && visit.can(Action::DeleteMetricFilter) && visit.can(Action::DescribeAlarmsForMetric)) {
         return Ok(None);
     }

@@ -35,6 +35,11 @@ impl Event {
         self.text("/errorCode")
     }
 
+    pub(super) fn is_activity(&self) -> bool {
+        let is_read = service::READ_SEARCHES.iter().any(|(name, _)| *name == self.name());
+        is_read || self.record["readOnly"] != true || self.error_code().starts_with("AccessDenied")
+    }
+
     /// Returns why the request failed. A failed sign-in has a message but no error code.
     pub(super) fn failure(&self) -> Option<&str> {
         match (self.error_code(), self.text("/errorMessage")) {

@@ -14,8 +14,9 @@ use crate::form::Fields;
 use crate::request::{form_error, input};
 
 /// Each preset's value of `show`, label and description.
-pub(super) const PRESETS: [(&str, &str, &str); 4] = [
-    ("", "All events", "Every request"),
+pub(super) const PRESETS: [(&str, &str, &str); 5] = [
+    (ACTIVITY, "Activity", "Changes, reads of secret values and denied requests"),
+    (ALL, "All events", "Every request"),
     ("changes", "Changes", "Requests that are not read-only"),
     ("reads", "Reads", "Reads of secret values"),
     ("denied", "Denied", "Requests that a policy did not allow"),
@@ -23,6 +24,7 @@ pub(super) const PRESETS: [(&str, &str, &str); 4] = [
 /// The value of `range` that selects the dates in `from` and `until`.
 pub(super) const DATES: &str = "dates";
 const ALL: &str = "all";
+pub(super) const ACTIVITY: &str = "activity";
 /// Each time range's value of `range`, label and length in hours.
 pub(super) const RANGES: [(&str, &str, Option<u64>); 7] = [
     (ALL, "All records", None),
@@ -59,6 +61,8 @@ pub(super) struct Filter {
     /// The range as options of `conclave audit lookup`.
     range_options: Vec<(&'static str, String)>,
     only_changes: bool,
+    /// Whether to omit listings and descriptions, several of which every console page requests.
+    pub(super) only_activity: bool,
     /// Conditions from presets and known names, which are always exact.
     known: Vec<(Field, &'static str)>,
     /// Conditions as the user typed them.
@@ -74,8 +78,8 @@ pub(super) struct Filter {
 impl Filter {
     pub(super) fn parse(query: &Fields, now: Timestamp) -> Result<Self, ApiError> {
         let now = query.get("at").parse().map_or(now, Timestamp::from_millis);
-        let (known, only_changes) = match query.get("show") {
-            "" => (vec![], false),
+        let (known, only_changes) = match preset(query) {
+            ALL | ACTIVITY => (vec![], false),
             "changes" => (vec![], true),
             "reads" => (vec![(Field::Event, "GetSecretValue")], false),
             "denied" => (vec![(Field::Error, "AccessDenied")], false),
@@ -89,6 +93,7 @@ impl Filter {
             until: None,
             range_options: Vec::new(),
             only_changes,
+            only_activity: preset(query) == ACTIVITY,
             known,
             typed,
             is_partial,
@@ -168,7 +173,7 @@ impl Filter {
 
     /// Returns whether events must be fetched and tested here.
     pub(super) fn is_scan(&self) -> bool {
-        !self.split().1.is_empty()
+        self.only_activity || !self.split().1.is_empty()
     }
 
     pub(super) fn request(&self) -> SearchEventsInput {
@@ -199,6 +204,9 @@ impl Filter {
 
     /// Evaluates the conditions that [`Self::request`] leaves out.
     pub(super) fn matches(&self, event: &Event) -> bool {
+        if self.only_activity && !event.is_activity() {
+            return false;
+        }
         self.split().1.into_iter().all(|(field, text)| {
             let has_part = |name: &str| name.to_lowercase().contains(&text.to_lowercase());
             let has_words = |name: &str| !name.is_empty() && names::normalize(name).contains(&names::normalize(text));
@@ -228,6 +236,15 @@ impl Filter {
         options.sort_by_key(|(option, _)| *option);
         options.dedup_by_key(|(option, _)| *option);
         options.iter().map(|(option, text)| format!(" {option} {}", quoted(text))).collect::<Vec<_>>().concat()
+    }
+}
+
+/// Returns the selected preset. The page opens on the activity, but a search covers all events.
+pub(super) fn preset(query: &Fields) -> &str {
+    match query.get("show") {
+        "" if query.pairs().all(|(name, _)| name == "region") => ACTIVITY,
+        "" => ALL,
+        preset => preset,
     }
 }
 

@@ -15,7 +15,7 @@ use service::UseCases;
 use types::format::counted;
 use types::{ApiError, ErrorCode};
 
-use self::filter::{DATES, Filter, PRESETS, RANGES};
+use self::filter::{ACTIVITY, DATES, Filter, PRESETS, RANGES, preset};
 use self::links::Links;
 use self::search::{Results, Search};
 use crate::layout::{render_page, status_of};
@@ -37,14 +37,15 @@ impl Page<'_> {
     /// Returns the URL of this search, with some parameters replaced.
     fn url(&self, changes: &[(&str, &str)]) -> String {
         let kept = PARAMETERS.into_iter().filter(|name| changes.iter().all(|(changed, _)| changed != name));
-        let mut parameters: Vec<(&str, &str)> = kept.map(|name| (name, self.visit.query.get(name))).collect();
+        let value = |name| if name == "show" { preset(&self.visit.query) } else { self.visit.query.get(name) };
+        let mut parameters: Vec<(&str, &str)> = kept.map(|name| (name, value(name))).collect();
         parameters.extend(changes);
         self.visit.page_url("audit", &parameters)
     }
 
     /// Returns each preset's label, description and URL, and whether it is selected.
     fn presets(&self) -> Vec<(&'static str, &'static str, String, bool)> {
-        let selected = self.visit.query.get("show");
+        let selected = preset(&self.visit.query);
         PRESETS.map(|(id, label, description)| (label, description, self.url(&[("show", id)]), id == selected)).into()
     }
 
@@ -82,7 +83,8 @@ impl Page<'_> {
             Some(_) => format!("This page covers {examined}. Go to the next page to search older ones."),
             None => "The search reached the oldest event.".to_owned(),
         };
-        results.filter.is_scan().then(|| format!("{reason}{extent}"))
+        let is_search = results.filter.is_scan() && !results.filter.only_activity;
+        (is_search || is_fallback).then(|| format!("{reason}{extent}"))
     }
 
     fn command(&self) -> String {

@@ -13,6 +13,8 @@ const PAGE_SIZE: usize = 50;
 /// The API page sizes of a partial-match search. It stops as soon as it has a page of matches. A token cannot point
 /// into the middle of an API page, so all matches in the last one are shown.
 const SCAN_SIZES: [usize; 6] = [200, 800, 1_000, 1_000, 1_000, 1_000];
+/// Most events count as activity, so larger API pages would make the page very long.
+const ACTIVITY_SIZES: [usize; 50] = [100; 50];
 /// A search requests no further page after this time.
 const SCAN_TIME: Duration = Duration::from_secs(5);
 
@@ -69,7 +71,8 @@ impl<'a> Search<'a> {
 
     async fn page(mut self) -> Result<Results, ApiError> {
         let (started, mut events) = (Instant::now(), Vec::new());
-        for size in SCAN_SIZES {
+        let sizes: &[usize] = if self.filter.only_activity { &ACTIVITY_SIZES } else { &SCAN_SIZES };
+        for &size in sizes {
             // The API may return a short page although more events match.
             let size = if self.filter.is_scan() { size } else { PAGE_SIZE - events.len() };
             events.extend(self.advance(size).await?);

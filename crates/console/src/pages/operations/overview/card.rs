@@ -18,8 +18,6 @@ pub(super) struct Summary {
     pub(super) rows: Vec<Row>,
     /// The number of rows that were left out.
     pub(super) omitted: u64,
-    /// A command that fixes or diagnoses the problem.
-    pub(super) command: Option<&'static str>,
     /// The label and URL of each link.
     pub(super) links: Vec<(&'static str, String)>,
 }
@@ -30,13 +28,14 @@ pub(super) struct Row {
     pub(super) detail: String,
     /// The command that `detail` introduces. Empty if there is none.
     pub(super) command: String,
+    pub(super) node: Option<u64>,
     pub(super) url: Option<String>,
 }
 
 impl Summary {
     pub(super) fn new(status: Status, headline: impl Into<String>) -> Self {
         let (rows, links) = (Vec::new(), Vec::new());
-        Self { status, headline: headline.into(), detail: String::new(), rows, omitted: 0, command: None, links }
+        Self { status, headline: headline.into(), detail: String::new(), rows, omitted: 0, links }
     }
 
     pub(super) fn detail(mut self, text: impl Into<String>) -> Self {
@@ -54,11 +53,6 @@ impl Summary {
         self
     }
 
-    pub(super) const fn command(mut self, command: &'static str) -> Self {
-        self.command = Some(command);
-        self
-    }
-
     pub(super) fn link(mut self, label: &'static str, url: String) -> Self {
         self.links.push((label, url));
         self
@@ -67,7 +61,7 @@ impl Summary {
 
 impl Row {
     pub(super) fn new(status: Status, text: impl Into<String>, detail: impl Into<String>) -> Self {
-        Self { status, text: text.into(), detail: detail.into(), command: String::new(), url: None }
+        Self { status, text: text.into(), detail: detail.into(), command: String::new(), node: None, url: None }
     }
 }
 

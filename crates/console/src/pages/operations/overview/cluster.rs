@@ -9,7 +9,6 @@ use types::format::counted;
 use types::{ApiError, Timestamp};
 
 use super::card::{Row, Summary};
-use crate::pages::operations::health::verdict;
 use crate::pages::operations::status::Status;
 use crate::request::{Visit, call};
 use crate::response_tree::Doc;
@@ -18,14 +17,26 @@ use crate::response_tree::Doc;
 const EXPIRY_WARNING_PERIOD: Duration = Duration::from_hours(30 * 24);
 /// The health checks that report a node whose own findings are missing.
 const SILENT_NODE_CHECKS: [&str; 3] = ["node-down", "sealed", "node-report"];
-const SCHEDULE_COMMAND: &str = "conclave backup schedule set --to DIR --every 1h";
 
 pub(super) fn health(visit: &Visit<'_>, health: &Doc) -> Summary {
     let (status, headline) = verdict(health);
-    Summary::new(status, headline)
-        .rows(health["Findings"].list().iter().map(finding_row))
-        .link("Health checks", visit.page_url("health", &[]))
-        .link("Nodes", visit.page_url("cluster", &[]))
+    let mut summary = Summary::new(status, headline).detail(format!("Checked by node {}.", health["Node"]));
+    // No other page lists the findings, so none is omitted.
+    summary.rows = health["Findings"].list().iter().map(finding_row).collect();
+    summary.link("Nodes", visit.page_url("cluster", &[]))
+}
+
+/// Summarizes the findings of a `CheckHealth` response.
+fn verdict(health: &Doc) -> (Status, String) {
+    let found = |status| health["Findings"].list().iter().filter(|it| Status::of_finding(it) == status).count();
+    match (found(Status::Problem), found(Status::Unknown), found(Status::Warning)) {
+        (0, 0, 0) => (Status::Ok, "The cluster is healthy.".to_owned()),
+        (0, 0, warnings) => {
+            (Status::Warning, format!("The cluster is healthy, with {}.", counted(warnings, "warning")))
+        }
+        (0, ..) => (Status::Unknown, "No problems were found, but some facts could not be collected.".to_owned()),
+        (problems, ..) => (Status::Problem, format!("The cluster has {}.", counted(problems, "problem"))),
+    }
 }
 
 fn finding_row(finding: &Doc) -> Row {
@@ -35,7 +46,8 @@ fn finding_row(finding: &Doc) -> Row {
     }
     let row = Row::new(Status::of_finding(finding), message, finding["Action"].text());
     let url = Some(format!("/manual#check-{}", finding["Check"].text()));
-    Row { command: finding["Command"].to_string(), url, ..row }
+    let node = finding["Node"].is_present().then(|| finding["Node"].integer());
+    Row { command: finding["Command"].to_string(), node, url, ..row }
 }
 
 /// Returns the findings of the named health checks.
@@ -49,7 +61,7 @@ pub(super) async fn backups(visit: &Visit<'_>, health: &Result<Doc, ApiError>) -
     if !backups["Schedule"].is_present() {
         return Ok(Summary::new(Status::Warning, "No backups are scheduled.")
             .detail("Backups that are created manually do not appear here.")
-            .command(SCHEDULE_COMMAND));
+            .link("Schedule backups", "/manual#check-backup-schedule".to_owned()));
     }
     let (status, destination) = (&backups["Status"], &backups["Schedule"]["Place"]);
     let last = &status["Last"];

@@ -1,0 +1,111 @@
+//! The secrets to change after a user or role has been deleted.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use access::exposure::{self, Events, Exposure, RemovedIdentity, Source, VersionStages};
+use api::audit::{LookupAttributeInput, SearchEventsInput};
+use api::secrets::DescribeSecretInput;
+use askama::Template;
+use axum::response::Response;
+use serde_json::Value;
+use service::{Action, UseCases};
+use types::{ApiError, ErrorCode, Timestamp};
+
+use crate::request::{Visit, call, form_error, input};
+use crate::response_tree::Doc;
+
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
+const EVENTS_PER_REQUEST: i64 = 200;
+const MAX_ROWS: usize = 500;
+
+#[derive(Template)]
+#[template(path = "exposure.html")]
+struct Page<'a> {
+    visit: &'a Visit<'a>,
+    identity: &'a str,
+    exposure: Exposure,
+    next: String,
+}
+
+/// `removed` is the response of RemoveIdentity. The removal has succeeded, so a failed search is only a warning.
+pub(super) async fn show(visit: &Visit<'_>, removed: &Doc, next: String) -> Result<Response, ApiError> {
+    let name = removed["IdentityName"].text();
+    let identity = RemovedIdentity { name, id: removed["Id"].text(), created: removed["CreateDate"].timestamp() };
+    let exposure = find(visit, identity).await;
+    let exposure =
+        exposure.unwrap_or_else(|error| Exposure { gaps: vec![error.message.into_owned()], ..Exposure::default() });
+    visit.show(&Page { visit, identity: name, exposure, next })
+}
+
+async fn find(visit: &Visit<'_>, identity: RemovedIdentity<'_>) -> Result<Exposure, ApiError> {
+    if !visit.can(Action::LookupEvents) {
+        return Err(form_error("searching the audit trail requires cloudtrail:LookupEvents"));
+    }
+    let mut trail = Trail { visit, gaps: BTreeMap::new(), covered_days: u64::MAX };
+    let search = tokio::time::timeout(SEARCH_TIMEOUT, exposure::find(&mut trail, identity));
+    let mut exposure = search.await.map_err(|_| form_error("the search took too long, so run the command below"))??;
+    exposure.gaps.extend(trail.gaps.into_iter().filter(|(_, end)| *end >= exposure.since).map(|(gap, _)| gap));
+    if visit.service.now().since(exposure.since).as_secs() > trail.covered_days.saturating_mul(86_400) {
+        exposure.gaps.push(format!("the audit trail covers only the last {} days", trail.covered_days));
+    }
+    if exposure.secrets.len() > MAX_ROWS {
+        exposure.gaps.push(format!("only {MAX_ROWS} secrets are shown, but the command below lists all"));
+        exposure.secrets.truncate(MAX_ROWS);
+    }
+    Ok(exposure)
+}
+
+struct Trail<'a> {
+    visit: &'a Visit<'a>,
+    /// The description and end of each gap.
+    gaps: BTreeMap<String, Timestamp>,
+    covered_days: u64,
+}
+
+impl Source for Trail<'_> {
+    type Error = ApiError;
+
+    async fn search(&mut self, events: Events<'_>, add: &mut (dyn FnMut(&Value) + Send)) -> Result<(), ApiError> {
+        let (key, value) = match events {
+            Events::By(caller) => (service::caller_attribute_key(caller), caller),
+            Events::Named(event) => ("EventName", event),
+        };
+        let mut token = None::<String>;
+        loop {
+            let filter = vec![input!(LookupAttributeInput { attribute_key: key, attribute_value: value })];
+            let page = call!(
+                self.visit,
+                SearchEventsInput { lookup_attributes: filter, next_token: token, max_results: EVENTS_PER_REQUEST }
+            )?;
+            self.covered_days = self.covered_days.min(page["CoveredDays"].integer());
+            for gap in page["Gaps"].list() {
+                self.gaps.insert(gap["Description"].to_string(), gap["EndTime"].timestamp().unwrap_or_default());
+            }
+            for event in page["Events"].list() {
+                add(&serde_json::from_str(event["CloudTrailEvent"].text()).map_err(|_| ErrorCode::InternalService)?);
+            }
+            if !page["NextToken"].is_present() {
+                return Ok(());
+            }
+            token = Some(page["NextToken"].to_string());
+        }
+    }
+
+    async fn versions(&self, region: Option<&str>, secret: &str) -> Result<Option<VersionStages>, ApiError> {
+        let name = region.unwrap_or(self.visit.region.as_str());
+        let region = self.visit.regions().into_iter().find(|served| served.as_str() == name);
+        let region = region.ok_or_else(|| form_error("The region is no longer served."))?;
+        let described = match self.visit.call_in(region, input!(DescribeSecretInput { secret_id: secret })).await {
+            Err(error) if error.code == ErrorCode::ResourceNotFound => return Ok(None),
+            described => described?,
+        };
+        let Doc::Map(versions) = &described["Secret"]["VersionIdsToStages"] else { return Ok(Some(Vec::new())) };
+        Ok(Some(
+            versions
+                .iter()
+                .map(|(id, stages)| (id.clone(), stages.list().iter().map(Doc::to_string).collect()))
+                .collect(),
+        ))
+    }
+}

@@ -1,0 +1,97 @@
+//! The table of grants on the pages of folders, secrets and identities, and its Revoke button.
+
+use std::collections::BTreeMap;
+
+use api::access::{ListAccessGrantsInput, RevokeAccessInput};
+use axum::response::Response;
+use http::StatusCode;
+use types::ApiError;
+
+use crate::confirmation::Confirmation;
+use crate::request::{Visit, call, call_optional, form_error, redirect_to};
+use crate::response_tree::Doc;
+use crate::validation::check_secret_name;
+
+const MAX_ROWS: usize = 300;
+const MAX_REQUESTS: usize = 50;
+/// The length of `group/` and the longest group name.
+const MAX_IDENTITY_BYTES: usize = 134;
+
+#[derive(Default)]
+pub(super) struct Grants {
+    /// The access level of each path and identity.
+    pub(super) rows: BTreeMap<(String, String), &'static str>,
+    /// Why the table is incomplete.
+    pub(super) gap: Option<String>,
+}
+
+impl Grants {
+    /// Loads the grants that cover a secret or folder, or a part of it. An empty path selects all.
+    pub(super) async fn on_path(visit: &Visit<'_>, path: &str) -> Result<Self, ApiError> {
+        let covers = |outer: &str, inner: &str| outer == inner || outer.ends_with('/') && inner.starts_with(outer);
+        Self::load(visit, |granted, _| path.is_empty() || covers(granted, path) || covers(path, granted)).await
+    }
+
+    /// Loads the grants whose path and identity are `wanted`.
+    pub(super) async fn load(visit: &Visit<'_>, wanted: impl Fn(&str, &str) -> bool) -> Result<Self, ApiError> {
+        let mut grants = Self::default();
+        if !visit.can_open("access") {
+            let gap = "Listing grants requires iam:ListPolicies, iam:GetPolicyVersion and iam:ListEntitiesForPolicy.";
+            return Ok(Self { gap: Some(gap.to_owned()), ..grants });
+        }
+        let mut marker = None::<String>;
+        for _ in 0..MAX_REQUESTS {
+            let page = call_optional!(visit, ListAccessGrantsInput { marker: marker })?;
+            for policy in page["Policies"].list() {
+                grants.add(policy, &wanted);
+            }
+            if grants.rows.len() >= MAX_ROWS {
+                break;
+            } else if !page["Marker"].is_present() {
+                return Ok(Self { gap: page.error().map(str::to_owned), ..grants });
+            }
+            marker = Some(page["Marker"].to_string());
+        }
+        let gap = "Not all grants are shown. Open a subfolder or an identity, or run “conclave access list”.";
+        Ok(Self { gap: Some(gap.to_owned()), ..grants })
+    }
+
+    fn add(&mut self, policy: &Doc, wanted: &impl Fn(&str, &str) -> bool) {
+        for (paths, level) in [(&policy["ReadPaths"], "Read"), (&policy["WritePaths"], "Read and write")] {
+            for path in paths.list() {
+                let holders = policy["IdentityNames"].list().iter().filter(|name| wanted(path.text(), name.text()));
+                for identity in holders.take(MAX_ROWS - self.rows.len()) {
+                    let known = self.rows.entry((path.to_string(), identity.to_string())).or_default();
+                    *known = level.max(*known);
+                }
+            }
+        }
+    }
+}
+
+pub(super) async fn revoke(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let identity = visit.form.get("identity");
+    let path = visit.form.get("path");
+    check_secret_name(path)?;
+    if identity.len() > MAX_IDENTITY_BYTES {
+        return Err(form_error("The identity's name is too long."));
+    }
+    if !visit.is_confirmed() {
+        let who = if identity.starts_with("group/") { "Every member of " } else { "" };
+        let extent = if path.ends_with('/') { "every secret in " } else { "" };
+        let effect = format!("{who}{identity} immediately loses this access to {extent}{path}, in all regions.");
+        let confirmation = Confirmation::new(format!("Revoke {path} from {identity}?"), effect, "Revoke access");
+        return confirmation.keep(visit, &["identity", "path"]).show(visit);
+    }
+    let revoked = call!(visit, RevokeAccessInput { identity_name: identity, secret_paths: vec![path.to_owned()] })?;
+    Ok(report(visit, &revoked, "Grant revoked, but access may remain", &visit.url(), "revoked"))
+}
+
+/// Continues to `next` with the flash message `done`, or first shows the response's warnings under `title`.
+pub(super) fn report(visit: &Visit<'_>, response: &Doc, title: &str, next: &str, done: &str) -> Response {
+    let warnings: Vec<_> = response["Warnings"].list().iter().map(Doc::text).collect();
+    if warnings.is_empty() {
+        return redirect_to(next, done);
+    }
+    visit.notice(StatusCode::OK, title, &warnings.join("\n"), ("Continue", next))
+}

@@ -1,0 +1,139 @@
+//! The page that compares environments: keys as rows, and top-level folders as columns.
+//!
+//! It reads only key names, as a secret's own page does. They are part of the value, so they never go into a URL.
+
+use std::time::{Duration, Instant};
+
+use api::secrets::DescribeSecretInput;
+use askama::Template;
+use axum::response::Response;
+use service::{Action, EnvironmentQuery};
+use types::shell::quoted;
+use types::{ApiError, ErrorCode, SecretName};
+
+use super::comparison::{Cell, Comparison, Content, Tally};
+use crate::request::{Visit, call, form_error, is_signed_out};
+use crate::response_tree::Doc;
+
+/// A page takes no further secret once it has this many keys, or has taken this long.
+const MAX_ROWS: usize = 2_000;
+const MAX_TIME: Duration = Duration::from_secs(5);
+
+#[derive(Template)]
+#[template(path = "compare.html")]
+struct Page<'a> {
+    visit: &'a Visit<'a>,
+    listed: Doc,
+    secrets: Vec<Comparison>,
+    tallies: Vec<Tally>,
+    /// The last name on this page, if more follow.
+    next: Doc,
+}
+
+impl Page<'_> {
+    fn environments(&self) -> &[Doc] {
+        self.listed["Environments"].list()
+    }
+
+    fn is_partial(&self) -> bool {
+        self.next.is_present() || self.visit.query.has("after")
+    }
+
+    /// Returns the URL of the wizard for a missing secret, with the keys that it has elsewhere.
+    fn create_url(&self, secret: &Comparison, missing: &Cell) -> String {
+        let model = secret.cells.iter().rfind(|cell| matches!(cell.content, Content::Keys(_)));
+        self.visit.regional_url("store", &[("name", &missing.secret), ("like", model.map_or("", |cell| &cell.secret))])
+    }
+
+    fn command(&self) -> String {
+        let [.., first, second] = self.environments() else { return String::new() };
+        let paths = [first, second].map(|folder| quoted(&format!("{folder}/{}", self.visit.query.get("path"))));
+        format!("conclave secret diff {}{}", paths.join(" "), self.visit.region_option())
+    }
+}
+
+impl Visit<'_> {
+    /// Returns the URL that compares a secret or folder with those of the same name in other environments.
+    pub(crate) fn compare_url(&self, path: &str) -> String {
+        self.regional_url("compare", &[("path", EnvironmentQuery::split(path).map_or("", |(_, rest)| rest))])
+    }
+}
+
+pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let query = parse(visit)?;
+    // Predictions become optimistic once the page has used up their budget, so this one must not be repeated.
+    let lists_all = !query.accessible_only;
+    let listed = Doc::from_output(Box::pin(visit.service.list_environments(&visit.caller(), query)).await?.as_ref());
+    let environments = listed["Environments"].list();
+    let mut tallies = vec![Tally::default(); environments.len()];
+    let mut secrets = Vec::<Comparison>::new();
+    let started = Instant::now();
+    for shared in listed["Secrets"].list().iter().take_while(|_| environments.len() > 1) {
+        let name = shared["Name"].to_string();
+        let mut cells = Vec::new();
+        for folder in environments {
+            let is_listed = shared["Environments"].has(folder.text());
+            // Absence from a limited listing proves nothing.
+            let exists = (is_listed || lists_all).then_some(is_listed);
+            cells.push(read_cell(visit, format!("{folder}/{name}"), exists).await?);
+            tokio::task::yield_now().await;
+        }
+        secrets.push(Comparison::new(name, cells, visit.query.has("missing"), &mut tallies));
+        if secrets.iter().map(|secret| secret.keys.len()).sum::<usize>() >= MAX_ROWS || started.elapsed() >= MAX_TIME {
+            break;
+        }
+    }
+    let last = secrets.last().filter(|_| listed["Remaining"].integer() > secrets.len() as u64);
+    let next = last.map_or(Doc::Absent, |secret| Doc::Text(secret.name.clone().into()));
+    secrets.sort_by_key(|secret| secret.is_complete);
+    visit.show(&Page { visit, listed, secrets, tallies, next })
+}
+
+fn parse(visit: &Visit<'_>) -> Result<EnvironmentQuery, ApiError> {
+    let environments: Vec<_> = visit.query.all("env").map(str::to_owned).collect();
+    let is_top_level = |name: &String| SecretName::parse(name).is_ok() && EnvironmentQuery::split(name).is_none();
+    let limit = EnvironmentQuery::MAX_ENVIRONMENTS;
+    if environments.len() > limit || !environments.iter().all(is_top_level) {
+        return Err(form_error(format!("Select up to {limit} top-level folders.")));
+    }
+    Ok(EnvironmentQuery {
+        environments,
+        path: visit.query.get("path").trim().to_owned(),
+        after: visit.query.get("after").to_owned(),
+        accessible_only: visit.searches_accessible_only(),
+    })
+}
+
+async fn read_cell(visit: &Visit<'_>, secret: String, exists: Option<bool>) -> Result<Cell, ApiError> {
+    let content = match read_content(visit, &secret, exists).await {
+        Ok(content) => content,
+        Err(error) if is_signed_out(&error) || error.code == ErrorCode::ServiceUnavailable => return Err(error),
+        Err(error) if error.code == ErrorCode::AccessDenied => Content::Denied,
+        Err(error) => Content::Failed(error.message.into_owned()),
+    };
+    let is_writable = match content {
+        Content::Missing => visit.can_on_secret(Action::CreateSecret, &secret),
+        Content::Keys(_) | Content::Opaque => visit.can_on_secret(Action::PutSecretValue, &secret),
+        Content::Denied | Content::Failed(_) => false,
+    };
+    Ok(Cell { secret, content, is_writable })
+}
+
+async fn read_content(visit: &Visit<'_>, secret: &str, exists: Option<bool>) -> Result<Content, ApiError> {
+    if exists == Some(false) {
+        return Ok(Content::Missing);
+    }
+    if exists.is_none() && visit.can_on_secret(Action::DescribeSecret, secret) {
+        match call!(visit, DescribeSecretInput { secret_id: secret }) {
+            Err(error) if error.code == ErrorCode::ResourceNotFound => return Ok(Content::Missing),
+            described => described?,
+        };
+    }
+    if !visit.can_on_secret(Action::GetSecretValue, secret) {
+        return Ok(Content::Denied);
+    }
+    Ok(match visit.secret_fields(secret, None).await?["Fields"].list() {
+        [] => Content::Opaque,
+        keys => Content::Keys(keys.iter().map(Doc::to_string).collect()),
+    })
+}

@@ -1,0 +1,111 @@
+// A part of personas.cjs: an administrator imports and aligns environments, then adds and removes a team member.
+
+const { execFileSync } = require("node:child_process");
+const { copyFileSync, mkdtempSync, rmSync } = require("node:fs");
+const { tmpdir } = require("node:os");
+const { join } = require("node:path");
+const { CANARY, PASSWORD, assert, axe, conclave, open, secrets, shots, signIn, valueOf: read } = require("./kit.cjs");
+
+const COMPARE = "/us-east-1/compare?path=shop";
+const row = (page, name) => page.getByRole("row", { name, exact: true }).waitFor();
+
+async function importFile(page, name, text) {
+  await page.goto("/us-east-1/import");
+  await page.textbox("Secret name").fill(name);
+  await page.textbox("Paste the variables").fill(text);
+  await page.button("Review changes").click();
+}
+
+async function alignEnvironments(page) {
+  await importFile(page, "dev/shop", `URL='${CANARY}`);
+  assert.equal(await page.getByRole("alert").textContent(), "Nothing was imported: line 1 opens a quote that is never closed.");
+  await axe(page);
+  await importFile(page, "dev/shop", `URL=${CANARY}\nTOKEN=dev`);
+  await page.send("Create secret");
+  await secrets.createSecret({ Name: "prod/shop", SecretString: JSON.stringify({ URL: CANARY }) });
+  await secrets.createSecret({ Name: "staging/other", SecretString: CANARY });
+
+  await page.send("Compare environments", "link");
+  await shots(page, "compare");
+  assert(!(await page.content()).includes(CANARY));
+  assert.match(conclave("audit", "lookup", "--resource", "prod/shop"), /ListSecretFields/);
+  await page.send("Missing: add TOKEN to prod/shop");
+  await page.locator("textarea:focus").pressSequentially("prod\n");
+  await page.send("Save");
+  assert.deepEqual(JSON.parse(await read("prod/shop")), { URL: CANARY, TOKEN: "prod" });
+
+  await page.goto(COMPARE);
+  await page.send("Missing: create staging/shop", "link");
+  for (const field of await page.textbox("Value").all()) await field.fill(CANARY);
+  await page.button("Next").click();
+  await page.send("Store");
+  await page.goto(COMPARE);
+  await row(page, "TOKEN Present Present Present");
+}
+
+/** Returns the one-time password. */
+async function addMember(page) {
+  await page.goto("/us-east-1/secrets?prefix=dev/");
+  await page.send("Folder access", "link");
+  await page.send("Grant access", "link");
+  await page.combobox("Name").fill("shop-team");
+  await page.send("Grant access");
+  await page.send("Create group and grant access");
+  await page.getByRole("table", { name: "Who has access" }).getByText("group/shop-team", { exact: true }).waitFor();
+  await axe(page);
+
+  await page.send("Add a person", "link");
+  await page.textbox("Name").fill("maria");
+  await page.checkbox("shop-team").check();
+  await page.textbox("New group (optional)").fill("in/valid");
+  await page.send("Add person");
+  await page.sees("Nothing was created");
+  await page.textbox("New group (optional)").fill("");
+  await page.send("Add person");
+  const password = await page.locator("pre").first().textContent();
+  await page.send("Done", "link");
+  await page.link("own-credentials").waitFor();
+  return password;
+}
+
+/** Runs the commands on a secret's page as they are, and returns the program's environment. */
+async function runCommands(page) {
+  const home = mkdtempSync(join(tmpdir(), "console-member-"));
+  const commands = await page.locator("pre", { hasText: /^conclave / }).allTextContents();
+  const script = `conclave() { "$BIN" "$@"; }; ${commands.join(" && ").replace("./your-program", "env")}`;
+  const env = { HOME: home, PATH: "/usr/bin:/bin", BIN: process.env.CONCLAVE_BIN, AWS_EC2_METADATA_DISABLED: "true" };
+  try {
+    copyFileSync(process.env.AWS_CA_BUNDLE, join(home, "conclave-ca.pem"));
+    return execFileSync("sh", ["-c", script], { cwd: home, env, input: PASSWORD, encoding: "utf8" });
+  } finally {
+    rmSync(home, { recursive: true });
+  }
+}
+
+async function teamWorkflow(root, explore) {
+  await alignEnvironments(root);
+  const password = await addMember(root);
+  const member = await open();
+  await member.goto("/");
+  await signIn(member, "maria", password);
+  await signIn(member, "maria", password, { "New password": PASSWORD, "Confirm new password": PASSWORD });
+  for (const name of ["dev/", "shop"]) await member.send(name, "link");
+  assert.match(await runCommands(member), /^TOKEN=dev$/m);
+  await explore(member, "member");
+  await member.goto(COMPARE);
+  assert.doesNotMatch(await member.content(), /staging|legacy/);
+  // A secret that exists and one that does not look alike.
+  await member.goto(`${COMPARE}&env=dev&env=prod&env=qa`);
+  await row(member, "shop 2 keys No access No access");
+
+  await root.send("Revoke dev/ from group/shop-team");
+  await root.send("Revoke access");
+  await member.goto("/");
+  await member.sees("No secrets to show");
+  await root.send("Delete user");
+  await root.textbox("Type “maria” to confirm").fill("maria");
+  await root.send("Delete user");
+  assert.deepEqual(await root.getByRole("table").getByRole("link").allInnerTexts(), ["dev/shop"]);
+}
+
+module.exports = { teamWorkflow };
