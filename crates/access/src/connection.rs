@@ -4,7 +4,8 @@ use std::path::PathBuf;
 
 use types::shell::{path_text, quoted};
 
-const DEFAULT_CLUSTER_NAME: &str = "default";
+/// The name under which the login command saves the cluster, unless the administrator uses another.
+pub const DEFAULT_CLUSTER_NAME: &str = "default";
 
 /// How a client reaches the cluster.
 #[derive(Debug)]

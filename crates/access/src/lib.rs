@@ -7,5 +7,5 @@ mod connection;
 pub mod exposure;
 mod identity;
 
-pub use crate::connection::{Connection, Login};
+pub use crate::connection::{Connection, DEFAULT_CLUSTER_NAME, Login};
 pub use crate::identity::{claim_condition, one_time_password, own_credentials_policy};

@@ -20,7 +20,15 @@ function hideValues() {
   }
   maskedSection = null;
   for (const button of all(".unmask")) mask(button, true);
+  for (const box of /** @type {HTMLInputElement[]} */ (all("#reveal"))) box.checked = false;
 }
+
+// The values in a review are part of its form, so they are only masked.
+document.addEventListener("change", (event) => {
+  if (!targetOf(event).matches("#reveal:checked")) return;
+  clearTimeout(hideTimer);
+  hideTimer = setTimeout(hideValues, SHOWN_MS);
+});
 
 /** @param {URLSearchParams} body */
 async function showValue(body) {

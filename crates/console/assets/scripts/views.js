@@ -87,7 +87,7 @@ window.addEventListener("popstate", (event) => {
 
 // Cancelling a confirmation returns to the form that led to it, which still holds its input.
 document.addEventListener("click", (event) => {
-  if (viewIndex === 0 || !targetOf(event).matches(".confirmation .cancel")) return;
+  if (viewIndex === 0 || !targetOf(event).matches(".confirmation .cancel, #value-review .back")) return;
   event.preventDefault();
   history.back();
 });

@@ -21,6 +21,14 @@ async function alignEnvironments(page) {
   assert.equal(await page.getByRole("alert").textContent(), "Nothing was imported: line 1 opens a quote that is never closed.");
   await axe(page);
   await importFile(page, "dev/shop", `URL=${CANARY}\nTOKEN=dev`);
+  const masking = () => page.locator("pre").first().evaluate((value) => getComputedStyle(value).webkitTextSecurity);
+  assert.equal(await masking(), "disc");
+  await page.checkbox("Show values").check();
+  assert.equal(await masking(), "none");
+  await page.keyboard.press("Escape");
+  assert.equal(await masking(), "disc");
+  await page.send("Back", "link");
+  await page.send("Review changes");
   await page.send("Create secret");
   await secrets.createSecret({ Name: "prod/shop", SecretString: JSON.stringify({ URL: CANARY }) });
   await secrets.createSecret({ Name: "staging/other", SecretString: CANARY });
@@ -49,6 +57,10 @@ async function addMember(page) {
   await page.send("Folder access", "link");
   await page.send("Grant access", "link");
   await page.combobox("Name").fill("shop-team");
+  await page.textbox("Folders or secrets").fill("dev");
+  await page.send("Grant access");
+  await page.sees("dev is a folder");
+  await page.textbox("Folders or secrets").fill("dev/");
   await page.send("Grant access");
   await page.send("Create group and grant access");
   await page.getByRole("table", { name: "Who has access" }).getByText("group/shop-team", { exact: true }).waitFor();
@@ -73,7 +85,8 @@ async function runCommands(page) {
   const home = mkdtempSync(join(tmpdir(), "console-member-"));
   const commands = await page.locator("pre", { hasText: /^conclave / }).allTextContents();
   const script = `conclave() { "$BIN" "$@"; }; ${commands.join(" && ").replace("./your-program", "env")}`;
-  const env = { HOME: home, PATH: "/usr/bin:/bin", BIN: process.env.CONCLAVE_BIN, AWS_EC2_METADATA_DISABLED: "true" };
+  const { CONCLAVE_BIN: BIN, AWS_ENDPOINT_URL } = process.env;
+  const env = { HOME: home, PATH: "/usr/bin:/bin", BIN, AWS_ENDPOINT_URL, AWS_EC2_METADATA_DISABLED: "true" };
   try {
     copyFileSync(process.env.AWS_CA_BUNDLE, join(home, "conclave-ca.pem"));
     return execFileSync("sh", ["-c", script], { cwd: home, env, input: PASSWORD, encoding: "utf8" });
@@ -91,6 +104,7 @@ async function teamWorkflow(root, explore) {
   await signIn(member, "maria", password, { "New password": PASSWORD, "Confirm new password": PASSWORD });
   for (const name of ["dev/", "shop"]) await member.send(name, "link");
   assert.match(await runCommands(member), /^TOKEN=dev$/m);
+  assert.equal(await member.link("Compare environments").count(), 0);
   await explore(member, "member");
   await member.goto(COMPARE);
   assert.doesNotMatch(await member.content(), /staging|legacy/);

@@ -13,7 +13,7 @@ async function showing() {
     const stored = await page.evaluate(() => JSON.stringify([localStorage, sessionStorage, document.cookie, history.state]));
     assert(!(stored + (await page.content())).includes(CANARY), when);
   };
-  const show = () => page.button("Show").click().then(() => page.sees(CANARY));
+  const show = () => page.button(/^Show( all)?$/).click().then(() => page.sees(CANARY));
   const clipboard = () => page.evaluate(() => navigator.clipboard.readText());
 
   await page.clock.install();

@@ -1,15 +1,20 @@
 //! The form that grants access to secrets and folders, as `conclave access grant` does.
 
 use api::access::GrantAccessInput;
+use api::console::SearchSecretsInput;
 use api::identity::{CreateGroupInput, CreateUserInput};
 use askama::Template;
 use axum::response::Response;
+use service::Action;
 use types::{ApiError, ErrorCode};
 
 use super::grants;
 use super::kind::{Kind, Link};
 use super::picker::Picker;
-use crate::request::{Visit, call, input, partial_failure, unknown_action};
+use crate::request::{Visit, call, form_error, input, partial_failure, unknown_action};
+
+/// The limit of GrantAccess.
+const MAX_PATHS: usize = 100;
 
 #[derive(Template)]
 #[template(path = "grant.html")]
@@ -55,6 +60,7 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     if !["grant", "grant-existing"].contains(&visit.action()) {
         return Err(unknown_action());
     }
+    reject_folders_without_slash(visit).await?;
     let (kind, name) = grantee(visit);
     let grant = || {
         visit.call(input!(GrantAccessInput {
@@ -76,4 +82,17 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
         granted => granted,
     }?;
     Ok(grants::report(visit, &granted, "Access granted, with warnings", &origin_url(visit), "granted"))
+}
+
+async fn reject_folders_without_slash(visit: &Visit<'_>) -> Result<(), ApiError> {
+    let paths = visit.form.get("secrets").split_whitespace().take(MAX_PATHS);
+    for path in paths.filter(|path| !path.ends_with('/') && visit.can(Action::ListSecrets)) {
+        // A secret of this exact name would come first. Invalid paths are left for the grant to reject.
+        let Ok(found) = call!(visit, SearchSecretsInput { name_prefix: path, max_results: 1 }) else { break };
+        let is_secret = found["Secrets"].list().iter().any(|secret| secret["Name"].text() == path);
+        if !is_secret && found["Folders"].has(&format!("{path}/")) {
+            return Err(form_error(format!("Nothing was granted: {path} is a folder, so enter it as {path}/")));
+        }
+    }
+    Ok(())
 }

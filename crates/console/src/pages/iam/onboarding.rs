@@ -61,6 +61,11 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
 }
 
 impl NewUser<'_> {
+    /// Every form's origin has been checked to be this console.
+    fn console_url(&self) -> &str {
+        self.visit.head.headers.get(http::header::ORIGIN).and_then(|origin| origin.to_str().ok()).unwrap_or_default()
+    }
+
     async fn set_up_person(&mut self) -> Result<(), ApiError> {
         let Self { visit, name, .. } = *self;
         for group in picked(visit, "group")?.into_iter().chain(picked(visit, "new_group")?) {

@@ -120,10 +120,11 @@ impl Page<'_> {
 
     fn run_command(&self) -> String {
         let name = quoted(self.head.secret["Name"].text());
-        let region = self.visit.region_option();
+        // Without the name, a variable such as AWS_ENDPOINT_URL would take precedence over the login.
+        let options = format!("--cluster {}{}", access::DEFAULT_CLUSTER_NAME, self.visit.region_option());
         match self.is_binary {
-            true => format!("conclave secret get {name}{region} > FILE"),
-            false => format!("conclave run --secret {name}{region} -- ./your-program"),
+            true => format!("conclave secret get {name} {options} > FILE"),
+            false => format!("conclave run --secret {name} {options} -- ./your-program"),
         }
     }
 }

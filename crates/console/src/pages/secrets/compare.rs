@@ -53,6 +53,15 @@ impl Page<'_> {
 }
 
 impl Visit<'_> {
+    /// Returns false if the user's policies confine them to one top-level folder.
+    pub(crate) fn can_compare(&self) -> bool {
+        let allowed = self.permissions.allowed_names();
+        let first = allowed.first().and_then(|names| EnvironmentQuery::split(&names.pattern));
+        let Some((folder, _)) = first.filter(|(folder, _)| !folder.contains(['*', '?'])) else { return true };
+        !self.searches_accessible_only()
+            || allowed.iter().any(|names| !names.pattern.starts_with(&format!("{folder}/")))
+    }
+
     /// Returns the URL that compares a secret or folder with those of the same name in other environments.
     pub(crate) fn compare_url(&self, path: &str) -> String {
         self.regional_url("compare", &[("path", EnvironmentQuery::split(path).map_or("", |(_, rest)| rest))])
