@@ -36,7 +36,8 @@ impl Site {
             GapCause::Recovery => site.take_over(),
             GapCause::Unreachable => site.lose_standby(),
             GapCause::Removal => {
-                site.lose_standby();
+                site.add_standby(site.cluster.new_machine());
+                site.read_and_kill(STANDBY);
                 site.json("cluster remove-node 2 --yes");
             }
             GapCause::FailedMerge => {
@@ -133,9 +134,13 @@ impl Site {
         self.cluster.kill(id);
     }
 
+    /// The last record is copied first, because its anchor would turn a possible loss into a certain one.
     fn lose_standby(&mut self) {
         self.add_standby(self.cluster.new_machine());
-        self.read_and_kill(STANDBY);
+        succeed(self.cluster.at(&[STANDBY], ["secret", "get", "early"]));
+        let is_copied = || Ok(self.json("secret access early")["readers"].get(0).cloned());
+        until("the read to be copied", WAIT_TIMEOUT, is_copied).unwrap();
+        self.cluster.kill(STANDBY);
     }
 
     /// The old site's trail ends up under a barrier key that the standby never receives.
