@@ -1,6 +1,7 @@
 //! The arguments of `conclave cluster`.
 
 use clap::Subcommand;
+use types::byte_size::{self, InvalidSize};
 
 use super::certificates::AuthorityCommand;
 use super::client_ca::ClientCaCommand;
@@ -160,9 +161,14 @@ pub(crate) enum ClusterCommand {
         /// Quota name, as shown by `cluster quotas`.
         name: String,
         /// New value, within the range shown by `cluster quotas`. A size can have a unit, as in 2GiB.
-        #[arg(value_parser = types::byte_size::parse)]
+        #[arg(value_parser = quota_value)]
         value: u64,
         #[command(flatten)]
         connection: Connection,
     },
+}
+
+/// Parses a count or a size. The node checks the range, so that its error can name the limits.
+fn quota_value(text: &str) -> Result<u64, InvalidSize> {
+    text.parse().or_else(|_| byte_size::parse(text))
 }
