@@ -32,7 +32,7 @@ async fn user_text_is_escaped_except_values() {
         &["secret", "versions", "a"],
         &["secret", "history", "a"],
         &["secret", "get", "a", "--version-id", "00000000000000000000000000000002", "--field", "missing"],
-        &["secret", "get", "a", "--version-stage", "missing\x1b[2K\nforged"],
+        &["secret", "get", "a", "--version-stage", "missing\x1b[2Kforged"],
         &["key", "describe", key],
     ];
     for command in commands {
@@ -46,6 +46,9 @@ async fn user_text_is_escaped_except_values() {
     }
 
     let get = || cluster.conclave(["secret", "get", "a"]);
+    // An argument with several lines may be the contents of a file, so it is not quoted at all.
+    let error = get().args(["--version-stage", "missing\x1b[2K\nforged"]).run().unwrap().stderr;
+    assert!(error.contains("[not shown") && !error.contains("forged"), "{error:?}");
     assert_eq!(get().run().unwrap().stdout, HOSTILE);
     assert_eq!(get().args(["--output", "json"]).run().unwrap().json().unwrap()["SecretString"], HOSTILE);
 }
