@@ -51,6 +51,7 @@ async fn reject_resubmission(visit: &Visit<'_>, user: &str) -> Result<(), ApiErr
 pub(crate) fn show_new_key(visit: &Visit<'_>, created: &Doc, back: &str) -> Result<Response, ApiError> {
     let id = if created.if_declared("AccessKey").is_present() { &created["AccessKey"] } else { created }["AccessKeyId"]
         .text();
-    let (secret, account) = (created["SecretAccessKey"].text(), created.if_declared("AccountId").text());
+    let secret = created["SecretAccessKey"].text();
+    let account = created.if_declared("AccountId").text();
     visit.show(&Page { visit, id, secret, account, back })
 }
