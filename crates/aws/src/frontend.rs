@@ -46,6 +46,14 @@ pub fn handler(service: Service) -> Handler {
     handler_of(service)
 }
 
+/// Responds to a request with `error`, in the protocol that its head asks for. Does not read the body.
+pub fn reject(request: &Request, error: ApiError, request_id: &str) -> Response {
+    let operation = RequestedOperation::of(request);
+    let service = operation.service(request.headers());
+    let format = service.format(operation.protocol(), accepts_json(request.headers()));
+    respond(service, format, Err(error), request_id)
+}
+
 fn handler_of<A: UseCases>(api: A) -> Handler {
     let frontend = Arc::new(AwsFrontend { api, keys: Arc::new(SigningKeys::new()) });
     Handler::new(move |request| Box::pin(handle(frontend.clone(), request)))

@@ -23,5 +23,5 @@ mod response;
 mod sigv4;
 mod unsupported;
 
-pub use frontend::handler;
+pub use frontend::{handler, reject};
 pub use grpc_signatures::accept_signatures;

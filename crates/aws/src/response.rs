@@ -23,6 +23,9 @@ const APPLIED_INDEX: HeaderName = HeaderName::from_static(APPLIED_INDEX_HEADER);
 const AGE: HeaderName = HeaderName::from_static(AGE_HEADER);
 /// Distinguishes a write that may have been applied from one that failed. AWS clients see both as InternalServiceError.
 const OUTCOME: HeaderName = HeaderName::from_static("x-conclave-outcome");
+/// The minimum delay before a retry. Without it, an SDK uses up its three attempts within 150 ms.
+const RETRY_AFTER: HeaderName = HeaderName::from_static("x-amz-retry-after");
+const RETRY_AFTER_MS: u32 = 1_000;
 
 /// A JSON error body. The key is `Message` or `message`, matching the AWS service.
 #[derive(Serialize)]
@@ -85,6 +88,9 @@ fn error_response(service: AwsService, format: Format, error: &ApiError, request
     };
     *response.status_mut() =
         StatusCode::from_u16(service.http_status(error.code)).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+    if matches!(error.code, ErrorCode::ServiceUnavailable | ErrorCode::OutcomeUnknown) {
+        response.headers_mut().insert(RETRY_AFTER, RETRY_AFTER_MS.into());
+    }
     if error.code == ErrorCode::OutcomeUnknown {
         response.headers_mut().insert(OUTCOME, HeaderValue::from_static("unknown"));
     }

@@ -5,9 +5,8 @@ use std::sync::Arc;
 
 use axum::extract::Request;
 use axum::middleware::from_fn_with_state;
-use axum::routing::get;
+use axum::routing::{any, get};
 use http::Method;
-use http::header::CONTENT_TYPE;
 use net::Handler;
 use service::Service;
 use tokio_util::sync::CancellationToken;
@@ -17,7 +16,7 @@ use super::non_member::{self, Unjoined};
 use super::overload::Overload;
 use super::probes::{self, Probe};
 use super::shedding::Shedding;
-use super::unavailable::error_response;
+use super::unavailable::{error_response, is_grpc};
 use crate::health::rate_limit::{self, ProbeLimiter};
 use crate::health::{self, Readiness, grpc_service};
 use crate::metrics::{self, Metrics};
@@ -46,9 +45,10 @@ pub(crate) fn app(
     });
     service.replica().supervisor().critical().spawn("connection shedding", shedding.clone().move_watches());
     let frontends = api_handler(service, unjoined.clone(), metrics.sources.overload.clone());
+    // HAProxy checks with OPTIONS by default.
     let handler = move |probe| match probe {
-        Probe::Liveness => get(health::live).with_state(service.replica().clone()),
-        Probe::Readiness => get(health::ready).with_state(readiness.clone()).layer(not_in_a_cluster.clone()),
+        Probe::Liveness => any(health::live).with_state(service.replica().clone()),
+        Probe::Readiness => any(health::ready).with_state(readiness.clone()).layer(not_in_a_cluster.clone()),
         Probe::Metrics => get(metrics::serve_on_client_port).with_state(metrics.clone()),
     };
     let router = probes::router(|probe| Some(handler(probe)))
@@ -70,15 +70,14 @@ fn api_handler(service: &Service, unjoined: Arc<Unjoined>, overload: Arc<Overloa
         if let Some(response) = overload.reject(&request) {
             return Box::pin(ready(response));
         }
-        let is_grpc = is_grpc(&request);
         // Sealing is local to the node, so it works before the node has joined.
         let advice = unjoined.advice().filter(|_| !request.uri().path().starts_with(SEAL_SERVICE));
         let advice = advice.or_else(|| conflict_advice(&replica, &request));
         match replica.eviction_reason().map(|reason| reason.to_string()).or(advice) {
             Some(reason) => {
-                Box::pin(ready(error_response(&ApiError::new(ErrorCode::ServiceUnavailable, reason), is_grpc)))
+                Box::pin(ready(error_response(&request, ApiError::new(ErrorCode::ServiceUnavailable, reason))))
             }
-            None if is_grpc => grpc.handle(request),
+            None if is_grpc(&request) => grpc.handle(request),
             None => aws.handle(request),
         }
     })
@@ -101,9 +100,4 @@ fn conflict_advice(replica: &consensus::Replica, request: &Request) -> Option<St
 fn is_operation(request: &Request) -> bool {
     let path = request.uri().path();
     request.method() == Method::POST && (path == "/" || path.starts_with("/conclave."))
-}
-
-pub(crate) fn is_grpc(request: &Request) -> bool {
-    let content_type = request.headers().get(CONTENT_TYPE);
-    content_type.is_some_and(|value| value.as_bytes().starts_with(b"application/grpc"))
 }

@@ -114,7 +114,7 @@ mod tests {
     fn closes(has_outage: bool, path: &str, code: ErrorCode) -> [bool; 2] {
         [Version::HTTP_11, Version::HTTP_2].map(|version| {
             let is_grpc = version == Version::HTTP_2;
-            let app = Handler::new(move |_| Box::pin(ready(error_response(&code.into(), is_grpc))));
+            let app = Handler::new(move |request| Box::pin(ready(error_response(&request, code.into()))));
             let leaving = DrainSignal::default();
             let connection = ConnectionInfo {
                 peer_addr: ([127, 0, 0, 1], 1).into(),
@@ -124,7 +124,9 @@ mod tests {
                 tls: None,
                 leaving: leaving.clone(),
             };
-            let request = http::Request::post(path).version(version).extension(connection).body(Body::empty()).unwrap();
+            let content_type = if is_grpc { "application/grpc" } else { "application/x-amz-json-1.1" };
+            let request = http::Request::post(path).version(version).header("content-type", content_type);
+            let request = request.extension(connection).body(Body::empty()).unwrap();
             let response = Shedding::new(move || has_outage).layer(app).handle(request).now_or_never().unwrap();
             if is_grpc { is_draining(&leaving) } else { response.headers().contains_key(CONNECTION) }
         })

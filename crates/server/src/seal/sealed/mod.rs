@@ -21,7 +21,7 @@ use std::time::Duration;
 use axum::Router;
 use axum::extract::Request;
 use axum::response::IntoResponse;
-use axum::routing::get;
+use axum::routing::{any, get};
 use consensus::SealedPeer;
 use http::StatusCode;
 use key_service::{Barrier, Keyring, ProviderKind, Share};
@@ -49,10 +49,10 @@ use self::shares::ShareCollector;
 use super::providers::{self, AvailableProviders};
 use super::{keyring, known_peers, root_certificates, term_usage};
 use crate::config::Config;
-use crate::listeners::client::{SEAL_SERVICE, is_grpc};
+use crate::listeners::client::SEAL_SERVICE;
 use crate::listeners::probes::{self, Probe};
 use crate::listeners::shedding::Shedding;
-use crate::listeners::unavailable::error_response;
+use crate::listeners::unavailable::{error_response, is_grpc};
 use crate::listeners::{Port, client_limits, client_options, serve_peers_on, stop_serving};
 use crate::signals::Signals;
 use crate::systemd::{self, ServiceState};
@@ -543,8 +543,8 @@ fn app(node: &Arc<SealedNode>, stopping: &CancellationToken, spawner: &Spawner) 
     let seal = SealServer::new(SealedService(node.clone())).max_decoding_message_size(limits::REQUEST_BODY_BYTES);
     let seal = tonic::service::Routes::new(seal).into_axum_router();
     let handler = |probe| match probe {
-        Probe::Liveness => get(|| async { "ok\nsealed\n" }),
-        Probe::Readiness => get(|| async { (StatusCode::SERVICE_UNAVAILABLE, "sealed\n") }),
+        Probe::Liveness => any(|| async { "ok\nsealed\n" }),
+        Probe::Readiness => any(|| async { (StatusCode::SERVICE_UNAVAILABLE, "sealed\n") }),
         Probe::Metrics => get(|| async { crate::metrics::text(true) }),
     };
     probes::router(|probe| Some(handler(probe)))
@@ -552,11 +552,10 @@ fn app(node: &Arc<SealedNode>, stopping: &CancellationToken, spawner: &Spawner) 
         .fallback(move |request: Request| {
             let seal = seal.clone();
             async move {
-                let is_grpc = is_grpc(&request);
-                if is_grpc && request.uri().path().starts_with(SEAL_SERVICE) {
+                if is_grpc(&request) && request.uri().path().starts_with(SEAL_SERVICE) {
                     return seal.oneshot(request).await.into_response();
                 }
-                error_response(&ApiError::SEALED, is_grpc)
+                error_response(&request, ApiError::SEALED)
             }
         })
 }
