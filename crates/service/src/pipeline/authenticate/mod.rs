@@ -122,9 +122,11 @@ impl Authenticator {
             Credential::CertificateWithSession { uri, token } => {
                 binding(uri, state).ok_or_else(|| not_bound(uri))?;
                 let token = str::from_utf8(token.expose_secret()).map_err(|_| ErrorCode::UnrecognizedClient)?;
-                let is_of_certificate = |session: &Arc<Session>| session.certificate.as_deref() == Some(uri.as_str());
-                let session = self.sessions.open(token, state).filter(is_of_certificate);
-                Authenticated::in_session(session.ok_or(ErrorCode::UnrecognizedClient)?, &self.barrier, state, now)
+                let session = self.sessions.open(token, state).ok_or_else(|| self.sessions.rejection(token, state))?;
+                if session.certificate.as_deref() != Some(uri.as_str()) {
+                    return Err(ErrorCode::UnrecognizedClient.into());
+                }
+                Authenticated::in_session(session, &self.barrier, state, now)
             }
             Credential::Signature(check) => match check.session_token() {
                 Some(token) => self.authenticate_signed_session(check.as_ref(), token, state, now),
@@ -175,11 +177,10 @@ impl Authenticator {
         state: &State,
         now: Timestamp,
     ) -> Result<Authenticated, ApiError> {
-        let session = self.sessions.open(token, state).filter(|session| session.access_key == *check.access_key_id());
-        let Some(session) = session else {
-            check.verify(None)?;
+        let session = self.sessions.open(token, state).ok_or_else(|| self.sessions.rejection(token, state))?;
+        if session.access_key != *check.access_key_id() {
             return Err(ErrorCode::UnrecognizedClient.into());
-        };
+        }
         check.verify(Some((session.secret.expose_secret(), session.begun_on)))?;
         Authenticated::in_session(session, &self.barrier, state, now)
     }
@@ -206,7 +207,10 @@ impl Authenticated {
         state: &State,
         now: Timestamp,
     ) -> Result<Self, ApiError> {
-        if session.is_expired(now) || session.is_from_the_future(now) {
+        if session.is_expired(now)
+            || session.is_from_the_future(now)
+            || state.all_sessions_revoked_since(session.begun_on)
+        {
             return Err(ErrorCode::ExpiredToken.into());
         }
         session.check_term(barrier, state, now)?;

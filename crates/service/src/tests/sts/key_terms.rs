@@ -140,9 +140,28 @@ async fn revocation_rejects_older_terms_at_once() {
     assert!(!site.world.state().is_authorization_unchanged(&before), "stale reads and watches must notice");
 
     site.rotate(false);
-    site.assert_result(&issued_meanwhile, Err(ErrorCode::UnrecognizedClient)).await;
-    site.assert_issues(&site.stolen, Err(ErrorCode::UnrecognizedClient)).await;
+    site.assert_result(&issued_meanwhile, Err(ErrorCode::ExpiredToken)).await;
+    site.assert_issues(&site.stolen, Err(ErrorCode::ExpiredToken)).await;
     site.assert_issues(&site.world.barrier, Ok(())).await;
+}
+
+#[tokio::test]
+async fn session_under_a_lost_term_is_expired_only_after_a_restore() {
+    let mut site = Site::new();
+    let lost = site.keyring.add_term(&site.root, START).unwrap();
+    let [tokens @ .., _cookie] = site.sessions(&lost);
+    site.assert_result(&tokens, Err(ErrorCode::UnrecognizedClient)).await;
+    site.world.cluster.lock().start_epoch();
+    site.assert_result(&tokens, Err(ErrorCode::ExpiredToken)).await;
+}
+
+#[tokio::test]
+async fn session_under_a_retired_term_is_expired() {
+    let mut site = Site::new();
+    let [tokens @ .., _cookie] = site.sessions(&site.stolen);
+    site.rotate(false);
+    site.world.barrier.retire_before(2);
+    site.assert_result(&tokens, Err(ErrorCode::ExpiredToken)).await;
 }
 
 #[tokio::test]
@@ -150,7 +169,7 @@ async fn revocation_stops_writes_in_flight_only_from_sessions() {
     let mut site = Site::new();
     let [session, ..] = site.sessions(&site.stolen);
     for (caller, expected) in
-        [(session, Err(ErrorCode::UnrecognizedClient)), (site.world.caller.with_fresh_deadline(), Ok(()))]
+        [(session, Err(ErrorCode::ExpiredToken)), (site.world.caller.with_fresh_deadline(), Ok(()))]
     {
         let command = site.add_term(site.now(), true);
         site.world.before_next_proposal(|cluster| drop(cluster.commit(command).unwrap()));

@@ -358,7 +358,7 @@ async fn restore_invalidates_sessions() {
     let people = People::new().await;
     let before = people.session_token(GetSessionTokenInput::default()).await.unwrap();
     people.world.cluster.lock().start_epoch();
-    assert_eq!(code_of(people.get(&before).await), Some(ErrorCode::UnrecognizedClient));
+    assert_eq!(code_of(people.get(&before).await), Some(ErrorCode::ExpiredToken));
     let after = people.session_token(GetSessionTokenInput::default()).await.unwrap();
     people.get(&after).await.unwrap();
     // Log indexes continue across the restore, so a revocation is later than every existing session.

@@ -24,10 +24,10 @@ pub(super) fn decrypt(
 
 impl TokenTerm {
     /// # Errors
-    /// UnrecognizedClient if an operator has revoked the term's tokens; ExpiredToken if all genuine ones have expired.
+    /// ExpiredToken if an operator has revoked the term's tokens, or if all genuine ones have expired.
     pub(super) fn check(self, barrier: &Barrier, state: &State, now: Timestamp) -> Result<(), ErrorCode> {
         if state.token_revocation().is_some_and(|revocation| self.0 < revocation.term) {
-            return Err(ErrorCode::UnrecognizedClient);
+            return Err(ErrorCode::ExpiredToken);
         }
         // Almost every token uses the active term, which saves decoding the keyring.
         if self.0 < barrier.active_term()

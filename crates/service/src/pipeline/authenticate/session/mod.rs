@@ -10,6 +10,9 @@
 //!
 //! A cluster restored from a backup may have lost revocations. A token is therefore bound to one cluster epoch and
 //! cannot be decrypted in any other.
+//!
+//! A session that the cluster ended together with all others is reported as expired, because that is the only error
+//! after which the AWS SDKs fetch a new one. A revocation that targets its holder is reported as an invalid token.
 
 pub(crate) mod access_key_id;
 mod ancestors;
@@ -25,7 +28,7 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use key_service::{Barrier, SealedKind};
+use key_service::{Barrier, SealedKind, record_term};
 use policy::{Kind, Policy};
 use state::{Lineage, LoadedPolicy, Parent, PolicyRef, State};
 use types::{ErrorCode, Principal, Tag, Timestamp, UniqueId, limits};
@@ -73,10 +76,7 @@ impl fmt::Debug for Session {
 impl Session {
     /// Decrypts a token. Returns `None` if this cluster did not issue it.
     pub(crate) fn open(barrier: &Barrier, lineage: Option<Lineage>, token: &str) -> Option<Self> {
-        if token.len() > limits::SESSION_TOKEN_CHARS {
-            return None;
-        }
-        let sealed = URL_SAFE_NO_PAD.decode(token.strip_prefix(PREFIX)?).ok()?;
+        let sealed = ciphertext(token)?;
         match decrypt(barrier, SealedKind::SessionToken, epoch_binding(lineage.as_ref()), &sealed) {
             Some((opened, term)) => Self::of(Claims::decode(&opened)?, term, None),
             None => password::open(barrier, lineage, &sealed),
@@ -196,6 +196,24 @@ impl Sessions {
         let open = || Session::open(&self.barrier, state.lineage(), token).ok_or(NoSession);
         self.opened.get_or_open(token, 0, open).ok()
     }
+
+    /// Returns the error for a token that cannot be decrypted. A token from another epoch or under a retired barrier
+    /// key cannot be told from a forged one, because its key may have been lost with the end of the old log.
+    pub(crate) fn rejection(&self, token: &str, state: &State) -> ErrorCode {
+        match ciphertext(token).as_deref().and_then(record_term) {
+            Some(term) if state.lineage().is_some() || (1..self.barrier.oldest_term()).contains(&term) => {
+                ErrorCode::ExpiredToken
+            }
+            _ => ErrorCode::UnrecognizedClient,
+        }
+    }
+}
+
+fn ciphertext(token: &str) -> Option<Vec<u8>> {
+    if token.len() > limits::SESSION_TOKEN_CHARS {
+        return None;
+    }
+    URL_SAFE_NO_PAD.decode(token.strip_prefix(PREFIX)?).ok()
 }
 
 /// Returns the associated data that binds tokens to a cluster epoch. It is empty in the first epoch.
