@@ -94,6 +94,8 @@ def alarms(client, name, topic):
         (client.put_composite_alarm, {'AlarmName': parent, 'AlarmRule': f'OK("{parent}")'}),
         (client.put_metric_alarm, {**terms, 'AlarmName': 'x', 'AlarmActions': ['arn:aws:automate:us-east-1:ec2:stop']}),
         (client.put_metric_alarm, {**terms, 'AlarmName': 'x', 'Period': 45}),
+        (client.put_metric_alarm, {**terms, 'AlarmName': 'x', 'EvaluationWindow': {'WallClockWindow': {'Timezone': 'UTC'}}}),
+        (client.put_metric_alarm, {**terms, 'AlarmName': 'x', 'WarmUpConfiguration': {'WarmUpPeriodDurationInMinutes': 5}}),
     ]:
         assert refused(client.exceptions.ClientError, call, **request)['Code'] == 'ValidationError'
     client.delete_alarms(AlarmNames=[parent, 'unknown'])

@@ -109,6 +109,15 @@ fn metric_alarm(input: PutMetricAlarmInput, home: &Namespace) -> Result<Resource
             "The Metrics parameter is not supported. Specify a single metric with Namespace and MetricName.",
         ));
     }
+    let unsupported = [
+        ("EvaluationWindow", input.evaluation_window.is_some()),
+        ("WarmUpConfiguration", input.warm_up_configuration.is_some()),
+        ("ThresholdMetricId", input.threshold_metric_id.is_some()),
+        ("EvaluationInterval", input.evaluation_interval.is_some()),
+    ];
+    if let Some((name, _)) = unsupported.into_iter().find(|(_, is_set)| *is_set) {
+        return Err(validation_error(format!("The {name} parameter is not supported.")));
+    }
     let mut constraints = Constraints::default();
     let metric = validate::metric(&mut constraints, "", (input.namespace, input.metric_name), input.dimensions);
     let named = constraints.one_of("statistic", input.statistic.as_deref(), &Statistic::NAMED);
