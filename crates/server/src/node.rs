@@ -145,6 +145,7 @@ async fn open(
     supervisor: &Supervisor,
 ) -> anyhow::Result<Option<OpenedNode>> {
     let critical = supervisor.critical();
+    crate::settings::proxies::load_copy(config);
     let mut client_port = Port::Bound(bind(config.client.listen).context(CLIENT_PORT)?);
     let mut peer_port = Port::Bound(bind(config.peer.listen).context(PEER_PORT)?);
     critical.spawn("certificate expiry", renewer.certificates().clone().watch());
@@ -287,7 +288,7 @@ async fn serve(
     service.spawn_backup_scheduler(other_ports.clone());
     service.rotate(rotation);
     service.monitor(monitoring, sinks.max_lag(&trail));
-    crate::settings::start(
+    let term_grace = crate::settings::start(
         &config,
         &args.config,
         &service,
@@ -296,8 +297,7 @@ async fn serve(
         sinks.handle(),
         other_ports,
     );
-    let terms_health =
-        service.start_term_maintenance(custody.clone(), config.keys.term_bounds(), config.keys.term_grace());
+    let terms_health = service.start_term_maintenance(custody.clone(), config.keys.term_bounds(), term_grace);
     let metrics = Metrics::new(MetricSources {
         service: service.clone(),
         counts,
@@ -320,7 +320,7 @@ async fn serve(
 
     let [stopping, stop_clients, stop_peers] = std::array::from_fn(|_| CancellationToken::new());
     let readiness = Readiness::start(&service, &trail, &stopping);
-    report::publish(&metrics, &readiness, next_start::watch(&config, args, &isolated)?).await;
+    report::publish(&config, &metrics, &readiness, next_start::watch(&config, args, &isolated)?).await;
     isolated.spawn("health metrics", metrics::health::check_periodically(metrics.clone()));
     let peer_service = replica.peer_service();
     let peer_app = peer_service.clone().into_routes().into_axum_router();

@@ -145,8 +145,8 @@ pub(super) fn keyring(facts: &ClusterFacts) -> Vec<Finding> {
         _ => Severity::Problem,
     };
     let message = format!("the keyring is {percent}% full, and barrier key rotations stop when it is full");
-    let action = "Set `[keys] retire_barrier_terms = true` on every node, and restart them one at a time";
-    vec![Finding::new(Check::BarrierKey, severity, message, action)]
+    let finding = Finding::new(Check::BarrierKey, severity, message, "As root, let the cluster remove old terms");
+    vec![finding.run("conclave cluster config set keys.retire_barrier_terms=true")]
 }
 
 #[cfg(test)]

@@ -30,7 +30,7 @@ pub(super) fn proxies(facts: &ClusterFacts) -> Vec<Finding> {
             "node {id} refused {} connections in the last minute because of a missing or unexpected PROXY protocol header",
             report.refused_proxy_headers
         );
-        let action = "List exactly the load balancers in [client] trusted_proxies. The node's log has the addresses";
+        let action = "List exactly the load balancers in client.trusted_proxies. The node's log has the addresses";
         Finding::warning(Check::Settings, message, action).on(id)
     });
     findings.collect()

@@ -89,9 +89,7 @@ impl Keyring {
     /// If the OS random number generator fails.
     pub fn add_term(&mut self, root: &RootKey, now: Timestamp) -> Result<Barrier, ChangeError> {
         if self.terms.len() >= MAX_TERMS {
-            return Err(ChangeError::Full(
-                "barrier terms: set `retire_barrier_terms` on every node to remove old ones",
-            ));
+            return Err(ChangeError::Full("barrier terms: enable `keys.retire_barrier_terms` to remove old ones"));
         }
         let number = self.newest_term().checked_add(1).ok_or(ChangeError::Full("barrier term numbers"))?;
         let barrier = self.open_terms(root)?;

@@ -8,6 +8,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use ipnet::IpNet;
+use parking_lot::RwLock;
 use ppp::{v1, v2};
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
@@ -20,9 +21,9 @@ const V2_FIXED_BYTES: usize = 16;
 /// Leaves room for the extensions (TLVs) that some load balancers add. They are ignored.
 const V2_MAX_BYTES: usize = 4 << 10;
 
-/// The networks whose connections start with a PROXY protocol header. Empty by default.
+/// The networks whose connections start with a PROXY protocol header. Empty by default. Clones share the list.
 #[derive(Clone, Debug, Default)]
-pub struct TrustedProxies(Arc<[IpNet]>);
+pub struct TrustedProxies(Arc<RwLock<Vec<IpNet>>>);
 
 #[derive(Debug, thiserror::Error)]
 pub enum TrustedProxiesError {
@@ -47,16 +48,22 @@ impl TrustedProxies {
         let mut networks = entries.iter().map(|entry| parse_network(entry.as_ref())).collect::<Result<Vec<_>, _>>()?;
         networks.sort_unstable();
         networks.dedup();
-        Ok(Self(networks.into()))
+        Ok(Self(Arc::new(RwLock::new(networks))))
     }
 
     /// Returns the networks in CIDR notation, sorted.
     pub fn to_strings(&self) -> Vec<String> {
-        self.0.iter().map(IpNet::to_string).collect()
+        self.0.read().iter().map(IpNet::to_string).collect()
     }
 
-    pub(super) fn contains(&self, address: IpAddr) -> bool {
-        self.0.iter().any(|network| network.contains(&address.to_canonical()))
+    /// Replaces the networks for new connections.
+    pub fn replace_with(&self, other: &Self) {
+        let networks = other.0.read().clone();
+        *self.0.write() = networks;
+    }
+
+    pub fn contains(&self, address: IpAddr) -> bool {
+        self.0.read().iter().any(|network| network.contains(&address.to_canonical()))
     }
 }
 

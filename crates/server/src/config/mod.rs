@@ -157,7 +157,8 @@ pub(crate) struct Client {
     pub(crate) key: PathBuf,
     /// The CA that verifies client certificates.
     pub(crate) client_ca: PathBuf,
-    /// The load balancers that send a PROXY protocol header, to this port and to the console's.
+    /// The load balancers that send a PROXY protocol header, to this port and to the console's. The listeners share this
+    /// list, and the cluster's setting replaces it unless the file has the key.
     #[serde(default, deserialize_with = "trusted_proxies")]
     pub(crate) trusted_proxies: TrustedProxies,
 }
@@ -247,8 +248,8 @@ impl Keys {
     }
 
     /// Returns how old the newest barrier key term must be before older ones are retired, or `None` to keep them.
-    pub(crate) fn term_grace(&self) -> Option<Duration> {
-        self.retire_barrier_terms.then(|| Duration::from_hours(u64::from(self.barrier_term_grace_hours)))
+    pub(crate) fn term_grace(&self, is_retiring: bool) -> Option<Duration> {
+        is_retiring.then(|| Duration::from_hours(u64::from(self.barrier_term_grace_hours)))
     }
 }
 
@@ -560,7 +561,7 @@ impl Audit {
 }
 
 /// Per-client rate limits on this node. Under contention, principals get equal shares regardless of these settings.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Limits {
     /// Per principal. 0 means unlimited.
@@ -591,7 +592,7 @@ impl Limits {
 }
 
 /// Enables stale reads and lease reads of secrets on this node. Both are off by default.
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, Deserialize, Serialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Reads {
     /// Whether clients may request `lease` consistency.

@@ -5,13 +5,14 @@
 use std::sync::Arc;
 
 use anyhow::{Context, anyhow, bail};
-use serde::{Deserialize, Serialize};
+use net::TrustedProxies;
+use serde::{Deserialize, Serialize, Serializer};
 use state::{SettingKey, SettingKind};
 use toml::{Table, Value};
 use zeroize::Zeroizing;
 
 use super::monitoring::{Notify, Usage};
-use super::{Audit, Material, Oidc, Rotation, one_line};
+use super::{Audit, Limits, Material, Oidc, Reads, Rotation, one_line};
 
 /// The value of one key, before it is parsed.
 #[derive(Clone, PartialEq)]
@@ -30,6 +31,23 @@ pub(crate) struct Shared {
     pub(crate) oidc: Oidc,
     pub(crate) notify: Notify,
     pub(crate) usage: Usage,
+    pub(crate) limits: Limits,
+    pub(crate) reads: Reads,
+    pub(crate) client: SharedClient,
+    pub(crate) keys: SharedKeys,
+}
+
+/// The cluster-wide part of `[client]`.
+#[derive(Debug, Default, Deserialize, Serialize)]
+pub(crate) struct SharedClient {
+    #[serde(deserialize_with = "super::trusted_proxies", serialize_with = "networks")]
+    pub(crate) trusted_proxies: TrustedProxies,
+}
+
+/// The part of `[keys]` that can be stored in the cluster.
+#[derive(Debug, Default, Deserialize, Serialize)]
+pub(crate) struct SharedKeys {
+    pub(crate) retire_barrier_terms: bool,
 }
 
 impl Shared {
@@ -104,4 +122,8 @@ fn to_toml(key: SettingKey, value: &RawValue) -> anyhow::Result<Value> {
             .parse()
             .map_err(|_| anyhow!("{}: expected a TOML value, such as 5, true or [\"one\", \"two\"]", key.name))?,
     })
+}
+
+fn networks<S: Serializer>(proxies: &TrustedProxies, serializer: S) -> Result<S::Ok, S::Error> {
+    proxies.to_strings().serialize(serializer)
 }

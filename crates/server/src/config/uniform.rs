@@ -8,7 +8,7 @@ impl Config {
     /// Returns the value in effect for each of [`state::KeyScope::UNIFORM`], in TOML syntax. Omits the keys of a
     /// disabled console.
     pub(crate) fn uniform_values(&self) -> Vec<(&'static str, String)> {
-        let Self { keys, limits, reads, .. } = self;
+        let keys = &self.keys;
         let (timing, millis) = (self.raft.timing(), |duration: Duration| duration.as_millis().to_string());
         let durable = match self.audit.durable {
             Durable::Disk => "\"disk\"",
@@ -16,17 +16,9 @@ impl Config {
         };
         let mut values = vec![
             ("audit.durable", durable.to_owned()),
-            ("client.trusted_proxies", toml::Value::from(self.client.trusted_proxies.to_strings()).to_string()),
             ("keys.barrier_term_days", keys.barrier_term_days.to_string()),
             ("keys.barrier_term_grace_hours", keys.barrier_term_grace_hours.to_string()),
             ("keys.barrier_term_records", keys.barrier_term_records.to_string()),
-            ("keys.retire_barrier_terms", keys.retire_barrier_terms.to_string()),
-            ("limits.failure_burst", limits.failure_burst.to_string()),
-            ("limits.failures_per_second", limits.failures_per_second.to_string()),
-            ("limits.request_burst", limits.request_burst.to_string()),
-            ("limits.requests_per_second", limits.requests_per_second.to_string()),
-            ("reads.lease", reads.lease.to_string()),
-            ("reads.stale_max_age_ms", reads.stale_max_age_ms.to_string()),
             ("raft.election_max_ms", millis(timing.election_max)),
             ("raft.election_min_ms", millis(timing.election_min)),
             ("raft.heartbeat_ms", millis(timing.heartbeat)),

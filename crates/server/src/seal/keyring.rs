@@ -330,7 +330,7 @@ impl KeyringEditor for Custody {
         let change = KeyringChange::RotateBarrier { revoke_sessions: false };
         let PreparedKeyring { sealed, terms, .. } = self.prepare(current, &change, &[])?;
         if sealed.len() + terms.len() > limits::KEYRING_ROUTINE_BYTES {
-            return Err("the keyring is full: set `[keys] retire_barrier_terms = true` on every node".to_owned());
+            return Err("the keyring is full: enable the cluster setting keys.retire_barrier_terms".to_owned());
         }
         Ok(ChangedTerms { sealed, terms })
     }

@@ -1,14 +1,21 @@
 //! Selects and loads the settings of each independently configured part of a node.
 
+use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::{Context, anyhow};
 use audit::RetentionLimits;
-use service::{Destinations, MonitoringSettings, NotifySettings, Prices, RotationSettings, SettingValues};
+use net::TrustedProxies;
+use service::{
+    Destinations, MonitoringSettings, NotifySettings, Prices, RelaxedReads, RotationSettings, ServiceLimits,
+    SettingValues,
+};
 use state::SettingKey;
 use toml::Value;
 use zeroize::Zeroizing;
 
+use super::proxies;
 use crate::audit::sinks::{Confinement, Sink};
 use crate::config::Config;
 use crate::config::shared::{RawValue, Shared};
@@ -21,8 +28,12 @@ pub(super) enum Component {
     AuditFile,
     AuditSyslog,
     AuditHttps,
+    Client,
+    Keys,
+    Limits,
     Notify,
     Oidc,
+    Reads,
     Rotation,
     Usage,
 }
@@ -31,13 +42,17 @@ pub(super) enum Component {
 pub(super) type Input = Vec<(SettingKey, RawValue)>;
 
 impl Component {
-    pub(super) const ALL: [Self; 8] = [
+    pub(super) const ALL: [Self; 12] = [
         Self::AuditRetention,
         Self::AuditFile,
         Self::AuditSyslog,
         Self::AuditHttps,
+        Self::Client,
+        Self::Keys,
+        Self::Limits,
         Self::Notify,
         Self::Oidc,
+        Self::Reads,
         Self::Rotation,
         Self::Usage,
     ];
@@ -49,8 +64,12 @@ impl Component {
             Self::AuditFile => "audit.file",
             Self::AuditSyslog => "audit.syslog",
             Self::AuditHttps => "audit.https",
+            Self::Client => "client",
+            Self::Keys => "keys",
+            Self::Limits => "limits",
             Self::Notify => "notify",
             Self::Oidc => "oidc",
+            Self::Reads => "reads",
             Self::Rotation => "rotation",
             Self::Usage => "usage",
         }
@@ -87,6 +106,10 @@ impl Component {
 pub(super) enum Loaded {
     Retention(RetentionLimits),
     Sink(&'static str, Option<Sink>),
+    Proxies(TrustedProxies),
+    TermGrace(Option<Duration>),
+    Limits(ServiceLimits),
+    Reads(RelaxedReads),
     Notify(Box<NotifySettings>),
     Oidc(Destinations),
     Rotation(RotationSettings),
@@ -103,7 +126,7 @@ pub(super) struct Loader {
 impl Loader {
     /// Loads a component's settings. Also returns their defects: problems that do not prevent installing them.
     pub(super) fn load(&self, component: Component, input: &Input) -> anyhow::Result<(Loaded, Vec<anyhow::Error>)> {
-        let Shared { audit, mut rotation, oidc, notify, usage } = Shared::parse(input)?;
+        let Shared { audit, mut rotation, oidc, notify, usage, limits, reads, client, keys } = Shared::parse(input)?;
         let sink = |sink: Option<Sink>| {
             let defects = sink.iter().filter_map(Sink::defect).collect();
             (Loaded::Sink(component.sink_name().unwrap_or_default(), sink), defects)
@@ -118,6 +141,10 @@ impl Loader {
                 sink(audit.syslog.map(|server| Sink::syslog(&server, &self.config.peer.advertise)).transpose()?)
             }
             Component::AuditHttps => sink(audit.https.as_ref().map(Sink::https).transpose()?),
+            Component::Client => (Loaded::Proxies(client.trusted_proxies), Vec::new()),
+            Component::Keys => (Loaded::TermGrace(self.config.keys.term_grace(keys.retire_barrier_terms)), Vec::new()),
+            Component::Limits => (Loaded::Limits(limits.service()), Vec::new()),
+            Component::Reads => (Loaded::Reads(reads.relaxed()), Vec::new()),
             Component::Notify => {
                 let load = || notify.settings().context("[notify]");
                 let trial = MonitoringSettings { notify: load()?, ..MonitoringSettings::default() };
@@ -136,7 +163,7 @@ impl Loader {
     }
 
     /// Validates a section of the cluster settings, as a node without any overrides would load it.
-    pub(super) fn validate(&self, values: &SettingValues, section: &str) -> anyhow::Result<()> {
+    pub(super) fn validate(&self, values: &SettingValues, section: &str, caller: Option<IpAddr>) -> anyhow::Result<()> {
         let has_section = |component: &Component| component.keys().any(|key| key.section() == section);
         let Some(component) = Component::ALL.into_iter().find(has_section) else { return Ok(()) };
         let input = component.input(&[], values)?;
@@ -144,6 +171,9 @@ impl Loader {
             // Whether the directory exists depends on the node, and each node reports that itself.
             let file = Shared::parse(&input)?.audit.file;
             return file.map_or(Ok(()), |file| self.confinement.check(&file.path).context("[audit.file]"));
+        }
+        if component == Component::Client {
+            return proxies::check_lockout(&Shared::parse(&input)?.client.trusted_proxies, caller);
         }
         self.load(component, &input)?.1.into_iter().next().map_or(Ok(()), Err)
     }

@@ -7,6 +7,7 @@
 
 mod addresses;
 mod component;
+pub(crate) mod proxies;
 mod report;
 #[cfg(test)]
 mod tests;
@@ -34,6 +35,8 @@ const SETTLE_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Applies the settings in the local state, and then follows their changes. The components must already be running with
 /// the settings of the configuration file. `ports` are this node's ports that are not in the cluster membership.
+///
+/// Returns the grace period before old barrier key terms are retired, which follows the settings too.
 pub(crate) fn start(
     config: &Arc<Config>,
     config_file: &Path,
@@ -42,25 +45,27 @@ pub(crate) fn start(
     trail: Arc<NodeTrail>,
     sinks: SinksHandle,
     ports: Vec<u16>,
-) {
+) -> watch::Receiver<Option<Duration>> {
     let confinement = Confinement::new(&config.node.data_dir, config_file);
     let loader = Arc::new(Loader { config: config.clone(), confinement, ports });
     let validator = loader.clone();
-    service.start_settings(Box::new(move |values, section| {
-        validator.validate(values, section).map_err(|error| format!("{error:#}"))
+    service.start_settings(Box::new(move |values, section, caller| {
+        validator.validate(values, section, caller).map_err(|error| format!("{error:#}"))
     }));
     let slots = Component::ALL.map(|component| {
         let installed = component.input(&config.shared, &SettingValues::default()).ok();
-        // The trail deletes nothing until its retention is installed.
-        let installed = installed.filter(|_| component != Component::AuditRetention);
+        // The trail deletes nothing until its retention is installed, and the listeners start with a copy of the proxies.
+        let installed = installed.filter(|_| !matches!(component, Component::AuditRetention | Component::Client));
         Slot { component, installed, is_checked: false, problems: Vec::new() }
     });
-    let node = Node { service: service.clone(), trail, sinks, loader };
+    let (term_grace, current_grace) = watch::channel(config.keys.term_grace(config.keys.retire_barrier_terms));
+    let node = Node { service: service.clone(), trail, sinks, term_grace, loader };
     let address_problem = addresses::publish(service.replica().clone(), config.clone());
     let mut applier = Applier { node, address_problem, barrier, slots, seen: None, is_settled: false };
     applier.refresh();
     let replica = service.replica();
     replica.supervisor().isolated().spawn("cluster settings", follow(applier, replica.access_changes()));
+    current_grace
 }
 
 /// Returns the audit retention according to the file and a state that may be outdated, or `None` if it is invalid.
@@ -177,6 +182,7 @@ struct Node {
     service: Service,
     trail: Arc<NodeTrail>,
     sinks: SinksHandle,
+    term_grace: watch::Sender<Option<Duration>>,
     loader: Arc<Loader>,
 }
 
@@ -186,6 +192,10 @@ impl Node {
         match loaded {
             Loaded::Retention(limits) => self.trail.enforce_retention(limits),
             Loaded::Sink(name, sink) => self.sinks.replace(name, sink)?,
+            Loaded::Proxies(list) => proxies::install(&self.loader.config, &list)?,
+            Loaded::TermGrace(grace) => self.term_grace.send_modify(|current| *current = grace),
+            Loaded::Limits(limits) => service.set_limits(limits),
+            Loaded::Reads(reads) => service.set_relaxed_reads(reads),
             Loaded::Notify(notify) => service.set_notify_settings(*notify, ports).map_err(anyhow::Error::msg)?,
             Loaded::Oidc(sources) => service.restrict_key_sources(sources, ports),
             Loaded::Rotation(settings) => service.set_rotation_settings(settings),

@@ -30,7 +30,11 @@ fn validate(settings: &[(&str, &str)]) -> Result<(), String> {
     let config = Arc::new(example_with("").unwrap());
     let confinement = Confinement::new(&config.node.data_dir, Path::new("/etc/conclave/conclave.toml"));
     let section = SettingKey::named(settings[0].0).unwrap().section();
-    let result = Loader { config, confinement, ports: Vec::new() }.validate(&values(settings), section);
+    let result = Loader { config, confinement, ports: Vec::new() }.validate(
+        &values(settings),
+        section,
+        Some([10, 0, 0, 5].into()),
+    );
     result.map_err(|error| format!("{error:#}"))
 }
 
@@ -50,9 +54,9 @@ fn every_key_is_parsed_and_reported_without_secrets() {
         "ca" | "certificate" => ca.as_str(),
         "address" => "example.com:1",
         "url" => "https://example.com/canary-secret-0123456789?token=canary-secret-0123456789",
-        "allow_networks" => "['10.0.0.0/8']",
+        "allow_networks" | "trusted_proxies" => "['10.0.0.0/8']",
         "allow_hosts" | "allow_domains" => "['example.com']",
-        "allow_loopback" | "confirm_by_close" => "true",
+        "allow_loopback" | "confirm_by_close" | "lease" | "retire_barrier_terms" => "true",
         "retry_after_s" => "[1, 2]",
         "max_message_bytes" => "4096",
         "max_bytes" => "1073741824",
@@ -84,6 +88,9 @@ fn invalid_settings_are_rejected_as_in_a_file() {
         (&[("oidc.allow_networks", "['example.com']")][..], "not a valid network"),
         (&[("oidc.allow_hosts", "example.com")], "expected a TOML value"),
         (&[("oidc.allow_hosts", "[]\nallow_networks = []")], "expected a TOML value"),
+        (&[("client.trusted_proxies", "['0.0.0.0/0']")], "list only the load balancers"),
+        (&[("client.trusted_proxies", "['10.0.0.0/24']")], "would lock you out"),
+        (&[("limits.request_burst", "0")], "nonzero"),
         (&[("audit.days", "0")], "must be 1 to 3650"),
         (&[("rotation.per_second", "0")], "must be 1 to 100"),
         (&[("usage.currency", "euro")], "three capital letters"),
@@ -100,6 +107,7 @@ fn invalid_settings_are_rejected_as_in_a_file() {
         assert!(error.contains(reason) && !error.contains(SECRET), "{error}");
     }
     assert_eq!(validate(&https), Ok(()));
+    assert_eq!(validate(&[("client.trusted_proxies", "['10.0.0.9']")]), Ok(()));
     assert_eq!(validate(&SMTP), Ok(()));
 }
 

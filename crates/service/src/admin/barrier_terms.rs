@@ -28,6 +28,7 @@ use consensus::{Holdings, Proposal, Published, Replica, Role};
 use key_service::{Barrier, IdempotencyKey, KeyIdentity, KeyMaterial, SealedKind, TermBounds, record_term};
 use state::{Applied, Authority, Command, Keyring, Reseal, Resealed, SealedKey, SetKeyring, State};
 use tasks::Ticker;
+use tokio::sync::watch;
 use types::{NodeId, Principal, ProposalId, Timestamp, limits};
 
 use crate::pipeline::Pipeline;
@@ -117,14 +118,14 @@ impl Service {
         &self,
         keyring_editor: Arc<dyn KeyringEditor>,
         bounds: TermBounds,
-        grace: Option<Duration>,
+        grace: watch::Receiver<Option<Duration>>,
     ) -> Arc<TermsHealth> {
         let health = Arc::<TermsHealth>::default();
-        let turns = TermMaintenance::new(keyring_editor, bounds, grace, health.clone());
+        let turns = TermMaintenance::new(keyring_editor, bounds, *grace.borrow(), health.clone());
         self.pipeline
             .supervisor
             .isolated()
-            .spawn_loop("barrier key rotation", &self.pipeline, |ticker| run(ticker, turns));
+            .spawn_loop("barrier key rotation", &self.pipeline, |ticker| run(ticker, turns, grace));
         health
     }
 }
@@ -156,11 +157,12 @@ impl Members for Replica {
     }
 }
 
-async fn run(ticker: Ticker<Pipeline<Replica>>, mut turns: TermMaintenance) {
-    // Checks are expensive: counting a term's records makes every member read its log.
-    let look_every = if turns.grace.is_some() { CHECK_INTERVAL } else { SLOW_CHECK_INTERVAL };
+async fn run(ticker: Ticker<Pipeline<Replica>>, mut turns: TermMaintenance, grace: watch::Receiver<Option<Duration>>) {
     let mut pause = CHECK_INTERVAL;
     while let Some(pipeline) = ticker.after(pause).await {
+        turns.grace = *grace.borrow();
+        // Checks are expensive: counting a term's records makes every member read its log.
+        let look_every = if turns.grace.is_some() { CHECK_INTERVAL } else { SLOW_CHECK_INTERVAL };
         pause = if Box::pin(turns.tick(&pipeline)).await { STEP_DELAY } else { look_every };
     }
 }

@@ -533,8 +533,8 @@ impl Administration for ChangeKeyring {
 
 fn keyring_full(outcome: &str) -> ApiError {
     let message = format!(
-        "The barrier key was not rotated, because the keyring is full. {outcome}. To free space, set `[keys] \
-         retire_barrier_terms = true` on every node. Only root's `--revoke-sessions` has a small reserve."
+        "The barrier key was not rotated, because the keyring is full. {outcome}. To free space, enable the \
+         cluster setting keys.retire_barrier_terms. Only root's `--revoke-sessions` has a small reserve."
     );
     ApiError::new(ErrorCode::InvalidRequest, message)
 }

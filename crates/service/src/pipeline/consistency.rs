@@ -66,8 +66,8 @@ impl RelaxedReads {
 
 fn reads_disabled(kind: &str, key: &str) -> ApiError {
     let text = format!(
-        "{CONSISTENCY_HEADER}: {kind} reads are disabled on this node. An operator can enable them with {key} in \
-         the [reads] section of its configuration."
+        "{CONSISTENCY_HEADER}: {kind} reads are disabled on this node. An operator can enable them with the setting \
+         reads.{key}."
     );
     ApiError::new(ErrorCode::InvalidRequest, text)
 }

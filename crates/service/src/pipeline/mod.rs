@@ -35,6 +35,7 @@ use std::time::{Duration, Instant};
 use api::Operation;
 use consensus::{Clock, Cutoff, NoQuorum, Proposal, ProposeError, Published};
 use key_service::Barrier;
+use parking_lot::RwLock;
 use state::{Command, Outcome, Refusal, State};
 use tasks::Supervisor;
 use types::{ApiError, ErrorCode, Namespace, Principal, ProposalId, Region, Timestamp, limits};
@@ -72,7 +73,7 @@ pub(crate) struct Pipeline<R> {
     pub(crate) access_dates: Arc<AccessDates>,
     pub(crate) recording: Recording,
     pub(crate) throttle: Throttle,
-    pub(crate) relaxed_reads: RelaxedReads,
+    pub(crate) relaxed_reads: RwLock<RelaxedReads>,
     /// Reports whether an operator has sealed the node.
     pub(crate) is_sealed: Box<dyn Fn() -> bool + Send + Sync>,
     pub(crate) supervisor: Supervisor,
@@ -121,7 +122,7 @@ impl<R: Replicated> Pipeline<R> {
             access_dates,
             recording,
             throttle,
-            relaxed_reads,
+            relaxed_reads: RwLock::new(relaxed_reads),
             is_sealed: Box::new(|| false),
             supervisor: Supervisor::default(),
             extensions: Extensions::default(),
@@ -266,7 +267,7 @@ impl<R: Replicated> Pipeline<R> {
             self.access_dates.flush().await;
         }
         let relaxation = match call.may_be_relaxed() {
-            true => self.relaxed_reads.relaxation(caller),
+            true => self.relaxed_reads.read().relaxation(caller),
             false => consistency(caller).map(|_| None),
         };
         let (ctx, age) = match relaxation {

@@ -29,7 +29,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Instant;
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 use tasks::Source;
 use types::{ApiError, ErrorCode, Principal, limits};
 
@@ -60,7 +60,7 @@ pub struct ServiceLimits {
 
 /// One node's token buckets and counters.
 pub(crate) struct Throttle {
-    limits: ServiceLimits,
+    limits: RwLock<ServiceLimits>,
     begun: Instant,
     pub(crate) in_flight: Arc<AtomicUsize>,
     progress: AtomicU64,
@@ -88,7 +88,7 @@ impl Drop for InFlightGuard<'_> {
 impl Throttle {
     pub(crate) fn new(limits: ServiceLimits) -> Self {
         Self {
-            limits,
+            limits: RwLock::new(limits),
             begun: Instant::now(),
             in_flight: Arc::default(),
             progress: AtomicU64::new(0),
@@ -97,6 +97,13 @@ impl Throttle {
             failures: Buckets::new(limits::FAILURE_BUCKETS),
             vouched: Buckets::new(limits::FAILURE_BUCKETS),
         }
+    }
+
+    /// Also refills the buckets, because one that was drained at a low rate would stay empty under a higher one.
+    pub(crate) fn set_limits(&self, limits: ServiceLimits) {
+        *self.limits.write() = limits;
+        self.principals.reset();
+        self.failures.reset();
     }
 
     /// Admits a request before any other check. `is_known` reports whether this node knows the credential. A request
@@ -129,7 +136,7 @@ impl Throttle {
         name: impl FnOnce() -> u64,
         is_known: impl FnOnce() -> bool,
     ) -> Result<(), ApiError> {
-        let Some(rate) = self.limits.failures.filter(|_| !self.failures.is_empty()) else { return Ok(()) };
+        let Some(rate) = self.limits.read().failures.filter(|_| !self.failures.is_empty()) else { return Ok(()) };
         let now = self.clock(caller.arrived);
         let spent = |source: u64, meter: Meter| self.failures.check_entry(source, |bucket| bucket.is_empty(now, meter));
         if spent(name(), Meter::of(rate)) || spent(self.address(caller.peer), Meter::of_address(rate)) && !is_known() {
@@ -179,7 +186,7 @@ impl Throttle {
             if contended && share.turns.is_empty(progress, fair) {
                 return false;
             }
-            if self.limits.requests.is_some_and(|rate| !share.ceiling.take(now, Meter::of(rate))) {
+            if self.limits.read().requests.is_some_and(|rate| !share.ceiling.take(now, Meter::of(rate))) {
                 return false;
             }
             share.turns.take_saturating(progress, fair);
@@ -195,7 +202,7 @@ impl Throttle {
     }
 
     fn count_failure(&self, caller: &Caller, name: u64) {
-        let Some(rate) = self.limits.failures else { return };
+        let Some(rate) = self.limits.read().failures else { return };
         let now = self.clock(caller.arrived);
         self.failures.with(name, |bucket| bucket.take_saturating(now, Meter::of(rate)));
         self.failures.with(self.address(caller.peer), |bucket| bucket.take_saturating(now, Meter::of_address(rate)));
@@ -204,7 +211,7 @@ impl Throttle {
     /// Counts a request without a credential as a failure. Returns `error`, or Throttling if the address has failed too
     /// often.
     pub(crate) fn reject_anonymous(&self, peer: Option<IpAddr>, error: ApiError) -> ApiError {
-        let Some(rate) = self.limits.failures else { return error };
+        let Some(rate) = self.limits.read().failures else { return error };
         let now = self.clock(Instant::now());
         let meter = Meter::of_address(rate);
         let counted = self.failures.with(self.address(peer), |bucket| bucket.take(now, meter));
@@ -395,6 +402,12 @@ impl<V: EvictionRank + Default> Buckets<V> {
         work(shard.entry(name).or_default())
     }
 
+    fn reset(&self) {
+        for shard in &self.shards {
+            shard.lock().values_mut().for_each(|entry| *entry = V::default());
+        }
+    }
+
     fn shard(&self, name: u64) -> &Mutex<HashMap<u64, V>> {
         let last = self.shards.len() as u64;
         &self.shards[usize::try_from(name % last).unwrap_or(0)]
@@ -555,6 +568,14 @@ mod tests {
         assert_eq!(count(2, 0, 100), 5);
         assert_eq!(count(1, 100, 100), 1);
         assert_eq!(count(1, 1_100, 100), 5);
+    }
+
+    #[test]
+    fn raised_ceiling_applies_at_once() {
+        let throttle = Throttle::new(ServiceLimits { requests: rate(1, 5), failures: None });
+        assert_eq!(admitted(&throttle, &principal(1), 100), 5);
+        throttle.set_limits(ServiceLimits { requests: rate(1_000, 7), failures: None });
+        assert_eq!(admitted(&throttle, &principal(1), 100), 7);
     }
 
     #[test]

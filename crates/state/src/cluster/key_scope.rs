@@ -19,22 +19,14 @@ impl KeyScope {
     /// The [`Self::Uniform`] keys.
     pub const UNIFORM: &'static [&'static str] = &[
         "audit.durable",
-        "client.trusted_proxies",
         "console.idle_minutes",
         "console.session_hours",
         "keys.barrier_term_days",
         "keys.barrier_term_grace_hours",
         "keys.barrier_term_records",
-        "keys.retire_barrier_terms",
-        "limits.failure_burst",
-        "limits.failures_per_second",
-        "limits.request_burst",
-        "limits.requests_per_second",
         "raft.election_max_ms",
         "raft.election_min_ms",
         "raft.heartbeat_ms",
-        "reads.lease",
-        "reads.stale_max_age_ms",
         "rotation.allow_loopback",
         "tls.certificate_lifetime_s",
     ];

@@ -76,6 +76,7 @@ impl SettingKey {
     pub const LEGACY_READ_ONLY: Self = key("iam.legacy_read_only_access", Text);
     pub const AUDIT_DAYS: Self = key("audit.days", Toml);
     pub const AUDIT_MAX_BYTES: Self = key("audit.max_bytes", Toml);
+    pub const TRUSTED_PROXIES: Self = key("client.trusted_proxies", Toml);
 
     pub const ALL: &'static [Self] = &[
         Self::REGIONS,
@@ -92,7 +93,13 @@ impl SettingKey {
         key("audit.https.url", Url),
         key("audit.https.ca", Certificates),
         key("audit.https.authorization_file", Secret),
+        Self::TRUSTED_PROXIES,
         Self::LEGACY_READ_ONLY,
+        key("keys.retire_barrier_terms", Toml),
+        key("limits.failure_burst", Toml),
+        key("limits.failures_per_second", Toml),
+        key("limits.request_burst", Toml),
+        key("limits.requests_per_second", Toml),
         key("notify.allow_hosts", Toml),
         key("notify.allow_networks", Toml),
         key("notify.allow_loopback", Toml),
@@ -108,6 +115,8 @@ impl SettingKey {
         key("notify.smtp.ehlo_name", Text),
         key("oidc.allow_hosts", Toml),
         key("oidc.allow_networks", Toml),
+        key("reads.lease", Toml),
+        key("reads.stale_max_age_ms", Toml),
         key("rotation.allow_hosts", Toml),
         key("rotation.allow_networks", Toml),
         key("rotation.at_once", Toml),
@@ -159,6 +168,8 @@ impl SettingKey {
             LegacyReadOnly::SINCE
         } else if self.is_audit_retention() {
             Level(4)
+        } else if matches!(self.section(), "client" | "keys" | "limits" | "reads") {
+            Level(6)
         } else {
             Settings::SINCE
         }

@@ -152,6 +152,13 @@ impl State {
         }
     }
 
+    /// Drops the trusted proxies of a drill or a clone. On its network, their addresses may belong to anyone.
+    pub(crate) fn forget_trusted_proxies(&mut self) {
+        if let Some(settings) = self.settings.as_mut().map(Arc::make_mut) {
+            settings.values.retain(|setting| *setting.key != *SettingKey::TRUSTED_PROXIES.name);
+        }
+    }
+
     /// Drops the audit sinks and notification settings, so that a cloned cluster sends nothing to the original's
     /// receivers. All secret settings belong to those sections.
     pub(crate) fn clear_outbound_settings(&mut self) {

@@ -28,6 +28,7 @@ impl State {
         self.disable_all_rotations();
         self.remove_all_replicas();
         self.forget_shared_hosts();
+        self.forget_trusted_proxies();
         self.trails = Table::default();
         self.last_restore = None;
         (self.backup_schedule, self.backup_progress) = (None, None);

@@ -259,6 +259,7 @@ impl State {
         Arc::make_mut(state.last_restore.as_mut()?).drill = true;
         // Production's clients trust the drill's CA, so only the name keeps them from accepting its nodes.
         state.forget_shared_hosts();
+        state.forget_trusted_proxies();
         Some(state)
     }
 

@@ -165,7 +165,7 @@ impl Write for UpdateSettings {
         // Unchanged sections are not validated: an expired certificate in one must not block changes to the others.
         if let Some(validate) = ctx.extension::<OnceLock<SettingsValidator>>().get() {
             let sections: BTreeSet<_> = changed.iter().map(|key| key.section()).collect();
-            sections.into_iter().try_for_each(|section| validate(&next, section)).map_err(invalid)?;
+            sections.into_iter().try_for_each(|section| validate(&next, section, ctx.caller.peer)).map_err(invalid)?;
         }
         let named = [request.set.as_slice(), request.unset.as_slice()].concat();
         if named.contains(&SettingKey::LEGACY_READ_ONLY) {

@@ -74,7 +74,7 @@ async fn stored_credential_cannot_be_redirected() {
 async fn invalid_change_stores_nothing() {
     let world = World::new();
     let validator: SettingsValidator =
-        Box::new(|_, section| if section == "oidc" { Err("rejected".to_owned()) } else { Ok(()) });
+        Box::new(|_, section, _| if section == "oidc" { Err("rejected".to_owned()) } else { Ok(()) });
     world.pipeline.extension::<OnceLock<SettingsValidator>>().get_or_init(|| validator);
     let large = "x".repeat(100_000);
     for (settings, reason) in [
@@ -196,4 +196,23 @@ async fn reduction_is_cancelled_by_request_downgrade_and_restore() {
     set(&world, &[(DAYS, "25")]).await.unwrap();
     world.cluster.lock().start_epoch();
     assert_eq!(world.state().settings().unwrap().reductions, []);
+}
+
+#[tokio::test]
+async fn keys_of_level_6_survive_a_restore_and_block_a_downgrade() {
+    for (key, value) in [
+        ("client.trusted_proxies", "['10.0.0.9']"),
+        ("keys.retire_barrier_terms", "true"),
+        ("limits.request_burst", "5"),
+        ("reads.lease", "true"),
+    ] {
+        let world = World::new();
+        world.set_level(Level(5)).unwrap();
+        assert!(set(&world, &[(key, value)]).await.is_err(), "{key}");
+        world.set_level(Level(6)).unwrap();
+        set(&world, &[(key, value)]).await.unwrap();
+        assert!(world.set_level(Level(5)).is_err(), "{key}");
+        world.cluster.lock().start_epoch();
+        assert_eq!(stored(&world, key), text(value));
+    }
 }

@@ -47,7 +47,7 @@ async fn removed_tag_does_not_authorize_write() {
 #[tokio::test]
 async fn removed_tag_does_not_authorize_stale_read() {
     let (mut people, tag) = blue_team_secret().await;
-    people.world.pipeline.relaxed_reads =
+    *people.world.pipeline.relaxed_reads.get_mut() =
         RelaxedReads { lease: false, stale_max_age: Some(Duration::from_secs(3_600)) };
     people.ann.consistency = Some("stale; max-age=60".to_owned());
     people.get("db").await.unwrap();
@@ -64,7 +64,7 @@ async fn stale_read_respects_resource_policy_deny() {
     let red = r#"{"Effect":"Deny","Principal":"*","Action":"secretsmanager:GetSecretValue","Resource":"*",
         "Condition":{"StringEquals":{"aws:ResourceTag/team":"red"}}}"#;
     people.secret_policy(secret_id.as_str(), red).await.unwrap();
-    people.world.pipeline.relaxed_reads =
+    *people.world.pipeline.relaxed_reads.get_mut() =
         RelaxedReads { lease: false, stale_max_age: Some(Duration::from_secs(3_600)) };
     people.ann.consistency = Some("stale; max-age=60".to_owned());
     people.get("db").await.unwrap();

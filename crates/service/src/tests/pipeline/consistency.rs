@@ -57,7 +57,7 @@ async fn disabled_read_mode_is_rejected_with_config_key() {
         assert_eq!(error.code, ErrorCode::InvalidRequest);
         assert!(error.message.contains("reads are disabled") && error.message.contains(key), "{}", error.message);
         // Enabling one mode does not enable the other.
-        world.pipeline.relaxed_reads = match consistency {
+        *world.pipeline.relaxed_reads.get_mut() = match consistency {
             "lease" => RelaxedReads { lease: false, ..all_enabled() },
             _ => RelaxedReads { stale_max_age: None, ..all_enabled() },
         };
@@ -68,7 +68,7 @@ async fn disabled_read_mode_is_rejected_with_config_key() {
 #[tokio::test]
 async fn stale_read_returns_old_data_with_age() {
     let mut world = lagging_world(STALE).await;
-    world.pipeline.relaxed_reads = all_enabled();
+    *world.pipeline.relaxed_reads.get_mut() = all_enabled();
     assert_eq!(value(&world).await.unwrap(), (b"old".to_vec(), Some(AGE)));
     world.caller.consistency = Some("stale; max-age=4".to_owned());
     assert_eq!(value(&world).await.unwrap(), (b"new".to_vec(), Some(Duration::ZERO)));
@@ -78,7 +78,7 @@ async fn stale_read_returns_old_data_with_age() {
 async fn max_age_is_capped_by_node_config() {
     for consistency in ["stale", STALE] {
         let mut world = lagging_world(consistency).await;
-        world.pipeline.relaxed_reads = RelaxedReads { lease: false, stale_max_age: Some(AGE / 2) };
+        *world.pipeline.relaxed_reads.get_mut() = RelaxedReads { lease: false, stale_max_age: Some(AGE / 2) };
         assert_eq!(value(&world).await.unwrap().0, b"new");
     }
 }
@@ -87,7 +87,7 @@ async fn max_age_is_capped_by_node_config() {
 async fn default_and_lease_reads_are_linearizable() {
     for consistency in [None, Some("linearizable"), Some("lease")] {
         let mut world = lagging_world("stale").await;
-        world.pipeline.relaxed_reads = all_enabled();
+        *world.pipeline.relaxed_reads.get_mut() = all_enabled();
         world.caller.consistency = consistency.map(str::to_owned);
         assert_eq!(value(&world).await.unwrap(), (b"new".to_vec(), None));
     }
@@ -96,7 +96,7 @@ async fn default_and_lease_reads_are_linearizable() {
 #[tokio::test]
 async fn invalid_consistency_is_reported_after_authentication() {
     let mut world = lagging_world("eventual").await;
-    world.pipeline.relaxed_reads = all_enabled();
+    *world.pipeline.relaxed_reads.get_mut() = all_enabled();
     let error = value(&world).await.unwrap_err();
     assert_eq!(error.code, ErrorCode::Validation);
     assert!(error.message.contains("x-conclave-consistency") && !error.message.contains("eventual"));
@@ -110,7 +110,7 @@ async fn invalid_consistency_is_reported_after_authentication() {
 #[tokio::test]
 async fn only_secret_reads_can_be_stale() {
     let mut world = lagging_world(STALE).await;
-    world.pipeline.relaxed_reads = all_enabled();
+    *world.pipeline.relaxed_reads.get_mut() = all_enabled();
     let described =
         read_with_age::<DescribeSecret>(&world, DescribeSecretInput { secret_id: secret_id() }).await.unwrap();
     assert_eq!((described.age, described.output.version_ids_to_stages.len()), (Some(AGE), 1));
@@ -123,7 +123,7 @@ async fn only_secret_reads_can_be_stale() {
     let password = read_with_age::<GetRandomPassword>(&world, GetRandomPasswordInput::default()).await.unwrap();
     assert_eq!(password.age, None);
     // An operation that has no relaxed mode ignores the header, even if the mode is disabled.
-    world.pipeline.relaxed_reads = RelaxedReads::default();
+    *world.pipeline.relaxed_reads.get_mut() = RelaxedReads::default();
     assert!(read_with_age::<GetRandomPassword>(&world, GetRandomPasswordInput::default()).await.is_ok());
     world.put("s", &token("v3"), "newer", &[]).await.unwrap();
 }
@@ -132,7 +132,7 @@ async fn only_secret_reads_can_be_stale() {
 #[tokio::test]
 async fn stale_read_is_denied_to_revoked_caller() {
     let mut world = lagging_world(STALE).await;
-    world.pipeline.relaxed_reads = all_enabled();
+    *world.pipeline.relaxed_reads.get_mut() = all_enabled();
     value(&world).await.unwrap();
     world.cluster.lock().rewrite(|record| match record {
         Record::Binding(binding) => {
@@ -148,7 +148,7 @@ async fn stale_read_is_denied_to_revoked_caller() {
 async fn relaxed_reads_need_their_own_permission() {
     for (consistency, action) in [(STALE, "conclave:StaleRead"), ("lease", "conclave:LeaseRead")] {
         let mut world = lagging_world(consistency).await;
-        world.pipeline.relaxed_reads = all_enabled();
+        *world.pipeline.relaxed_reads.get_mut() = all_enabled();
         world.cluster.lock().commit(powerless_user(user_id())).unwrap();
         world.cluster.lock().rewrite(|record| match record {
             Record::Binding(binding) => {
