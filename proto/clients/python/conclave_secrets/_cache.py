@@ -6,7 +6,7 @@ import contextlib
 import threading
 from collections.abc import Callable
 
-from . import _clock, _errors, _fork, _uwsgi
+from . import _clock, _errors, _fork, _runtime
 from ._callback import Callback
 from ._cluster import Cluster
 from ._entry import Entry
@@ -34,7 +34,7 @@ class Cache(_fork.Participant):
         _fork.restart_if_forked()
         if entry := self._entries.get(secret_id):
             return entry
-        _uwsgi.check_can_watch()
+        _runtime.check_can_watch()
         new = Entry(self._cluster, secret_id, lambda: self._wake.set())
         with self._lock:
             if self.is_closed:

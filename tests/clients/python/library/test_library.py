@@ -504,7 +504,7 @@ class Inputs(Fixture):
 
 
 class Runtimes(Fixture):
-    """Uses mocks in place of the modules of gevent and uWSGI."""
+    """Uses mocks in place of the modules of eventlet, gevent and uWSGI."""
 
     def load(self, name, module):
         sys.modules[name] = module
@@ -537,6 +537,14 @@ class Runtimes(Fixture):
         init_gevent.assert_called_once()
         self.change(self.node.next_watch(), "2")
         until(lambda: versions == ["2"])
+
+    def test_eventlet_is_refused_only_once_it_has_patched_threads(self):
+        patched = {"socket"}
+        self.load("eventlet.patcher", mock.Mock(is_monkey_patched=patched.__contains__))
+        self.assertEqual(outcome(self.client().cached("db")), "1")
+        patched.add("thread")
+        self.assertRaisesRegex(conclave.ConfigError, "eventlet.*conclave agent", self.client().cached, "db")
+        self.assertEqual(self.client().get("db").version_id, "1")
 
     def test_uwsgi_is_refused_where_a_value_would_freeze(self):
         for worker, master, has_threads in (0, os.getpid(), 1), (0, 0, 1), (1, os.getpid() + 1, 0):

@@ -1,4 +1,4 @@
-"""Detects the uWSGI settings under which a cached value would stop following its secret."""
+"""Detects the runtimes under which a cached value cannot follow its secret."""
 
 import os
 import sys
@@ -7,6 +7,20 @@ from ._errors import ConfigError
 
 
 def check_can_watch() -> None:
+    _check_eventlet()
+    _check_uwsgi()
+
+
+def _check_eventlet() -> None:
+    is_patched = getattr(sys.modules.get("eventlet.patcher"), "is_monkey_patched", None)
+    if is_patched and is_patched("thread"):
+        raise ConfigError(
+            "cannot keep a secret current under eventlet, because gRPC would block every green thread: "
+            "use `get`, or read it from `conclave agent`"
+        )
+
+
+def _check_uwsgi() -> None:
     uwsgi = sys.modules.get("uwsgi")
     # Projects also give this name to modules of their own.
     if uwsgi is None or not hasattr(uwsgi, "masterpid"):
