@@ -159,8 +159,9 @@ NOT_SERVED = """
     GetRoleTemplateVersion ListDelegationRequests ListOrganizationsFeatures ListPoliciesGrantingServiceAccess
     PutAccountProperties RejectDelegationRequest SendDelegationToken SetSecurityTokenServicePreferences
     UpdateAccountPasswordPolicy UpdateDelegationRequest UpdateOpenIDConnectProvider UploadSSHPublicKey
-    UploadServerCertificate UploadSigningCertificate
+    UploadServerCertificate UploadSigningCertificate DisableOrganizationLevelResources EnableOrganizationLevelResources
 """.split()
+NOT_SERVED += [operation for operation in iam.meta.service_model.operation_names if 'WorkloadIdentity' in operation]
 key = iam.create_access_key(UserName='user-0')['AccessKey']
 stranger = boto3.client(
     'iam',

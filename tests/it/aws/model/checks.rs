@@ -14,8 +14,6 @@ use super::values::{self, Case, Violation};
 
 /// The minimum number of characters of a value that an error must echo.
 const ECHOED_CHARS: usize = 60;
-/// Fields and their enum values that botocore 1.45.11 has, but the pinned release lacks.
-const LATER_ENUM_VALUES: [(&str, &str); 2] = [("Sign.MessageType", "PRE_HASH"), ("Verify.MessageType", "PRE_HASH")];
 
 /// The observed behavior of one operation.
 #[derive(Debug, Default)]
@@ -284,8 +282,7 @@ impl<'a> Checks<'a> {
         let CallResult::Rejected { message, .. } = self.call(operation, body).await else { return };
         let reported = message.rsplit_once('[').map(|(_, rest)| rest.trim_end_matches(']')).unwrap_or_default();
         let reported: BTreeSet<&str> = reported.split(", ").collect();
-        let mut expected: BTreeSet<&str> = words.iter().map(String::as_str).collect();
-        expected.extend(LATER_ENUM_VALUES.iter().filter(|(field, _)| *field == at).map(|(_, value)| *value));
+        let expected: BTreeSet<&str> = words.iter().map(String::as_str).collect();
         if reported != expected {
             self.report_finding(format!("{at}: the model's enum values are {words:?}, but the error says {message:?}"));
         }
