@@ -16,6 +16,7 @@ pub mod expensive_requests;
 pub mod go;
 pub mod interactive;
 pub mod links;
+pub mod load_balancer;
 pub mod oracle;
 pub mod outcome;
 pub mod panics;

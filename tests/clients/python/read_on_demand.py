@@ -4,8 +4,12 @@ import json
 import sys
 
 import boto3
+from botocore.exceptions import ClientError
 
 client = boto3.client("secretsmanager")
 for line in sys.stdin:
-    secret = client.get_secret_value(SecretId=json.loads(line))
-    print(json.dumps(secret["SecretString"]), flush=True)
+    try:
+        response = client.get_secret_value(SecretId=json.loads(line))["SecretString"]
+    except ClientError as error:
+        response = {"error": str(error)}
+    print(json.dumps(response), flush=True)

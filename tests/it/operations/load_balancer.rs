@@ -1,44 +1,55 @@
-//! Runs the manual's HAProxy and nginx configurations in front of one cluster, changing only addresses and paths.
+//! Clients behind the manual's HAProxy and nginx configurations ride through faults.
 
 use std::fs;
-use std::net::{SocketAddr, TcpStream};
-use std::path::Path;
 
 use client::{PutSecretValue, SecretValue};
 use proto::secrets::v1::secrets_client::SecretsClient;
 use proto::secrets::v1::watch_secrets_response::Event;
 use proto::secrets::v1::{WatchSecretsRequest, WatchSecretsResponse};
 use rustix::process::Signal;
-use serde_json::{Value, json};
-use tempfile::TempDir;
+use testkit::load_balancer::{self, LoadBalancer};
 use testkit::process::{is_alive, signal};
-use testkit::{Cluster, JsonLinesProcess, Links, Program, WAIT_TIMEOUT, free_port, tool, until, until_async};
+use testkit::{Cluster, Links, WAIT_TIMEOUT, tool, until, until_async};
 use tokio::time::timeout;
 use tonic::Streaming;
 use tonic::transport::Channel;
 
-use crate::docs::example;
 use crate::limits::connections::post_form;
-use crate::support::python::script;
-use crate::support::server::Running;
+use crate::support::pod::{Pod, ServiceAccount};
 
 const SECRET: &str = "balanced";
-/// The proxies connect from this address, and all clients from 127.0.0.1.
-const PROXY_SOURCE: &str = "127.0.0.9";
+/// Probes a node with HAProxy's default method.
+const OPTIONS_PROBE: &str = "
+import http.client, os, ssl, sys
+node = http.client.HTTPSConnection(sys.argv[1], context=ssl.create_default_context(cafile=os.environ['CONCLAVE_CA']))
+node.request('OPTIONS', '/readyz')
+print(node.getresponse().status, end='')
+";
 
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn proxied_clients_survive_faults_and_keep_their_address() {
-    let trusted = format!("['{PROXY_SOURCE}']");
-    let cluster = Cluster::start_with_faults_and(3, &[("CONCLAVE_CLIENT_TRUSTED_PROXIES", &trusted)]).unwrap();
+    let cluster = Cluster::start_with_faults(3).unwrap();
     let links = Links::of(&cluster).unwrap();
     cluster.conclave(["secret", "create", SECRET]).stdin("first").run().unwrap().success().unwrap();
     election_moves_no_watch(&cluster).await;
 
-    let mut proxies = [Proxy::start(&cluster, "HAProxy", haproxy), Proxy::start(&cluster, "nginx", nginx)];
+    let lockout = cluster.conclave(["cluster", "config", "set", "client.trusted_proxies=['127.0.0.0/8']"]);
+    assert!(lockout.run().unwrap().stderr.contains("would lock you out"));
+    assert_eq!(probe_with_options(&cluster), "200");
+
+    let account = ServiceAccount::create(&cluster.conclave(["access"]), SECRET, cluster.environment());
+    let haproxy = LoadBalancer::haproxy(&cluster, &tool("haproxy").unwrap(), 100).unwrap();
+    let nginx = LoadBalancer::nginx(&cluster, &tool("nginx").unwrap()).unwrap();
+    let mut proxies = [("HAProxy", &haproxy), ("nginx", &nginx)].map(|(name, proxy)| Clients {
+        pod: account.start_pod(name, &proxy.address),
+        watch: Watch::new(&cluster, &proxy.address),
+    });
     change_reaches_clients(&cluster, 1, &mut proxies, "healthy").await;
-    for proxy in &proxies {
-        let response = post_form(proxy.console, "/sign-in", "", "").await;
+    cluster.conclave(["operator", "rotate-barrier", "--revoke-sessions"]).run().unwrap().success().unwrap();
+    change_reaches_clients(&cluster, 1, &mut proxies, "sessions are revoked").await;
+    for proxy in [&haproxy, &nginx] {
+        let response = post_form(proxy.console.parse().unwrap(), "/sign-in", "", "").await;
         assert!(response.contains("content-security-policy"), "{response}");
     }
     for node in cluster.nodes().unwrap() {
@@ -61,7 +72,26 @@ async fn proxied_clients_survive_faults_and_keep_their_address() {
         Ok(Some(lookup.run()?.stdout).filter(|trail| trail.contains("app/HAProxy") && trail.contains("app/nginx")))
     });
     let trail = trail.unwrap();
-    assert!(trail.contains(r#""sourceIPAddress": "127.0.0.1""#) && !trail.contains(PROXY_SOURCE), "{trail}");
+    assert!(trail.contains(r#""sourceIPAddress": "127.0.0.1""#) && !trail.contains(load_balancer::SOURCE), "{trail}");
+
+    seal(&cluster).await;
+    assert_eq!(probe_with_options(&cluster), "503");
+    // Unlike HAProxy, nginx routes to sealed nodes, which must still accept its header.
+    let refusal = account.start_pod("starting", &nginx.address).read(SECRET).to_string();
+    assert!(["AssumeRoleWithWebIdentity", "max retries", "sealed"].iter().all(|it| refusal.contains(it)), "{refusal}");
+}
+
+fn probe_with_options(cluster: &Cluster) -> String {
+    let address = cluster.node(1).unwrap().client_addr;
+    cluster.python(&["-c", OPTIONS_PROBE, &address]).unwrap().run().unwrap().success().unwrap()
+}
+
+async fn seal(cluster: &Cluster) {
+    cluster.conclave(["operator", "seal", "--yes"]).run().unwrap().success().unwrap();
+    for id in cluster.ids().unwrap() {
+        let look = async || Ok(cluster.get(id, "/healthz").await.ok().filter(|(_, text)| text.contains("sealed")));
+        until_async("the node to be sealed", WAIT_TIMEOUT, look).await.unwrap();
+    }
 }
 
 async fn election_moves_no_watch(cluster: &Cluster) {
@@ -78,10 +108,10 @@ async fn election_moves_no_watch(cluster: &Cluster) {
     cluster.settled().await.unwrap();
 }
 
-async fn change_reaches_clients(cluster: &Cluster, healthy: u64, proxies: &mut [Proxy], value: &str) {
+async fn change_reaches_clients(cluster: &Cluster, healthy: u64, proxies: &mut [Clients], value: &str) {
     put(cluster, healthy, value).await;
     for proxy in proxies {
-        assert_eq!(proxy.boto3.call(&json!(SECRET)).unwrap(), value);
+        assert_eq!(proxy.pod.read(SECRET), value);
         proxy.watch.wait_for(value).await;
     }
 }
@@ -93,68 +123,10 @@ async fn put(cluster: &Cluster, node: u64, value: &str) {
     until_async("the write to succeed", WAIT_TIMEOUT, write).await.unwrap();
 }
 
-fn haproxy(root: &Path, home: &Path) -> Program {
-    let libraries = root.join(format!("usr/lib/{}-linux-gnu", std::env::consts::ARCH));
-    Program::new(root.join("usr/sbin/haproxy"), home).args(["-n", "100", "-f"]).envs([("LD_LIBRARY_PATH", libraries)])
-}
-
-fn nginx(root: &Path, home: &Path) -> Program {
-    let foreground = format!("daemon off; master_process off; pid {}/pid;", home.display());
-    Program::new(root.join("usr/sbin/nginx"), home).args(["-g", &foreground, "-c"])
-}
-
-/// A running load balancer and its clients.
-struct Proxy {
-    boto3: JsonLinesProcess,
+/// The clients of one load balancer.
+struct Clients {
+    pod: Pod,
     watch: Watch,
-    console: SocketAddr,
-    _process: Running,
-    _home: TempDir,
-}
-
-impl Proxy {
-    fn start(cluster: &Cluster, name: &str, program: fn(&Path, &Path) -> Program) -> Self {
-        let root = tool(&name.to_lowercase()).unwrap();
-        let home = tempfile::tempdir().unwrap();
-        let [address, console] = [(); 2].map(|()| format!("127.0.0.1:{}", free_port().unwrap()));
-        let mut config = example("deploy/docs/operations/load-balancer.md", name, "text")
-            .replace("0.0.0.0:7400", &address)
-            .replace("0.0.0.0:7402", &console)
-            .replace("10.0.0.9", PROXY_SOURCE)
-            .replace("/usr/lib", root.join("usr/lib").to_str().unwrap())
-            .replace("/etc/haproxy/ca.pem", cluster.variable("CONCLAVE_CA").unwrap());
-        let nodes: Vec<Value> = serde_json::from_slice(&fs::read(cluster.dir().join("nodes.json")).unwrap()).unwrap();
-        for node in nodes {
-            for (port, key) in [(7400, "client_addr"), (7402, "console_addr")] {
-                config = config.replace(&format!("node{}.example.com:{port}", node["id"]), node[key].as_str().unwrap());
-            }
-        }
-        assert!(!config.contains("example.com"), "{config}");
-        let file = home.path().join("proxy.conf");
-        fs::write(&file, config).unwrap();
-        let mut process = Running::start(&program(&root, home.path()).args([file]), home.path());
-        until("the proxy to listen", WAIT_TIMEOUT, || {
-            anyhow::ensure!(process.exit_status().is_none(), "{name} has exited: {}", process.log());
-            Ok(TcpStream::connect(&address).and_then(|_| TcpStream::connect(&console)).ok())
-        })
-        .unwrap();
-
-        let endpoint = format!("https://{address}");
-        let settings = [
-            ("AWS_ENDPOINT_URL", endpoint.as_str()),
-            ("AWS_ENDPOINT_URL_STS", endpoint.as_str()),
-            ("AWS_MAX_ATTEMPTS", "10"),
-            ("AWS_SDK_UA_APP_ID", name),
-        ];
-        let boto3 = cluster.python(&[&script("read_on_demand.py")]).unwrap().envs(settings);
-        Self {
-            boto3: JsonLinesProcess::start(&boto3).unwrap(),
-            watch: Watch::new(cluster, &address),
-            console: console.parse().unwrap(),
-            _process: process,
-            _home: home,
-        }
-    }
 }
 
 /// A plain gRPC watch. Unlike the client libraries, it never gives up on a silent stream.

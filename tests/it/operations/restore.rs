@@ -14,8 +14,10 @@ use testkit::{Cluster, SignedClient, StoreServer, WAIT_TIMEOUT, scaled, until};
 
 use crate::operations::backup::files;
 use crate::support::bulk;
+use crate::support::pod::ServiceAccount;
 use crate::support::restored_node::Restored;
 use crate::support::server::{Running, server};
+use crate::support::virtual_address::VirtualAddress;
 
 /// The number of users, each with an access key and a session.
 const USERS: usize = 4;
@@ -103,6 +105,10 @@ async fn restore_keeps_credentials_revoked() {
         users.push(create_user(&at, number).await);
     }
     let mut old = sessions(&users, &at).await;
+    let endpoint = VirtualAddress::of(cluster.node(1).unwrap().client_addr);
+    let account = ServiceAccount::create(&cluster.conclave(["access"]), NAME, cluster.environment());
+    let mut pod = account.start_pod("restore", &endpoint.address);
+    assert_eq!(pod.read(NAME), "one");
     let first = backup(&cluster, directory.path());
 
     // These revocations are in the later backup, but not in the first.
@@ -128,6 +134,8 @@ async fn restore_keeps_credentials_revoked() {
     node.start();
 
     assert_eq!(get(&node, NAME), "one");
+    endpoint.move_to(node.address());
+    assert_eq!(pod.read(NAME), "one");
     let here = node.signed();
     for key in ended {
         assert!(!key.are_accepted(&here).await, "a deleted key works again");

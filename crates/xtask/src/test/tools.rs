@@ -60,6 +60,8 @@ pub(super) const TOOLS: &[Tool] = &[
             "operations::load_balancer::",
             "operations::package::signed_bundle_",
             "operations::released_data::",
+            "operations::restore::restore_keeps_credentials_",
+            "operations::takeover::destroyed_",
             "rotation::applications::",
             "rotation::rotators::python_",
             "rotation::under_chaos::",

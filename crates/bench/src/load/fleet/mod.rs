@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Result, ensure};
 use clap::{Args, ValueEnum};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use testkit::load_balancer::LoadBalancer;
 
 use super::args::{NodeArgs, count};
 use super::dataset::FAMILY_SIZE;
@@ -50,6 +51,9 @@ pub(crate) struct FleetArgs {
     /// Also measure this Conclave binary, such as an earlier release.
     #[arg(long, value_name = "BINARY")]
     against: Option<PathBuf>,
+    /// Connect Conclave's clients through the manual's HAProxy configuration. ROOT contains `usr/sbin/haproxy`.
+    #[arg(long, value_name = "ROOT", num_args = 0..=1, default_missing_value = "/", conflicts_with = "against")]
+    haproxy: Option<PathBuf>,
     /// Path to the etcd binary.
     #[arg(long, default_value = "etcd", value_name = "BINARY")]
     etcd: PathBuf,
@@ -107,7 +111,11 @@ async fn measure(args: &FleetArgs, product: Product, binary: &Path, clients: usi
         Product::Etcd => System::Etcd(Box::pin(Etcd::start(binary)).await?),
     };
     cpus.pin_generator()?;
-    let mut fleet = Box::pin(Fleet::prepare(system, clients, cpus)).await?;
+    let proxy = match (system.conclave(), &args.haproxy) {
+        (Some(conclave), Some(root)) => Some(LoadBalancer::haproxy(&conclave.cluster, root, 2 * clients)?),
+        _ => None,
+    };
+    let mut fleet = Box::pin(Fleet::prepare(system, clients, cpus, proxy.as_ref())).await?;
     let _busy = cpus.compete_with_nodes(args.busy_threads);
 
     let is_selected = |phase: &&Phase| **phase == Phase::Start || args.phases.is_empty() || args.phases.contains(phase);
@@ -123,6 +131,10 @@ async fn measure(args: &FleetArgs, product: Product, binary: &Path, clients: usi
             Phase::Disconnect => fleet.disconnect().await,
         })?;
         fleet.site.failures.print_and_reset()?;
+        if let Some(proxy) = &proxy {
+            let is_down = |line: &&str| line.contains("Server clients/") && line.contains("is DOWN");
+            row("marked down so far", proxy.log()?.lines().filter(is_down).count())?;
+        }
     }
     ensure!(is_complete, "a phase failed");
     Ok(())

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use parking_lot::Mutex;
+use testkit::load_balancer::LoadBalancer;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
@@ -55,8 +56,17 @@ impl Footprint {
 }
 
 impl Fleet {
-    pub(super) async fn prepare(system: System, clients: usize, cpus: Cpus) -> Result<Self> {
-        let site = Arc::new(Box::pin(Site::create(&system, clients)).await?);
+    pub(super) async fn prepare(
+        system: System,
+        clients: usize,
+        cpus: Cpus,
+        proxy: Option<&LoadBalancer>,
+    ) -> Result<Self> {
+        let mut site = Box::pin(Site::create(&system, clients)).await?;
+        if let Some(proxy) = proxy {
+            site.clients.addresses.fill(proxy.address.clone());
+        }
+        let site = Arc::new(site);
         let unstarted = (0..clients).map(|number| Pod::new(&site, number)).collect::<Result<Vec<_>>>()?;
         let pods = unstarted.iter().map(|pod| pod.status.clone()).collect();
         let baseline_cpu = cpu_share(&system, BASELINE_TIME).await?;
