@@ -116,15 +116,7 @@ pub struct CreateRotator {
 impl CreateRotator {
     /// Creates a request. `name` follows the rules for Lambda function names.
     pub fn new(name: impl Into<String>, kind: RotatorKind) -> Self {
-        use pb::rotator::Kind;
-        let kind = match kind {
-            RotatorKind::BuiltIn { database, allow_hosts, allow_cidrs, allow_users, master_secrets } => {
-                Kind::BuiltIn(pb::BuiltIn { database, allow_hosts, allow_cidrs, allow_users, master_secrets })
-            }
-            RotatorKind::Lambda { url } => Kind::LambdaUrl(url),
-            RotatorKind::Grpc { url } => Kind::GrpcUrl(url),
-        };
-        let rotator = pb::Rotator { name: name.into(), kind: Some(kind), ..pb::Rotator::default() };
+        let rotator = pb::Rotator { name: name.into(), kind: Some(wire_kind(kind)), ..pb::Rotator::default() };
         Self { rotator, account_id: None }
     }
 
@@ -180,6 +172,8 @@ pub struct RotatorDescription {
     pub at_once: u32,
     /// When the rotator was registered.
     pub created: SystemTime,
+    /// The number of secrets that have rotation enabled with this rotator, or `None` before release 0.6.0.
+    pub secret_count: Option<u64>,
 }
 
 impl Client {
@@ -230,9 +224,39 @@ impl Client {
     /// # Errors
     /// Returns an [`Error`] if the request fails.
     pub async fn create_rotator(&self, request: CreateRotator) -> Result<String, Error> {
-        let message = pb::CreateRotatorRequest { rotator: Some(request.rotator), account_id: request.account_id };
+        let message =
+            pb::CreateRotatorRequest { rotator: Some(request.rotator), account_id: request.account_id, replaces: None };
         let response = self.cluster.call_admin(RetryPolicy::Idempotent, message).await?;
         Ok(response.arn)
+    }
+
+    /// Changes a rotator's settings from `current`, as returned by [`Self::rotators`], to `updated`. This operation is
+    /// idempotent. `account_id` defaults to the caller's account.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the request fails. It is rejected if the settings are no longer `current`, if the type
+    /// differs, or below cluster version 6.
+    pub async fn update_rotator(
+        &self,
+        current: &RotatorDescription,
+        updated: &RotatorDescription,
+        account_id: Option<&str>,
+    ) -> Result<(), Error> {
+        let settings = |rotator: &RotatorDescription| pb::Rotator {
+            name: current.name.clone(),
+            kind: rotator.kind.clone().map(wire_kind),
+            ca: rotator.ca.clone(),
+            timeout_ms: u64::try_from(rotator.timeout.as_millis()).unwrap_or(u64::MAX),
+            at_once: rotator.at_once,
+            tls_mode: rotator.tls_mode.clone(),
+        };
+        let message = pb::CreateRotatorRequest {
+            rotator: Some(settings(updated)),
+            account_id: account_id.map(str::to_owned),
+            replaces: Some(settings(current)),
+        };
+        self.cluster.call_admin(RetryPolicy::Idempotent, message).await?;
+        Ok(())
     }
 
     /// Lists an account's rotators in the region. `account_id` defaults to the caller's account.
@@ -288,6 +312,17 @@ fn progress(progress: pb::Progress) -> Result<RotationProgress, Error> {
     })
 }
 
+fn wire_kind(kind: RotatorKind) -> pb::rotator::Kind {
+    use pb::rotator::Kind;
+    match kind {
+        RotatorKind::BuiltIn { database, allow_hosts, allow_cidrs, allow_users, master_secrets } => {
+            Kind::BuiltIn(pb::BuiltIn { database, allow_hosts, allow_cidrs, allow_users, master_secrets })
+        }
+        RotatorKind::Lambda { url } => Kind::LambdaUrl(url),
+        RotatorKind::Grpc { url } => Kind::GrpcUrl(url),
+    }
+}
+
 fn rotator_description(listed: pb::ListedRotator) -> Result<RotatorDescription, Error> {
     use pb::rotator::Kind;
     let rotator = listed.rotator.ok_or(Error::Incomplete("rotator"))?;
@@ -307,5 +342,6 @@ fn rotator_description(listed: pb::ListedRotator) -> Result<RotatorDescription, 
         timeout: Duration::from_millis(rotator.timeout_ms),
         at_once: rotator.at_once,
         created: time("created", listed.created.as_ref())?,
+        secret_count: listed.secret_count,
     })
 }

@@ -42,7 +42,7 @@ use crate::outcome::Outcome;
 use crate::restore::epoch::Resume;
 use crate::rotation::config::{CancelRotateSecret, RotateSecret};
 use crate::rotation::job::ChangeRotation;
-use crate::rotation::rotator::{CreateRotator, DeleteRotator};
+use crate::rotation::rotator::{CreateRotator, DeleteRotator, UpdateRotator};
 use crate::secrets::change_history::BeginHistory;
 use crate::secrets::replication::{
     AddReplicas, RemoveRegionsFromReplication, ReplicateSecretToRegions, StopReplicationToReplica,
@@ -299,6 +299,7 @@ commands! {
         RepairTime from 4: |state, _, command| state.repair_time(command);
         /// Sets the default quota on stored bytes.
         SetDefaultQuota from 5: |state, _, command| state.set_default_quota(command);
+        UpdateRotator from 6: |state, _, command| state.update_rotator(command);
     }
 }
 

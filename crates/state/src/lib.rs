@@ -167,6 +167,7 @@ pub use rotation::job::{
 };
 pub use rotation::rotator::{
     CreateRotator, Database, DeleteRotator, RegisteredRotator, RotatorAllowlist, RotatorKind, RotatorSettings,
+    UpdateRotator,
 };
 pub use secrets::change_history::{BeginHistory, GoneSecret, History};
 pub use secrets::ciphertexts::Ciphertexts;

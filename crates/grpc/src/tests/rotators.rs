@@ -23,8 +23,12 @@ pub(super) fn output(input: &dyn Any) -> Option<Box<dyn Output>> {
     } else if input.is::<CreateRotatorInput>() {
         Box::new(CreateRotatorOutput { arn: ROTATOR.to_owned() })
     } else if input.is::<ListRotatorsInput>() {
-        let listed =
-            ListedRotator { arn: ROTATOR.to_owned(), rotator: described(), created: Timestamp::from_millis(1_500) };
+        let listed = ListedRotator {
+            arn: ROTATOR.to_owned(),
+            rotator: described(),
+            created: Timestamp::from_millis(1_500),
+            secret_count: 2,
+        };
         Box::new(ListRotatorsOutput { rotators: vec![listed] })
     } else if input.is::<TestRotatorInput>() {
         Box::new(TestRotatorOutput { failure: Some("no host".to_owned()) })
@@ -123,7 +127,8 @@ async fn rotations_are_retried_and_rolled_back() {
 #[tokio::test]
 async fn rotator_fields_round_trip() {
     let fake = Fake::new();
-    let message = pb::CreateRotatorRequest { rotator: Some(wire()), account_id: Some("210987654321".to_owned()) };
+    let message =
+        pb::CreateRotatorRequest { rotator: Some(wire()), account_id: Some("210987654321".to_owned()), replaces: None };
     let created = rotations(&fake).create_rotator(message).await.unwrap().into_inner();
     assert_eq!(created.arn, ROTATOR);
     assert_eq!(
@@ -132,7 +137,7 @@ async fn rotator_fields_round_trip() {
          Some(\"postgres\"), allow_hosts: Some([\"db\"]), allow_cidrs: Some([\"10.0.0.0/8\"]), allow_users: \
          Some([\"app\"]), master_secrets: Some([\"arn:m\"]) }), lambda_url: None, grpc_url: None, ca: Some(\"PEM\"), \
          timeout_ms: Some(9000), at_once: Some(3), tls_mode: Some(\"verify-ca\") }), account_id: \
-         Some(\"210987654321\") }"
+         Some(\"210987654321\"), replaces: None }"
     );
     let listed = rotations(&fake).list_rotators(pb::ListRotatorsRequest { account_id: None }).await.unwrap();
     assert_eq!(listed.into_inner().rotators[0].rotator, Some(wire()));

@@ -116,6 +116,8 @@ pub struct ListedRotator {
     pub arn: String,
     pub rotator: RotatorDescription,
     pub created: Timestamp,
+    /// The number of secrets that have rotation enabled with this rotator.
+    pub secret_count: u64,
 }
 
 /// A rotator's configuration, as registered.
@@ -216,6 +218,7 @@ responses! {
         "Arn": listed.arn,
         "Rotator": listed.rotator,
         "Created": listed.created,
+        "SecretCount": listed.secret_count,
     }
     RotatorDescription: |rotator| {
         "Name": rotator.name,

@@ -1,13 +1,14 @@
 //! The rotator registry. Like all administration, its operations are `conclave:*` actions, meant for callers trusted to
 //! decide what the cluster connects to.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use rotation::{Failure, Invocation, Purpose, Step};
 use rotators::{Config, Database, InvalidConfig, Kind, RotatorAllowlist};
-use state::{Applied, Command, Effect, RegisteredRotator, RotatorKind, RotatorSettings, Secret};
+use state::{Applied, Command, Effect, RegisteredRotator, RotatorKind, RotatorSettings, Secret, SecretUid};
 use types::{AccountId, ApiError, ErrorCode, Namespace, SecretArn, StagingLabel, TlsMode, VersionId, limits};
 
 use super::SecretStore;
@@ -20,7 +21,7 @@ use super::runtime::RotationState;
 use super::secret_store::NO_VALUE;
 use super::validate;
 use crate::pipeline::audit::RecordableInput;
-use crate::pipeline::authorize::{Action, Authorized, Object, SecretObject, Target, authorize};
+use crate::pipeline::authorize::{Action, Authorized, Object, SecretObject, Target, also_allowed, authorize};
 use crate::pipeline::caller::{Caller, ServiceResponse};
 use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::replicated::Replicated;
@@ -62,6 +63,8 @@ impl Service {
 pub(crate) struct CreateRotatorRequest {
     name: Arc<str>,
     config: Config,
+    /// The current settings, if the request is an update.
+    replaces: Option<Config>,
     account: Option<AccountId>,
 }
 
@@ -100,7 +103,8 @@ fn parse_create_rotator(input: CreateRotatorInput, _: &Namespace) -> Result<Crea
     let mut rotator = input.rotator.unwrap_or_default();
     let name = rotator.name.take();
     let config = validate::rotator::rotator(rotator)?;
-    Ok(CreateRotatorRequest { name: parse_rotator_name(name)?, config, account: account(input.account_id)? })
+    let replaces = input.replaces.map(validate::rotator::rotator).transpose()?;
+    Ok(CreateRotatorRequest { name: parse_rotator_name(name)?, config, replaces, account: account(input.account_id)? })
 }
 
 impl Write for CreateRotator {
@@ -116,6 +120,16 @@ impl Write for CreateRotator {
             let is_tenants = |arn: &&String| namespace.account != ctx.namespace.account && arn.contains(&owner);
             let others = reach.master_secrets.iter().filter(|arn| !is_tenants(arn));
             others.into_iter().try_for_each(|arn| may_read_master(arn, ctx))?;
+        }
+        if let Some(current) = &request.replaces {
+            // An update has the same effect as deleting the rotator and creating it again.
+            also_allowed(ctx, Action::DeleteRotator, &**request)?;
+            return Ok(Plan::Propose(Command::UpdateRotator(state::UpdateRotator {
+                namespace,
+                name: request.name.clone(),
+                from: terms(current),
+                to: terms(&request.config),
+            })));
         }
         Ok(Plan::Propose(Command::CreateRotator(state::CreateRotator {
             namespace,
@@ -138,7 +152,15 @@ use_case! {
 impl Read for ListRotators {
     async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         let namespace = namespace_of(request.account, ctx)?;
-        let rotators = ctx.state().rotators(&namespace).map(|rotator| listed(rotator)).collect();
+        let mut counts = BTreeMap::<&str, u64>::new();
+        for secret in ctx.state().auto_rotating_from(SecretUid(0)) {
+            ctx.work.yield_if_needed().await?;
+            if let Some(rotation) = secret.rotation.as_ref().filter(|_| secret.namespace == namespace) {
+                *counts.entry(&rotation.function).or_default() += 1;
+            }
+        }
+        let count = |rotator: &RegisteredRotator| counts.get(rotator.arn().as_str()).copied().unwrap_or_default();
+        let rotators = ctx.state().rotators(&namespace).map(|rotator| listed(rotator, count(rotator))).collect();
         Ok(ListRotatorsOutput { rotators })
     }
 }
@@ -248,7 +270,7 @@ fn may_read_master(arn: &str, ctx: &RequestContext<'_>) -> Result<(), ApiError> 
     may_read(&crate::pipeline::resource_id::secret_target(Some(arn.to_owned()), &ctx.namespace)?, ctx)
 }
 
-fn listed(rotator: &RegisteredRotator) -> ListedRotator {
+fn listed(rotator: &RegisteredRotator, secret_count: u64) -> ListedRotator {
     let settings = &rotator.terms;
     let mut described = RotatorDescription {
         name: rotator.name.clone(),
@@ -268,7 +290,7 @@ fn listed(rotator: &RegisteredRotator) -> ListedRotator {
         RotatorKind::Lambda { url } => described.lambda_url = Some(url.clone()),
         RotatorKind::Grpc { url } => described.grpc_url = Some(url.clone()),
     }
-    ListedRotator { arn: rotator.arn(), rotator: described, created: rotator.created }
+    ListedRotator { arn: rotator.arn(), rotator: described, created: rotator.created, secret_count }
 }
 
 fn built_in(database: state::Database, reach: state::RotatorAllowlist) -> BuiltInDescription {

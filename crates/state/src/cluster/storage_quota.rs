@@ -234,6 +234,7 @@ fn class(proposal: &Proposal) -> Class {
         | Command::PurgeAccount(_)
         | Command::ChangeRotation(_)
         | Command::CreateRotator(_)
+        | Command::UpdateRotator(_)
         | Command::DeleteRotator(_)
         | Command::AnchorTrail(_)
         | Command::BeginHistory(_)

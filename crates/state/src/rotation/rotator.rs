@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use types::{AccountId, Namespace, SecretArn, Timestamp, TlsMode, limits};
+use types::{AccountId, ApiError, ErrorCode, Namespace, SecretArn, Timestamp, TlsMode, limits};
 
 use crate::outcome::{Applied, Outcome, Refusal};
 use crate::rotation::job::Rotations;
@@ -23,7 +23,7 @@ pub struct RegisteredRotator {
     pub created: Timestamp,
 }
 
-/// A rotator's settings, as given at registration.
+/// A rotator's settings.
 #[derive(Clone, PartialEq, Eq)]
 pub struct RotatorSettings {
     pub kind: RotatorKind,
@@ -61,7 +61,7 @@ pub enum Database {
     MongoDb,
 }
 
-/// The hosts, users and secrets that a built-in rotator may use, as given at registration.
+/// The hosts, users and secrets that a built-in rotator may use.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RotatorAllowlist {
     /// Host names that it may connect to.
@@ -82,6 +82,16 @@ pub struct CreateRotator {
     pub terms: RotatorSettings,
 }
 
+/// Changes a rotator's settings, but not its type.
+#[derive(Clone, PartialEq, Eq)]
+pub struct UpdateRotator {
+    pub namespace: Namespace,
+    pub name: Arc<str>,
+    /// The settings that the caller saw, so that an update never undoes a concurrent one.
+    pub from: RotatorSettings,
+    pub to: RotatorSettings,
+}
+
 /// Deletes a rotator. Secrets that refer to it cannot rotate until another is registered under the same name.
 #[derive(Clone, PartialEq, Eq)]
 pub struct DeleteRotator {
@@ -89,7 +99,17 @@ pub struct DeleteRotator {
     pub name: Arc<str>,
 }
 
-debug_as_name!(RegisteredRotator, RotatorSettings, RotatorKind, CreateRotator, DeleteRotator);
+debug_as_name!(RegisteredRotator, RotatorSettings, RotatorKind, CreateRotator, UpdateRotator, DeleteRotator);
+
+impl RotatorKind {
+    fn has_type_of(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::BuiltIn { database, .. }, Self::BuiltIn { database: other, .. }) => database == other,
+            (Self::Lambda { .. }, Self::Lambda { .. }) | (Self::Grpc { .. }, Self::Grpc { .. }) => true,
+            _ => false,
+        }
+    }
+}
 
 impl RegisteredRotator {
     /// Returns the ARN to pass as RotationLambdaARN.
@@ -178,6 +198,31 @@ impl State {
             return Err(self.errors().too_many_rotators().into());
         }
         let rotator = RegisteredRotator { uid: self.allocate_uid(), namespace, name, terms, created: self.time };
+        self.rotations.index_rotator(&rotator);
+        self.rotations.rotators.put(rotator);
+        Ok(Applied::RotatorChanged)
+    }
+
+    pub(crate) fn update_rotator(&mut self, command: UpdateRotator) -> Outcome {
+        let UpdateRotator { namespace, name, from, to } = command;
+        let key = (namespace.clone(), name.clone());
+        let known = self.rotations.rotators.get(&key).ok_or_else(|| self.errors().rotator_not_found(&name))?;
+        if known.terms == to {
+            return Ok(Applied::RotatorChanged);
+        }
+        if known.terms != from {
+            let message = format!("The rotator {name} has changed in the meantime. Check its settings, and try again.");
+            return Err(ApiError::new(ErrorCode::InvalidRequest, message).into());
+        }
+        // A password reset after a restore relies on the rotator having had its type since it was created.
+        if !from.kind.has_type_of(&to.kind) {
+            let message = format!("The type of the rotator {name} cannot be changed. Create another rotator.");
+            return Err(ApiError::new(ErrorCode::InvalidRequest, message).into());
+        }
+        let created = known.created;
+        self.rotations.remove_rotator(&key);
+        // Nodes cache rotators by UID.
+        let rotator = RegisteredRotator { uid: self.allocate_uid(), namespace, name, terms: to, created };
         self.rotations.index_rotator(&rotator);
         self.rotations.rotators.put(rotator);
         Ok(Applied::RotatorChanged)

@@ -71,6 +71,26 @@ fn level_5_matches_golden() {
 }
 
 #[test]
+fn level_6_matches_golden() {
+    let golden = Golden::parse(include_str!("../../../../tests/golden/storage/level-6.txt"));
+    let at = |url: &str| state::RotatorSettings {
+        kind: state::RotatorKind::Grpc { url: url.into() },
+        ca: None,
+        timeout_ms: 300_000,
+        at_once: 1,
+    };
+    let update = state::UpdateRotator {
+        namespace: super::namespace(),
+        name: "own".into(),
+        from: at("https://g:7500"),
+        to: at("https://h:7500"),
+    };
+    let envelope = envelope_of(Command::UpdateRotator(update));
+    golden.check("update-rotator", &encode_envelope(&envelope));
+    assert_eq!(decode_envelope(golden.bytes("update-rotator")), Ok(envelope));
+}
+
+#[test]
 fn token_revocation_matches_golden() {
     let golden = Golden::parse(include_str!("../../../../tests/golden/storage/level-5.txt"));
     let sealed: Arc<[u8]> = [7].into();

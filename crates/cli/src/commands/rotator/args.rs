@@ -6,6 +6,7 @@ use clap::builder::PossibleValuesParser;
 use clap::{ArgGroup, Args, Subcommand, ValueEnum};
 use types::TlsMode;
 
+use super::update::RotatorChanges;
 use crate::connection::Connection;
 
 #[derive(Debug, Subcommand)]
@@ -16,6 +17,20 @@ pub(crate) enum RotatorCommand {
         name: String,
         #[command(flatten)]
         rotator: Box<NewRotator>,
+        /// Tenant account that the rotator serves [default: the caller's account].
+        #[arg(long, value_name = "ID")]
+        account: Option<String>,
+        #[command(flatten)]
+        connection: Connection,
+    },
+    /// Change a rotator's settings.
+    ///
+    /// Omitted options keep their values. A repeatable option replaces the whole list, and an empty value clears it.
+    Update {
+        /// Rotator name.
+        name: String,
+        #[command(flatten)]
+        changes: Box<RotatorChanges>,
         /// Tenant account that the rotator serves [default: the caller's account].
         #[arg(long, value_name = "ID")]
         account: Option<String>,
@@ -44,10 +59,13 @@ pub(crate) enum RotatorCommand {
     },
     /// Delete a rotator.
     ///
-    /// Secrets that use it are no longer rotated.
+    /// Secrets that use it are no longer rotated. If there are any, the command warns, and on a terminal asks first.
     Delete {
         /// Rotator name.
         name: String,
+        /// Do not ask for confirmation.
+        #[arg(long)]
+        yes: bool,
         /// Tenant account that the rotator serves [default: the caller's account].
         #[arg(long, value_name = "ID")]
         account: Option<String>,

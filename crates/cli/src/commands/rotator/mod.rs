@@ -1,18 +1,21 @@
-//! `conclave rotator`: registering, listing and testing rotators.
+//! `conclave rotator`: managing and testing rotators.
 
 pub(crate) mod args;
+mod update;
 
 use std::time::Duration;
 
 use client::{Client, CreateRotator, RotatorDescription, RotatorKind};
 use serde_json::{Value, json};
+use types::ErrorCode;
+use types::format::counted;
 use types::report::Usage;
 
 use self::args::{NewRotator, RotatorCommand};
 use super::{block_on, connect};
-use crate::input;
 use crate::output::format::date;
-use crate::output::{Output, Table};
+use crate::output::{Output, Table, warn};
+use crate::{input, prompt};
 
 pub(crate) fn run(command: RotatorCommand, output: Output) -> anyhow::Result<()> {
     block_on(Box::pin(async move {
@@ -25,6 +28,11 @@ pub(crate) fn run(command: RotatorCommand, output: Output) -> anyhow::Result<()>
                 let arn = connect(&connection)?.create_rotator(request).await?;
                 output.print(&json!({ "arn": arn }), |out| writeln!(out, "{arn}"))
             }
+            RotatorCommand::Update { name, changes, account, connection } => {
+                let rotator = update::update(&connect(&connection)?, &name, *changes, account.as_deref()).await?;
+                let kind = rotator.kind.as_ref().map(describe_kind).unwrap_or_default();
+                output.print(&json!({ "arn": rotator.arn }), |out| writeln!(out, "updated {name}: {kind}"))
+            }
             RotatorCommand::List { account, connection } => {
                 list(&connect(&connection)?, account.as_deref(), output).await
             }
@@ -36,12 +44,37 @@ pub(crate) fn run(command: RotatorCommand, output: Output) -> anyhow::Result<()>
                 }
                 output.print(&json!({ "passed": true }), |out| writeln!(out, "{name} can log in with {secret_id}"))
             }
-            RotatorCommand::Delete { name, account, connection } => {
-                connect(&connection)?.delete_rotator(&name, account.as_deref()).await?;
+            RotatorCommand::Delete { name, yes, account, connection } => {
+                let client = connect(&connection)?;
+                confirm_deletion(&client, &name, account.as_deref(), yes).await?;
+                client.delete_rotator(&name, account.as_deref()).await?;
                 output.print(&json!({ "name": name }), |_| Ok(()))
             }
         }
     }))
+}
+
+async fn find(client: &Client, name: &str, account: Option<&str>) -> Result<Option<RotatorDescription>, client::Error> {
+    Ok(client.rotators(account).await?.into_iter().find(|rotator| rotator.name == name))
+}
+
+/// Warns and asks unless the rotator is known to be unused.
+async fn confirm_deletion(client: &Client, name: &str, account: Option<&str>, yes: bool) -> anyhow::Result<()> {
+    let count = match find(client, name, account).await {
+        Ok(rotator) => rotator.map_or(Some(0), |rotator| rotator.secret_count),
+        // Deleting a rotator does not require permission to list them.
+        Err(error) if error.code() == Some(ErrorCode::AccessDenied) => None,
+        Err(error) => return Err(error.into()),
+    };
+    match count {
+        Some(0) => return Ok(()),
+        Some(count) => warn(&format!(
+            "{} will stop rotating without {name}. To change its settings, use `conclave rotator update` instead",
+            counted(count, "secret")
+        )),
+        None => warn(&format!("cannot check whether secrets use {name}. Any that do will stop rotating")),
+    }
+    if yes { Ok(()) } else { prompt::confirm(&format!("Delete the rotator {name}?"), name) }
 }
 
 fn request(name: String, new: NewRotator) -> anyhow::Result<CreateRotator> {
@@ -120,6 +153,7 @@ fn rotator_json(rotator: &RotatorDescription) -> Value {
         "tls_mode": rotator.tls_mode,
         "timeout_s": rotator.timeout.as_secs(),
         "at_once": rotator.at_once,
+        "secret_count": rotator.secret_count,
         "created": date(rotator.created),
     })
 }

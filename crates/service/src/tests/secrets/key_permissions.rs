@@ -31,12 +31,12 @@ pub(crate) fn built_in(name: &str, master_secrets: Vec<String>) -> CreateRotator
         master_secrets: Some(master_secrets),
     };
     let rotator = RotatorInput { name: text(name), built_in: Some(built_in), ..Default::default() };
-    CreateRotatorInput { rotator: Some(rotator), account_id: None }
+    CreateRotatorInput { rotator: Some(rotator), ..Default::default() }
 }
 
 fn function(name: &str, url: &str) -> CreateRotatorInput {
     let rotator = RotatorInput { name: text(name), lambda_url: text(url), ..Default::default() };
-    CreateRotatorInput { rotator: Some(rotator), account_id: None }
+    CreateRotatorInput { rotator: Some(rotator), ..Default::default() }
 }
 
 async fn arn_of_secret(people: &People, name: &str) -> String {
@@ -96,6 +96,25 @@ async fn rotator_test_requires_read_access() {
     cluster.lock().commit(crate::tests::support::principals::command(with_both)).unwrap();
     // The value is used, but is not a database login.
     assert!(tried().await.unwrap().unwrap_err().contains("JSON"));
+}
+
+#[tokio::test]
+async fn rotator_update_requires_deletion_and_master_secret_access() {
+    let people = People::new();
+    let (_, key) = people.key(None).await;
+    people.secret_under("master", &key).await;
+    let master = arn_of_secret(&people, "master").await;
+    people.world.write::<CreateRotator>(built_in("pg", Vec::new())).await.unwrap();
+    let update = || {
+        let replaces = built_in("pg", Vec::new()).rotator;
+        people.write::<CreateRotator>(CreateRotatorInput { replaces, ..built_in("pg", vec![master.clone()]) })
+    };
+    people.allow_all(WITHOUT_KEYS);
+    assert_eq!(denied(update().await).as_deref(), Some(NO_KEY));
+    people.allow_all(&WITH_KEYS.replace("conclave:*", "conclave:CreateRotator"));
+    assert!(denied(update().await).unwrap().contains("conclave:DeleteRotator"));
+    people.allow_all(WITH_KEYS);
+    update().await.unwrap();
 }
 
 #[tokio::test]

@@ -2,12 +2,12 @@
 
 use state::{
     ChangeRotation, Command, CreateRotator, Database, DeleteRotator, Level, Lineage, Proposal, RestoreParams,
-    RotateSecret, RotationChange, RotatorAllowlist, RotatorKind, RotatorSettings, SetLevel,
+    RotateSecret, RotationChange, RotatorAllowlist, RotatorKind, RotatorSettings, SetLevel, UpdateRotator,
 };
-use types::{Principal, RotationStep};
+use types::{ErrorCode, Principal, RotationStep};
 
 use crate::records::records_of;
-use crate::support::node::{Node, account, namespace, token};
+use crate::support::node::{Node, account, namespace, refused, token};
 
 const BUILT_IN: &str = "postgres";
 const FUNCTION: &str = "function";
@@ -126,6 +126,39 @@ fn recreated_rotator_inherits_no_proof() {
     node.run(Command::DeleteRotator(DeleteRotator { namespace: namespace(), name: BUILT_IN.into() })).unwrap();
     register(&mut node, BUILT_IN);
     assert!(!resume_resets(&node));
+}
+
+fn settings(node: &Node, name: &str) -> RotatorSettings {
+    node.state.rotators(&namespace()).find(|rotator| &*rotator.name == name).unwrap().terms.clone()
+}
+
+fn update(name: &str, from: &RotatorSettings, to: &RotatorSettings) -> Command {
+    Command::UpdateRotator(UpdateRotator {
+        namespace: namespace(),
+        name: name.into(),
+        from: from.clone(),
+        to: to.clone(),
+    })
+}
+
+#[test]
+fn updated_rotator_keeps_its_proof_and_type() {
+    let mut node = node(6);
+    rotate(&mut node, BUILT_IN, Principal::System);
+    let old = settings(&node, BUILT_IN);
+    let new = RotatorSettings { at_once: 2, ..old.clone() };
+    for _retry in 0..2 {
+        node.run(update(BUILT_IN, &old, &new)).unwrap();
+    }
+    let concurrent = RotatorSettings { timeout_ms: 2_000, ..old.clone() };
+    assert!(refused(&node.run(update(BUILT_IN, &old, &concurrent))).1.contains("has changed"));
+    assert!(refused(&node.run(update(FUNCTION, &settings(&node, FUNCTION), &new))).1.contains("cannot be changed"));
+    assert_eq!(refused(&node.run(update("missing", &old, &new))).0, ErrorCode::ResourceNotFound);
+    assert!(resume_resets(&node));
+
+    node.run(Command::SetLevel(SetLevel { from: Level(6), to: Level(5), held: true })).unwrap();
+    assert!(refused(&node.run(update(BUILT_IN, &new, &old))).1.contains("needs level 6"));
+    assert_eq!(settings(&node, BUILT_IN), new);
 }
 
 #[test]

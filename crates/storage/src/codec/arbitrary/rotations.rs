@@ -9,7 +9,7 @@ use proptest::sample::select;
 use state::{
     ChangeRotation, Command, CreateRotator, Database, DeleteRotator, Record, RecordKey, RecordKind, RegisteredRotator,
     RotationChange, RotationFailure, RotationJob, RotationResult, RotationStepDone, RotationTask, RotatorAllowlist,
-    RotatorKind, RotatorSettings, SecretUid,
+    RotatorKind, RotatorSettings, SecretUid, UpdateRotator,
 };
 use types::{RotationStep, Timestamp, TlsMode};
 
@@ -67,6 +67,9 @@ pub(super) fn commands() -> impl Strategy<Value = Command> {
         })),
         (namespace(), some_text(), terms())
             .prop_map(|(namespace, name, terms)| Command::CreateRotator(CreateRotator { namespace, name, terms })),
+        (namespace(), some_text(), terms(), terms()).prop_map(|(namespace, name, from, to)| Command::UpdateRotator(
+            UpdateRotator { namespace, name, from, to }
+        )),
         (namespace(), some_text())
             .prop_map(|(namespace, name)| Command::DeleteRotator(DeleteRotator { namespace, name })),
     ]
