@@ -40,6 +40,13 @@ impl Errors {
     }
 
     pub(crate) fn level_too_low(self, needed: Level, level: Level) -> ApiError {
+        if self.0 >= Level(6) {
+            let message = format!(
+                "This operation needs cluster version {needed}, but the cluster is still at version {level}, which \
+                 allows a downgrade. Upgrade every node, then run `conclave cluster upgrade finalize`."
+            );
+            return ApiError::new(ErrorCode::InvalidRequest, message);
+        }
         self.error(
             ErrorCode::InvalidRequest,
             format!(
@@ -162,6 +169,13 @@ impl Errors {
     }
 
     pub(crate) fn rotator_exists(self, name: &str) -> ApiError {
+        if self.0 >= Level(6) {
+            let message = format!(
+                "A rotator named {name} already exists with different settings. Change it with `conclave rotator \
+                 update`, or choose another name."
+            );
+            return ApiError::new(ErrorCode::ResourceExists, message);
+        }
         self.error(
             ErrorCode::ResourceExists,
             format!(

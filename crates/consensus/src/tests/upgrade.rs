@@ -53,7 +53,7 @@ async fn upgrade_and_downgrade_restore_old_binary() {
     cluster.write(3, "through-the-old-one").await;
     run_upgrade_check(&cluster).await;
     let message = refused(cluster.node(1).finalize_upgrade().await);
-    let unsupported = format!("does not support cluster version {} (it supports level 1)", Level::NEWEST);
+    let unsupported = format!("does not support cluster version {} (it supports version 1)", Level::NEWEST);
     assert!(message.contains(&format!("node 3 runs conclave test, which {unsupported}")), "{message}");
     assert!(refused(cluster.node(1).hold_upgrade().await).contains("cluster version 1 does not support holds"));
     until_all_have(&cluster, Level::FIRST).await;
@@ -112,7 +112,7 @@ async fn unsupported_level_stops_node_with_error() {
     let rise = SetLevel { from: Level::FIRST, to: SECOND, held: false };
     cluster.propose_on(1, proposal(77, Command::SetLevel(rise))).await.unwrap().outcome.unwrap();
     let message = tokio::time::timeout(LIMIT, old.failed()).await.unwrap();
-    assert!(message.starts_with("this data has level 2: conclave "), "{message}");
+    assert!(message.starts_with("this data has cluster version 2: conclave "), "{message}");
     drop(old);
     replace_binary(&mut cluster, 3, Levels::SUPPORTED).await;
     until_all_have(&cluster, SECOND).await;

@@ -87,10 +87,10 @@ impl Levels {
 }
 
 impl fmt::Display for Levels {
-    /// Writes `levels 1-3`, or `level 1`.
+    /// Writes `versions 1-3`, or `version 1`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (first, newest) = (Level::FIRST, self.newest);
-        if first == newest { write!(f, "level {newest}") } else { write!(f, "levels {first}-{newest}") }
+        if first == newest { write!(f, "version {newest}") } else { write!(f, "versions {first}-{newest}") }
     }
 }
 
@@ -117,7 +117,7 @@ impl UnknownLevel {
         let Self { level, known } = self;
         let (first, this) = (own.introducing(level), own.introducing(known.newest));
         format!(
-            "this data has level {level}: conclave {first} or later can read that cluster version, but this binary is \
+            "this data has cluster version {level}: conclave {first} or later can read it, but this binary is \
              {this}. Nothing was changed"
         )
     }
@@ -424,7 +424,7 @@ mod tests {
         assert_eq!(
             refused(next, newest),
             format!(
-                "this data has level {next}: conclave 0.10 or later can read that cluster version, but this binary is \
+                "this data has cluster version {next}: conclave 0.10 or later can read it, but this binary is \
                  0.9. Nothing was changed"
             )
         );
@@ -438,8 +438,8 @@ mod tests {
 
     #[test]
     fn levels_display_as_range() {
-        assert_eq!(Levels { newest: Level(4) }.to_string(), "levels 1-4");
-        assert_eq!(Levels::LEGACY.to_string(), "level 1");
+        assert_eq!(Levels { newest: Level(4) }.to_string(), "versions 1-4");
+        assert_eq!(Levels::LEGACY.to_string(), "version 1");
     }
 
     #[test]

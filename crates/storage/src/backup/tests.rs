@@ -261,7 +261,7 @@ fn wrong_magic_and_newer_version_are_reported() {
     let header = BackupReader::begin(&backup[..]).unwrap().header().clone();
     let above = BackupHeader { level: Level::NEWEST.next(), ..header };
     let rejected = finish(&RunningChecksum::default().preamble(&above, b"proof")).unwrap_err();
-    assert!(rejected.to_string().starts_with("this data has level "), "{rejected}");
+    assert!(rejected.to_string().starts_with("this data has cluster version "), "{rejected}");
 }
 
 #[test]

@@ -192,7 +192,7 @@ fn unsupported_level_is_reported_first() {
     let Kind::Header(header) = &mut frames[0] else { panic!("no header") };
     header.level = 2;
     let rejected = old.push(&seal(&barrier, frames)[0]).unwrap_err().to_string();
-    assert!(rejected.starts_with("this data has level 2: conclave "), "{rejected}");
+    assert!(rejected.starts_with("this data has cluster version 2: conclave "), "{rejected}");
 }
 
 #[test]

@@ -195,7 +195,7 @@ async fn upgrade_and_roll_back(level: u32, rises: u32) {
     }
     let status = new.upgrade(&cluster, "status").success().unwrap();
     assert!(
-        status.starts_with(&format!("cluster version: level {level}. "))
+        status.starts_with(&format!("cluster version: {level}. "))
             && status.ends_with(&format!(". Next: node {last}\n")),
         "{status}"
     );
@@ -217,7 +217,7 @@ async fn upgrade_and_roll_back(level: u32, rises: u32) {
         }
     }
 
-    old.must_not_start(&cluster, last, &format!("this data has level {}: conclave ", Level::NEWEST));
+    old.must_not_start(&cluster, last, &format!(" {}: conclave ", Level::NEWEST));
     new.start(&cluster, last);
     cluster.settled().await.unwrap();
     revert_to(&cluster, new, level).await;
@@ -257,7 +257,7 @@ async fn previous_release_upgrades_and_rolls_back() {
     mixed_versions::check_state_converges(&cluster, "finalized").await.unwrap();
     ClientCas::wait_for_list(cluster.program(new.binary));
     cas.assert_unchanged(&cluster);
-    old.must_not_start(&cluster, ids[0], &format!("this data has level {}: conclave ", Level::NEWEST));
+    old.must_not_start(&cluster, ids[0], &format!(" {}: conclave ", Level::NEWEST));
     new.start(&cluster, ids[0]);
     cluster.settled().await.unwrap();
     new.upgrade(&cluster, "revert").success().unwrap();

@@ -122,26 +122,26 @@ fn status_json(status: &UpgradeStatus) -> Value {
 
 fn write_status(out: &mut dyn Write, status: &UpgradeStatus) -> io::Result<()> {
     let nodes = capitalize(&releases(status).join(", "));
-    write!(out, "cluster version: level {}. {nodes}", status.level)?;
+    write!(out, "cluster version: {}. {nodes}", status.level)?;
     let above = status.level + 1;
     match (next(status), status.rises_in) {
         (Some(id), _) => write!(out, ". Next: node {id}")?,
         (None, Some(left)) => {
-            write!(out, ". Level {above} takes effect within {} h", left.as_secs().div_ceil(3_600).max(1))?
+            write!(out, ". Version {above} takes effect within {} h", left.as_secs().div_ceil(3_600).max(1))?
         }
         (None, None) => {}
     }
     if status.held && newest(status) > status.level {
-        write!(out, ". Held: run `conclave cluster upgrade finalize` to move to level {above}")?;
+        write!(out, ". Held: run `conclave cluster upgrade finalize` to move to version {above}")?;
     } else if status.held {
         write!(
             out,
-            ". Held: after an upgrade, the level will not change until you run `conclave cluster upgrade finalize`"
+            ". Held: after an upgrade, the version will not change until you run `conclave cluster upgrade finalize`"
         )?;
     }
     writeln!(out)?;
     with_files_above(status).try_for_each(|id| {
-        writeln!(out, "node {id} still has level {above} files: run `conclave cluster upgrade revert` again")
+        writeln!(out, "node {id} still has version {above} files: run `conclave cluster upgrade revert` again")
     })
 }
 
@@ -152,9 +152,11 @@ fn releases(status: &UpgradeStatus) -> Vec<String> {
     for NodeLevels { id, result } in &status.nodes {
         let release = match result {
             Ok(KnownLevels { version, oldest, newest, .. }) if oldest == newest => {
-                format!("{version} (level {newest})")
+                format!("{version} (cluster version {newest})")
             }
-            Ok(KnownLevels { version, oldest, newest, .. }) => format!("{version} (levels {oldest}-{newest})"),
+            Ok(KnownLevels { version, oldest, newest, .. }) => {
+                format!("{version} (cluster versions {oldest}-{newest})")
+            }
             Err(reason) => {
                 silent.push(reason.clone());
                 continue;
@@ -200,8 +202,8 @@ mod tests {
     fn status_groups_releases_and_names_next() {
         let nodes = vec![node(1, "0.10", 2, 4), node(2, "0.10", 2, 4), node(3, "0.9", 1, 3)];
         let mixed = UpgradeStatus { level: 3, held: false, rises_in: None, nodes };
-        let expected = "cluster version: level 3. Nodes 1 and 2 run 0.10 (levels 2-4), \
-                        node 3 runs 0.9 (levels 1-3). Next: node 3\n";
+        let expected = "cluster version: 3. Nodes 1 and 2 run 0.10 (cluster versions 2-4), \
+                        node 3 runs 0.9 (cluster versions 1-3). Next: node 3\n";
         assert_eq!(rendered(&mixed), expected);
         assert_eq!(status_json(&mixed)["next"], 3);
 
@@ -210,7 +212,7 @@ mod tests {
         let whole = UpgradeStatus { nodes, ..mixed };
         assert_eq!(
             rendered(&whole),
-            "cluster version: level 3. Nodes 1, 2 and 3 run 0.9 (levels 1-3), node 9 is unreachable\n"
+            "cluster version: 3. Nodes 1, 2 and 3 run 0.9 (cluster versions 1-3), node 9 is unreachable\n"
         );
         assert_eq!(status_json(&whole)["nodes"][3]["error"], "node 9 is unreachable");
     }
@@ -221,14 +223,14 @@ mod tests {
         let upgraded = UpgradeStatus { level: 3, held: false, rises_in, nodes: vec![node(1, "0.10", 2, 4)] };
         assert_eq!(
             rendered(&upgraded),
-            "cluster version: level 3. Node 1 runs 0.10 (levels 2-4). Level 4 takes effect within 2 h\n"
+            "cluster version: 3. Node 1 runs 0.10 (cluster versions 2-4). Version 4 takes effect within 2 h\n"
         );
         let held = UpgradeStatus { held: true, rises_in: None, ..upgraded };
-        assert!(rendered(&held).contains(". Held: run `conclave cluster upgrade finalize` to move to level 4"));
+        assert!(rendered(&held).contains(". Held: run `conclave cluster upgrade finalize` to move to version 4"));
         let reverted = UpgradeStatus { level: 2, ..held };
         assert!(
             rendered(&reverted)
-                .ends_with("\nnode 1 still has level 3 files: run `conclave cluster upgrade revert` again\n")
+                .ends_with("\nnode 1 still has version 3 files: run `conclave cluster upgrade revert` again\n")
         );
     }
 

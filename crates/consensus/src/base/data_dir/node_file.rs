@@ -744,7 +744,7 @@ mod tests {
         fs::write(dir.path().join(MARKER), "conclave node 9\nlevel 7\nof a later form\n").unwrap();
         let rejected = check_data_dir(dir.path(), CLUSTER, NodeId(3), Levels::SUPPORTED).unwrap_err();
         assert!(matches!(rejected, DataDirError::Level(_)), "{rejected}");
-        assert!(text(rejected).starts_with("this data has level 7: conclave "));
+        assert!(text(rejected).starts_with("this data has cluster version 7: conclave "));
     }
 
     #[test]

@@ -368,7 +368,7 @@ mod tests {
         let message = refused(&mixed);
         assert!(
             message.starts_with(
-                "node 2 runs conclave 0.9.1, which does not support cluster version 3 (it supports levels 1-2)"
+                "node 2 runs conclave 0.9.1, which does not support cluster version 3 (it supports versions 1-2)"
             ),
             "{message}"
         );

@@ -111,7 +111,7 @@ async fn rejected_and_dry_requests_take_no_thread() {
     world.set_level(Level(3)).unwrap();
     let occupied = occupy(&signer(world).generation);
     let early = world.write::<CreateKey>(create_input("RSA_4096")).await.unwrap_err();
-    assert!(early.code == ErrorCode::InvalidRequest && early.message.contains("needs level 4"), "{early}");
+    assert!(early.code == ErrorCode::InvalidRequest && early.message.contains("needs cluster version 4"), "{early}");
     world.set_level(Level(4)).unwrap();
     assert_eq!(code(people.write::<CreateKey>(create_input("RSA_4096")).await), Some(ErrorCode::AccessDenied));
     people.allow("kms:CreateKey", "*");

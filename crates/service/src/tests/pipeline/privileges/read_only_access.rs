@@ -102,7 +102,7 @@ async fn upgrade_keeps_values_readable_until_the_switch() {
     for use_policy in uses {
         let people = at_level(5).await;
         use_policy(&people);
-        assert!(switch(&people).await.unwrap_err().message.contains("needs level 6"));
+        assert!(switch(&people).await.unwrap_err().message.contains("needs cluster version 6"));
         for level in [5, 6, 1, 6] {
             people.world.set_level(Level(level)).unwrap();
             people.get("db").await.unwrap();
@@ -192,7 +192,9 @@ async fn client_policy_needs_level_6() {
     let people = at_level(5).await;
     attach(&people, CLIENT).unwrap_err();
     people.change(IdentityChange::SetBoundary { of: people.role, policy: PolicyRef::BuiltIn(CLIENT) }).unwrap_err();
-    assert!(session_limited_to(&people, CLIENT).await.is_err_and(|error| error.message.contains("needs level 6")));
+    assert!(
+        session_limited_to(&people, CLIENT).await.is_err_and(|error| error.message.contains("needs cluster version 6"))
+    );
     people.world.set_level(Level(6)).unwrap();
     attach(&people, CLIENT).unwrap();
     let state = people.world.state();
