@@ -15,7 +15,7 @@ use crate::listing::{BackupInfo, Listing, Problem};
 pub const MIN_FULL_BACKUPS: usize = 3;
 /// All backups are kept up to this age, and one per day after that.
 const KEEP_ALL_FOR: Duration = Duration::from_hours(24);
-/// Number of denied deletions after which pruning assumes that all newer backups are locked too. A bucket with a long
+/// Number of denied deletions after which pruning skips ahead, and after as many again, stops. A bucket with a long
 /// lock period holds many thousands of locked backups.
 pub(crate) const MAX_REFUSALS: usize = 50;
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
@@ -50,7 +50,7 @@ impl BackupDestination {
             .chain(expired.map(|found| found.name))
             .partition(|name| name.since.is_some());
         for names in [increments, full] {
-            if let Err(problem) = self.delete_unless_locked(names, &mut listing).await {
+            if let Err(problem) = self.delete_unless_locked(names, now, &mut listing).await {
                 listing.problems.push(problem);
                 break;
             }
@@ -59,18 +59,30 @@ impl BackupDestination {
     }
 
     /// Deletes backups in order, and removes them from `listing`.
-    async fn delete_unless_locked(&self, names: Vec<BackupName>, listing: &mut Listing) -> Result<(), Problem> {
+    async fn delete_unless_locked(
+        &self,
+        names: Vec<BackupName>,
+        now: Timestamp,
+        listing: &mut Listing,
+    ) -> Result<(), Problem> {
         let mut refusals = Vec::new();
-        for name in names {
-            if refusals.len() == MAX_REFUSALS {
-                break;
-            }
+        let mut names = names.into_iter();
+        while refusals.len() < 2 * MAX_REFUSALS
+            && let Some(name) = names.next()
+        {
             if has_increment(listing, &name) {
                 continue;
             }
             match self.delete(&name).await {
                 Ok(()) => listing.backups.retain(|found| !(found.name == name && found.has_generated_name())),
-                Err(error) if error.is_locked() => refusals.push((name, error.with_causes())),
+                Err(error) if error.is_locked() => {
+                    refusals.push((name, error.with_causes()));
+                    if refusals.len() == MAX_REFUSALS {
+                        // A legal hold never expires. Each run resumes elsewhere, so all newer backups get their turn.
+                        let skipped = usize::try_from(now.as_millis()).unwrap_or_default() % names.len().max(1);
+                        names.by_ref().take(skipped).for_each(drop);
+                    }
+                }
                 Err(error) => return Err(Problem { file: name.to_string().into(), error: error.with_causes() }),
             }
         }

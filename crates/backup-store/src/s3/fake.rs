@@ -87,6 +87,8 @@ pub(super) struct Version {
 pub(super) struct State {
     pub(super) is_versioned: bool,
     pub(super) is_locked: bool,
+    /// The keys under a legal hold.
+    pub(super) held: Vec<String>,
     /// Newest first.
     pub(super) versions: Vec<Version>,
     /// The parts of the multipart upload in progress.
@@ -167,7 +169,8 @@ impl State {
             let response = Response::new(204, "").of_version(&self.write(&request.key, None));
             return if self.is_versioned { response.with("x-amz-delete-marker", "true") } else { response };
         };
-        if self.is_locked && self.find(&request.key, Some(id)).is_some_and(|version| version.data.is_some()) {
+        let is_locked = self.is_locked || self.held.contains(&request.key);
+        if is_locked && self.find(&request.key, Some(id)).is_some_and(|version| version.data.is_some()) {
             return Response::error(403, "AccessDenied");
         }
         self.versions.retain(|version| version.key != request.key || version.id != *id);
