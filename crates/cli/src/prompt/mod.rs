@@ -15,7 +15,7 @@ use crate::output::{stdio, warn};
 pub(crate) use self::shares::ShareReader;
 pub(crate) use self::terminal::{on_continue, on_interrupt};
 
-const MAX_LINE_BYTES: u64 = 4 << 10;
+const MAX_LINE_BYTES: usize = 4 << 10;
 /// The byte-order mark.
 const BYTE_ORDER_MARK: char = '\u{feff}';
 /// The minimum length of a new passphrase, in bytes. Nodes enforce the same limit.
@@ -25,7 +25,7 @@ const MIN_PASSPHRASE_BYTES: usize = 12;
 /// disables echo.
 pub(crate) fn line(prompt: &str) -> anyhow::Result<Option<Zeroizing<String>>> {
     if io::stdin().is_terminal() {
-        return read_hidden_line(prompt, usize::try_from(MAX_LINE_BYTES)?);
+        return read_hidden_line(prompt, MAX_LINE_BYTES);
     }
     read_utf8_line(io::stdin().lock())
 }
@@ -52,8 +52,16 @@ pub(crate) fn restore_terminal() {
 
 /// Reads the next line, including its line ending. Returns `None` at end of input.
 fn raw_line(source: impl BufRead) -> anyhow::Result<Option<Zeroizing<Vec<u8>>>> {
-    let mut bytes = Zeroizing::new(Vec::with_capacity(usize::try_from(MAX_LINE_BYTES)?));
-    let read = source.take(MAX_LINE_BYTES).read_until(b'\n', &mut bytes).context("cannot read a line from stdin")?;
+    let with_ending = MAX_LINE_BYTES + "\r\n".len();
+    let mut bytes = Zeroizing::new(Vec::with_capacity(with_ending));
+    let mut source = source.take(u64::try_from(with_ending)?);
+    let read = source.read_until(b'\n', &mut bytes).context("cannot read a line from stdin")?;
+    let content = bytes.strip_suffix(b"\r\n").or_else(|| bytes.strip_suffix(b"\n")).unwrap_or(&bytes);
+    anyhow::ensure!(
+        content.len() <= MAX_LINE_BYTES,
+        "a line on stdin is longer than {MAX_LINE_BYTES} bytes. If it is a passphrase from a release before 0.6.0, \
+         pass only its first {MAX_LINE_BYTES} bytes"
+    );
     Ok((read > 0).then_some(bytes))
 }
 
@@ -198,6 +206,18 @@ mod tests {
         assert_eq!(invisible_character_warning("correct horse"), None);
         for (passphrase, cause) in [("\u{feff}pass", "byte-order"), ("p\0a\0", "UTF-16"), ("pass ", "space")] {
             assert!(invisible_character_warning(passphrase).unwrap().contains(cause), "{passphrase:?}");
+        }
+    }
+
+    #[test]
+    fn long_line_is_rejected_instead_of_truncated() {
+        let longest = "x".repeat(MAX_LINE_BYTES);
+        for ending in ["", "\n", "\r\n"] {
+            let input = format!("{longest}{ending}");
+            let mut source = input.as_bytes();
+            assert_eq!(*read_utf8_line(&mut source).unwrap().unwrap(), longest);
+            assert_eq!(source, b"");
+            assert!(read_utf8_line(format!("x{input}").as_bytes()).unwrap_err().to_string().contains("longer than"));
         }
     }
 }
