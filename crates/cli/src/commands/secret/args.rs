@@ -64,7 +64,7 @@ pub(crate) enum SecretCommand {
         /// Select the version with this staging label.
         #[arg(long, value_name = "LABEL")]
         version_stage: Option<String>,
-        /// Print one field of a JSON value.
+        /// Print one field of a JSON value. If `db` is a nested object, `db.password` is a field within it.
         #[arg(long, value_name = "KEY")]
         field: Option<String>,
         #[command(flatten)]
