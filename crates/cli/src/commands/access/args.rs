@@ -70,6 +70,9 @@ pub(crate) struct PersonArgs {
     /// Group to join, which is created if necessary (repeatable).
     #[arg(long = "group", value_name = "NAME")]
     pub(super) groups: Vec<String>,
+    /// Let the person operate the cluster and search the audit trail of all accounts, but never read a secret's value.
+    #[arg(long)]
+    pub(super) operator: bool,
     #[command(flatten)]
     pub(super) connection: Connection,
 }

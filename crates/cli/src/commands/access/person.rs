@@ -3,7 +3,7 @@
 use access::Login;
 use client::Client;
 use client::console::CreateLoginProfileRequest;
-use client::identity::{AddUserToGroupRequest, CreateGroupRequest, PutUserPolicyRequest};
+use client::identity::{AddUserToGroupRequest, AttachUserPolicyRequest, CreateGroupRequest, PutUserPolicyRequest};
 use serde_json::json;
 use types::ErrorCode;
 use types::shell::path_text;
@@ -13,6 +13,9 @@ use super::created::Created;
 use super::settings;
 use crate::commands::connect;
 use crate::output::{Output, warn};
+
+/// The remedies of alerts need the auditor's access to metadata and audit records. That policy also denies values.
+const OPERATOR_POLICIES: [&str; 2] = ["ConclaveAuditor", "ConclaveOperator"];
 
 pub(super) async fn add(args: &PersonArgs, output: Output) -> anyhow::Result<()> {
     let client = connect(&args.connection)?;
@@ -31,6 +34,7 @@ pub(super) async fn add(args: &PersonArgs, output: Output) -> anyhow::Result<()>
     let json = json!({
         "identity": format!("user/{name}"),
         "groups": args.groups,
+        "operator": args.operator,
         "password": password.as_str(),
         "login_command": login,
         "ca_file": path_text(&cluster.ca_file),
@@ -39,6 +43,9 @@ pub(super) async fn add(args: &PersonArgs, output: Output) -> anyhow::Result<()>
         created.groups.iter().try_for_each(|group| writeln!(out, "Created group/{group}"))?;
         let groups = if args.groups.is_empty() { String::new() } else { format!(" in {}", args.groups.join(", ")) };
         writeln!(out, "Created user/{name}{groups}")?;
+        if args.operator {
+            writeln!(out, "Attached {}. This login cannot read secret values.", OPERATOR_POLICIES.join(" and "))?;
+        }
         writeln!(out)?;
         writeln!(out, "One-time password: {}", password.as_str())?;
         writeln!(out)?;
@@ -56,6 +63,13 @@ async fn create(client: &Client, args: &PersonArgs, password: &str, created: &mu
         password_reset_required: Some(true),
     };
     client.login_profiles().create_login_profile(request).await?;
+    if args.operator {
+        for policy in OPERATOR_POLICIES {
+            let policy_arn = format!("arn:aws:iam::aws:policy/{policy}");
+            let request = AttachUserPolicyRequest { user_name: args.name.clone(), policy_arn };
+            client.identity().attach_user_policy(request).await?;
+        }
+    }
     for group in &args.groups {
         join_group(client, &args.name, group, created).await?;
     }
