@@ -43,6 +43,10 @@ pub struct ClusterFacts {
     /// The highest timestamp in the log, or zero if it is unknown.
     pub log_time: Timestamp,
     pub storage: Option<StorageFacts>,
+    /// The node IDs of the join tokens that can still be redeemed.
+    pub unused_tokens: Vec<NodeId>,
+    /// True if a user or role can operate the cluster, so that root's credentials can be locked away.
+    pub has_operator: bool,
 }
 
 /// Client CAs that may be trusted by mistake.
@@ -249,6 +253,10 @@ pub struct NodeReport {
     /// The client connections that were refused in the last minute because of a PROXY protocol header.
     #[serde(default)]
     pub refused_proxy_headers: u64,
+    /// `None` before release 0.6.
+    pub keys: Option<KeySetup>,
+    /// The seconds since `/metrics` was last requested, if it has been since the node was unsealed.
+    pub scrape_age_s: Option<u64>,
 }
 
 impl NodeReport {
@@ -266,6 +274,19 @@ impl NodeReport {
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         serde_json::from_slice(bytes).ok()
     }
+}
+
+/// How a node is set up to unseal itself.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct KeySetup {
+    /// The value of `--protect-keyfile` that the node was installed with.
+    pub protect_keyfile: Option<String>,
+    pub peer_unseal: bool,
+    /// True if the keyfile is on the data directory's file system.
+    pub has_keyfile_with_data: bool,
+    /// True if the keyfile is a systemd credential whose only encryption key is on that file system.
+    pub has_host_key_with_data: bool,
 }
 
 /// What would happen if a node were restarted with its files as they are now.

@@ -69,6 +69,10 @@ checks! {
     BackupDestination = "backup-destination",
     Rotation = "rotation",
     Alarms = "alarms",
+    JoinToken = "join-token",
+    Keyfile = "keyfile",
+    OperatorLogin = "operator-login",
+    Monitoring = "monitoring",
 }
 
 /// How urgent a finding is, from most to least urgent.

@@ -18,12 +18,12 @@ mod finding;
 mod format;
 
 pub use crate::checks::{
-    ca_warning_period, client_certificate, client_clock, endpoints, evaluate, explain_seal, has_quorum,
+    ca_warning_period, client_certificate, client_clock, endpoints, evaluate, explain_seal, has_quorum, production,
 };
 pub use crate::facts::{
     AlarmFacts, AuditFacts, AuditForecast, BackupFacts, CapacityFacts, Certificate, CertificateKind, ClientCaFacts,
     ClientCertificate, ClockOffset, ClusterFacts, DestinationFault, Disk, Endpoint, EndpointFailure, HistoryConflict,
-    JoinFacts, JoinStage, Member, NextStart, NodeReport, NodeState, ReadOnlyFacts, ReductionFacts, RepairFacts,
-    RotationFacts, Running, SealFacts, SettingsFacts, SinkFacts, StorageFacts, Unsealing,
+    JoinFacts, JoinStage, KeySetup, Member, NextStart, NodeReport, NodeState, ReadOnlyFacts, ReductionFacts,
+    RepairFacts, RotationFacts, Running, SealFacts, SettingsFacts, SinkFacts, StorageFacts, Unsealing,
 };
 pub use crate::finding::{Check, Finding, Severity, sort};

@@ -27,6 +27,7 @@ pub use crate::audit::trail::{AUDIT_DIR, anchors};
 pub use crate::clock::SystemClock;
 pub use crate::config::Config;
 pub use crate::config::inherit::InheritedConfig;
+pub use crate::health::key_setup::{PROTECTED_KEYFILE, is_host_key_on_data_disk, is_on_data_disk};
 pub use crate::listeners::probes::probe_paths;
 pub use crate::node::{Outcome, run};
 pub use crate::options::Options;

@@ -26,16 +26,23 @@ impl Health {
     /// Waits for a finding of `check` whose message contains `text`.
     #[track_caller]
     pub(crate) fn expect(&self, check: &str, text: &str) -> Finding {
-        let json =
-            self.wait(&format!("`{check}`: {text}"), |all| all.iter().find(|it| matches(it, check, text)).cloned());
-        Finding { health: self.clone(), json, text: text.to_owned(), has_cleared: false }
+        self.expect_with(&[], check, text)
+    }
+
+    /// Like [`Self::expect`], with more options for `cluster health`.
+    #[track_caller]
+    pub(crate) fn expect_with(&self, options: &'static [&str], check: &str, text: &str) -> Finding {
+        let json = self.wait(options, &format!("`{check}`: {text}"), |all| {
+            all.iter().find(|it| matches(it, check, text)).cloned()
+        });
+        Finding { health: self.clone(), options, json, text: text.to_owned(), has_cleared: false }
     }
 
     #[track_caller]
-    fn wait<T>(&self, what: &str, select: impl Fn(&[Value]) -> Option<T>) -> T {
+    fn wait<T>(&self, options: &[&str], what: &str, select: impl Fn(&[Value]) -> Option<T>) -> T {
         let mut last = Vec::new();
         let selected = until(what, WAIT_TIMEOUT, || {
-            last = self.findings();
+            last = findings(&self.0.clone().args(["cluster", "health", "--output", "json"]).args(options));
             Ok(select(&last))
         });
         selected.map_err(|error| error.context(Value::from(last))).unwrap()
@@ -46,6 +53,7 @@ impl Health {
 pub(crate) struct Finding {
     pub(crate) json: Value,
     health: Health,
+    options: &'static [&'static str],
     text: String,
     has_cleared: bool,
 }
@@ -70,7 +78,7 @@ impl Finding {
     pub(crate) fn clears(mut self) {
         let check = self.json["check"].as_str().unwrap();
         let remains = |it: &Value| it["check"] == "quorum" || matches(it, check, &self.text);
-        self.health.wait(&format!("`{check}` to clear"), |all| (!all.iter().any(remains)).then_some(()));
+        self.health.wait(self.options, &format!("`{check}` to clear"), |all| (!all.iter().any(remains)).then_some(()));
         self.has_cleared = true;
     }
 }

@@ -8,7 +8,8 @@ use crate::finding::{Check, Finding, Severity};
 
 pub(super) fn schedule(facts: &ClusterFacts) -> Vec<Finding> {
     let Some(BackupFacts { last, failure, is_overdue }) = &facts.backups else {
-        let finding = Finding::warning(Check::BackupSchedule, "no backups are scheduled", "Set a schedule");
+        let action = "Mount a share on every node, at /mnt/backup under systemd, and set a schedule";
+        let finding = Finding::warning(Check::BackupSchedule, "no backups are scheduled", action);
         return vec![finding.run("conclave backup schedule set --to DIR --full 'cron(0 2 * * ? *)' --every 5m")];
     };
     let age = match last {
@@ -47,8 +48,6 @@ pub(super) fn destination(facts: &ClusterFacts) -> Vec<Finding> {
                 format!("node {id} cannot list the backup destination: {error}"),
                 "Make the destination available on every node",
             ),
-            // Each site may have its own storage at the destination's path.
-            DestinationFault::Missing(_) if facts.is_standby(id) => return None,
             DestinationFault::Missing(name) => (
                 severity,
                 format!("node {id} reports that the latest backup, {name}, is missing or truncated"),

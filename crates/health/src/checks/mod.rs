@@ -17,6 +17,7 @@ mod host_names;
 mod joins;
 mod next_start;
 mod paused;
+pub mod production;
 mod read_only_access;
 mod replication;
 mod resources;

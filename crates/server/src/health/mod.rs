@@ -5,6 +5,7 @@
 
 pub(crate) mod disk;
 pub(crate) mod grpc_service;
+pub(crate) mod key_setup;
 pub(crate) mod next_start;
 pub(crate) mod rate_limit;
 pub(crate) mod report;

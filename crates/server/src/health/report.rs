@@ -8,16 +8,17 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use ::health::{AuditFacts, AuditForecast, Disk, NextStart, NodeReport, RepairFacts, SinkFacts};
+use ::health::{AuditFacts, AuditForecast, Disk, KeySetup, NextStart, NodeReport, RepairFacts, SinkFacts};
 use audit::{GapCause, NodeTrail, Trail};
 use files::validity::seconds;
 use net::ClientIdentity;
 use parking_lot::Mutex;
 use tokio::sync::watch::Receiver;
 
-use super::Readiness;
 use super::disk::notable_delay;
+use super::{Readiness, key_setup};
 use crate::clock::NodeClock;
+use crate::config::Config;
 use crate::metrics::{MetricSources, Metrics, capacity};
 use crate::tls::client_renewals;
 
@@ -39,6 +40,7 @@ const REPAIR_PERIOD: Duration = Duration::from_hours(7 * 24);
 
 /// Registers this node's report with the replica, and keeps it up to date until the process exits.
 pub(crate) async fn publish(
+    config: &Config,
     metrics: &Arc<Metrics>,
     readiness: &Arc<Readiness>,
     next_start: Receiver<Option<NextStart>>,
@@ -47,6 +49,7 @@ pub(crate) async fn publish(
         metrics: metrics.clone(),
         readiness: readiness.clone(),
         next_start,
+        keys: key_setup::inspect(&config.keys, &config.node.data_dir),
         sampled: Mutex::default(),
     });
     let history = reporter.clone().sample(History::default()).await;
@@ -68,6 +71,7 @@ struct Reporter {
     metrics: Arc<Metrics>,
     readiness: Arc<Readiness>,
     next_start: Receiver<Option<NextStart>>,
+    keys: KeySetup,
     /// The sampled fields of the report, and when they were sampled.
     sampled: Mutex<Option<(Instant, NodeReport)>>,
 }
@@ -116,6 +120,8 @@ impl Reporter {
             clock_jump_ms: Some(NodeClock::ignored_jump_ms()),
             panicked_tasks: replica.supervisor().panicked_tasks().into_iter().map(str::to_owned).collect(),
             memory_bytes: replica.memory_bytes(),
+            keys: Some(self.keys.clone()),
+            scrape_age_s: self.metrics.scrape_age().map(|age| age.as_secs()),
             ..sampled
         }
     }

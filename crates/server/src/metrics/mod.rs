@@ -52,7 +52,8 @@ pub(crate) fn text(is_sealed: bool) -> Response {
 
 /// Serves all metrics of an unsealed node on the client port.
 pub(crate) async fn serve_on_client_port(State(metrics): State<Arc<Metrics>>) -> Response {
-    let text = metrics.text().await;
+    // A refused request must not count as a scrape.
+    let text = if HAS_DEDICATED_PORT.load(Ordering::Relaxed) { String::new() } else { metrics.text().await };
     on_client_port(&HAS_DEDICATED_PORT, || text)
 }
 
@@ -111,6 +112,7 @@ pub(crate) struct Metrics {
     health: LatestHealth,
     /// The cached text and when it was rendered.
     cached: Mutex<Option<(Instant, String)>>,
+    last_scrape: parking_lot::Mutex<Option<Instant>>,
 }
 
 impl std::fmt::Debug for Metrics {
@@ -121,10 +123,20 @@ impl std::fmt::Debug for Metrics {
 
 impl Metrics {
     pub(crate) fn new(sources: MetricSources) -> Arc<Self> {
-        Arc::new(Self { sources, health: LatestHealth::default(), cached: Mutex::default() })
+        Arc::new(Self {
+            sources,
+            health: LatestHealth::default(),
+            cached: Mutex::default(),
+            last_scrape: parking_lot::Mutex::default(),
+        })
+    }
+
+    pub(crate) fn scrape_age(&self) -> Option<Duration> {
+        self.last_scrape.lock().map(|at| at.elapsed())
     }
 
     async fn text(self: &Arc<Self>) -> String {
+        *self.last_scrape.lock() = Some(Instant::now());
         // Holding the lock makes concurrent scrapes share one rendering.
         let mut cached = self.cached.lock().await;
         if let Some((_, text)) = cached.as_ref().filter(|(at, _)| at.elapsed() < CACHE_TTL) {

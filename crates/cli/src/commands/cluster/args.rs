@@ -25,6 +25,9 @@ pub(crate) enum ClusterCommand {
     /// Exits 1 if there is a problem. Warnings, and facts that could not be collected, do not change the exit code.
     /// Works without a quorum.
     Health {
+        /// Also check the production checklist, and exit 1 until every item passes.
+        #[arg(long)]
+        production: bool,
         #[command(flatten)]
         connection: Connection,
     },

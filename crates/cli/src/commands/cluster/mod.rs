@@ -11,6 +11,7 @@ mod node_ref;
 pub(crate) mod recover;
 mod restart_check;
 pub(crate) mod resume;
+mod saved_members;
 mod server_ca;
 mod set_voters;
 mod upgrade;
@@ -45,8 +46,8 @@ const SINGLE_NODE_WARNING: &str =
 pub(crate) fn run(command: ClusterCommand, output: Output, binary: &crate::Binary) -> anyhow::Result<()> {
     block_on(Box::pin(async move {
         match command {
-            ClusterCommand::Health { connection } => {
-                health::run(&connection, output).await?;
+            ClusterCommand::Health { production, connection } => {
+                health::run(&connection, production, output).await?;
                 join_tokens::refresh_env(&connect(&connection)?, &connection, output).await;
                 Ok(())
             }

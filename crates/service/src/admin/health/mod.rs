@@ -14,6 +14,7 @@ use api::health::CheckHealthInput;
 use api::{Entries, Value, responses};
 use consensus::{MemberProbe, PeerError, PeerStatus, Replica, Role, StorageStatus};
 use futures_util::future::join_all;
+use state::{BuiltInPolicy, PolicyRef};
 use types::{ApiError, ErrorCode, NodeId, Principal, Timestamp};
 
 use super::backups;
@@ -32,6 +33,8 @@ pub struct HealthOutput {
     /// True if that node can reach a leader and a majority of the voters.
     pub quorum: bool,
     pub findings: Vec<Finding>,
+    /// The unmet items of the production checklist that `findings` does not cover.
+    pub checklist: Vec<Finding>,
     /// The client address of each member, and of each node that is about to become one.
     pub endpoints: Vec<(NodeId, String)>,
     /// Identifies the cluster and its last restore or recovery. `None` while the node has no data.
@@ -49,6 +52,8 @@ responses! {
         "Findings": Entries(&output.findings, |finding, to| to(Value::Object(&FindingFields(finding)))),
         "Endpoints": Entries(&output.endpoints, |it, to| to(Value::Object(&EndpointFields(it.0, &it.1)))),
         "History": output.history,
+        "Checklist": Entries(&output.checklist, |finding, to| to(Value::Object(&FindingFields(finding)))),
+        "HasChecklist": true,
     }
     EndpointFields<'_>: |endpoint| {
         "Node": endpoint.0,
@@ -132,6 +137,8 @@ impl Service {
             keyring_bytes: published.state.keyring().map_or(0, |keyring| keyring.sealed.len() + keyring.terms.len()),
             log_time: published.state.time(),
             storage: Some(storage_facts(replica)),
+            unused_tokens: unused_tokens(&published.state, now),
+            has_operator: has_operator(&published.state),
         };
         let (quorum, findings) = (::health::has_quorum(&facts), ::health::evaluate(&facts));
         let lineage = published.state.lineage().map(|lineage| format!("/{lineage}")).unwrap_or_default();
@@ -140,6 +147,7 @@ impl Service {
             checked: now,
             quorum,
             findings,
+            checklist: ::health::production::checklist(&facts),
             endpoints: endpoints(replica, &published.state),
             history: published.state.cluster().map(|_| format!("{}{lineage}", self.pipeline.barrier().cluster())),
         })
@@ -168,6 +176,18 @@ fn endpoints(replica: &Replica, state: &state::State) -> Vec<(NodeId, String)> {
     let starting = state.joins().filter(|join| join.stage == state::JoinStage::Starting);
     let starting = starting.filter_map(|join| Some((join.node, join.member.as_ref()?.client_address.to_string())));
     replica.members().into_iter().map(|(id, member)| (id, member.client_address)).chain(starting).collect()
+}
+
+fn unused_tokens(state: &state::State, now: Timestamp) -> Vec<NodeId> {
+    let unused = state.joins().filter(|join| join.stage == state::JoinStage::Unused && !join.is_expired(now));
+    unused.map(|join| join.node).collect()
+}
+
+/// Only the first account can administer the cluster.
+fn has_operator(state: &state::State) -> bool {
+    let Some(cluster) = state.cluster() else { return false };
+    let is_attached = |policy| state.attachment_count(PolicyRef::BuiltIn(policy), cluster.account) > 0;
+    is_attached(BuiltInPolicy::ConclaveOperator) || is_attached(BuiltInPolicy::AdministratorAccess)
 }
 
 fn storage_facts(replica: &Replica) -> StorageFacts {

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use std::io::{self, Write};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use ::health::{Check, ClientCertificate, Finding, Severity};
+use ::health::{Check, ClientCertificate, Finding, Severity, production};
 use serde_json::{Value, json};
 use types::Timestamp;
 use types::format::counted;
@@ -21,27 +21,48 @@ use crate::connection::Connection;
 use crate::error::Unhealthy;
 use crate::output::Output;
 
+/// The items of the production checklist that no node can check.
+const MANUAL_ITEMS: [&str; 5] = [
+    "clients can fail over, through a load balancer, the agent or a list of endpoints",
+    "the firewall opens the peer port only to nodes, and the other ports only to your own machines",
+    "the operator directory is off the nodes, and stored encrypted in two places",
+    "a restore works: conclave restore DIR --keyfile root.keyfile --rehearse",
+    "alerts reach a person, and audit records and anchors are exported",
+];
+
 /// Prints the findings.
 ///
 /// # Errors
 /// Returns [`Unhealthy`] if one of them is a problem.
-pub(super) async fn run(connection: &Connection, output: Output) -> anyhow::Result<()> {
+pub(super) async fn run(connection: &Connection, is_production: bool, output: Output) -> anyhow::Result<()> {
     let survey = Survey::run(connection).await?;
     let (node, certificate, now) = (survey.reporting_node(), own_certificate(connection), timestamp(SystemTime::now()));
     let endpoints: Vec<Value> =
         survey.endpoints().map(|(address, node)| json!({ "address": address, "node": node.map(|id| id.0) })).collect();
+    let checklist = survey.checklist();
     let mut findings = survey.into_findings(certificate.as_ref().is_some_and(|it| it.expires <= now))?;
     if let Some(own) = certificate.and_then(|certificate| ::health::client_certificate(&certificate, now)) {
         // The nodes report root's certificate too, but do not know its path.
         findings.retain(|finding| !(own.is(Check::RootCertificate) && finding.is(Check::RootCertificate)));
         findings.push(own);
     }
+    if is_production {
+        production::apply(&mut findings, checklist);
+    }
     dev::adapt(&mut findings, connection.ca.as_deref());
     ::health::sort(&mut findings);
     let healthy = findings.iter().all(|finding| finding.severity != Severity::Problem);
     let listed: Vec<Value> = findings.iter().map(json).collect();
-    let json = json!({ "healthy": healthy, "node": node, "endpoints": endpoints, "findings": listed });
-    let printed = output.print(&json, |out| write(out, &findings));
+    let mut json = json!({ "healthy": healthy, "node": node, "endpoints": endpoints, "findings": listed });
+    if is_production {
+        json["passed"] = json!(production::passed(&findings));
+    }
+    let printed = output.print(&json, |out| {
+        if is_production {
+            write_checklist(out, &production::passed(&findings))?;
+        }
+        write(out, &findings)
+    });
     // A closed pipe must not hide the verdict.
     if healthy { printed } else { Err(Unhealthy.into()) }
 }
@@ -81,6 +102,14 @@ fn json(Finding { check, severity, node, message, action, command }: &Finding) -
 /// Returns the URL fragment of a check's row in the HTML manual.
 fn fragment(check: &str) -> String {
     format!("#check-{check}")
+}
+
+fn write_checklist(out: &mut dyn Write, passed: &[&str]) -> io::Result<()> {
+    MANUAL_ITEMS.iter().try_for_each(|item| writeln!(out, "by hand  confirm that {item}"))?;
+    if !passed.is_empty() {
+        writeln!(out, "passed   {}", passed.join(", "))?;
+    }
+    Ok(())
 }
 
 fn write(out: &mut dyn Write, findings: &[Finding]) -> io::Result<()> {

@@ -87,6 +87,11 @@ impl Survey {
         self.best()?.node
     }
 
+    /// Returns that node's findings about the production checklist.
+    pub(super) fn checklist(&self) -> Option<Vec<Finding>> {
+        self.best()?.checklist.clone()
+    }
+
     /// Returns the configured endpoints and the members' client addresses.
     pub(super) fn endpoints(&self) -> impl Iterator<Item = (&String, Option<NodeId>)> {
         self.current().map(|(address, target)| (address, target.node()))
