@@ -48,6 +48,8 @@ const FIRST_REPORT_POLL: Duration = Duration::from_millis(20);
 /// How often a node looks for a change in its [`Requirements`].
 const REQUIREMENTS_POLL: Duration = Duration::from_millis(250);
 
+const GENERATED_CLIENT_CA: &str = "CN=conclave client CA";
+
 const ROTATE_CA_ADVICE: &str = "rotate it with `conclave cluster authority rotate`";
 const ROTATE_CLIENT_CA_ADVICE: &str =
     "replace it with `conclave cluster client-ca rotate`, or add your own CA's successor";
@@ -285,7 +287,7 @@ impl CertificateRenewer {
         now: SystemTime,
     ) -> anyhow::Result<Option<CertificateAndKey>> {
         let schedule = self.renewal_schedule(&replica.local_state().state, role)?;
-        if schedule.renews.is_none() {
+        if schedule.renews.is_none() && !(role == AuthorityRole::Server && self.has_outgrown_client_ca()?) {
             return Ok(None);
         }
         let current = pki::hosts(&self.files.key_pair_in_use(role).pair().certificate)?;
@@ -303,6 +305,18 @@ impl CertificateRenewer {
         let start = now.min(settled);
         let jump = Duration::from_secs(now.max(settled).duration_since(start).unwrap_or_default().as_secs());
         Ok(Some(replica.issue_certificate(role, &hosts, self.config.tls.certificate_lifetime() + jump, start)?))
+    }
+
+    /// The generated client CA may have signed the first certificate of a clone, so that existing CA files work. The node
+    /// replaces it once it lacks a shared name, whose clients must trust the server CA for the other nodes anyway.
+    fn has_outgrown_client_ca(&self) -> anyhow::Result<bool> {
+        let certificate = &self.files.key_pair_in_use(AuthorityRole::Server).pair().certificate;
+        let is_generated = |ca: &str| {
+            pki::fingerprints_and_subjects(ca).iter().any(|(_, subject)| subject.starts_with(GENERATED_CLIENT_CA))
+        };
+        Ok(self.files.client_ca().iter().any(|ca| is_generated(ca) && pki::is_signed_by(certificate, ca))
+            && self.state().is_some_and(|state| state.authority(AuthorityRole::Server).is_some())
+            && !self.requirements().missing_from(&pki::hosts(certificate)?).is_empty())
     }
 
     fn renew(&mut self, role: AuthorityRole, issued: CertificateAndKey) -> anyhow::Result<()> {
