@@ -40,12 +40,8 @@ first_boot() {
     test "$(unit Type) $(unit ActiveState)" = 'notify inactive'
     test -z "$(systemd-analyze verify --man=no conclave.service 2>&1)"
 
-    # The drop-in from the backup page of the manual. The mount does not exist, and the node must start without it.
+    # The packaged unit may write here.
     install -d -o conclave -g conclave /mnt/backup /mnt/backup/first /mnt/backup/second
-    mkdir /etc/systemd/system/conclave.service.d
-    printf '[Unit]\nWants=mnt-backup.mount\n[Service]\nReadWritePaths=-/mnt/backup\n' \
-        > /etc/systemd/system/conclave.service.d/backup.conf
-    systemctl daemon-reload
 
     # shellcheck source=/dev/null
     . ./readme.sh
