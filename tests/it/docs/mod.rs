@@ -79,12 +79,13 @@ fn every_page_with_commands_is_run_or_excluded() {
 /// Follows the installation page from root's environment to an operator's login, which has none of root's variables.
 fn follow_operator_login(cluster: &Cluster) {
     let home = tempfile::tempdir().unwrap();
-    let as_root = format!(". {}/env; echo 'correct horse' |", cluster.dir().display());
+    let as_root = format!(". {}/env;", cluster.dir().display());
     let as_operator = "cp $CONCLAVE_CA ca.pem; nodes=$CONCLAVE_ENDPOINTS; unset ${!CONCLAVE_@} ${!AWS_@}; \
-                       echo 'correct horse' |";
+                       { grep -oP 'password\": *\"\\K[^\"]+' person.json; echo 'correct horse'; } |";
     follow("deploy/docs/getting-started/install.md", &["5. Create an operator login"], bash(home.path()), |command| {
         command
-            .replace("conclave iam", &format!("{as_root} conclave iam"))
+            .replace("conclave access", &format!("{as_root} conclave access"))
+            .replace("--operator", "--operator --output json > person.json")
             .replace("conclave login", &format!("{as_operator} conclave login"))
             .replace("node1.example.com:7400,node2.example.com:7400,node3.example.com:7400", "$nodes")
     });

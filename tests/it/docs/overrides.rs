@@ -187,7 +187,7 @@ pub(super) const GUIDE: &[Page] = &[
                 heading: "1. Create the first node",
                 why: "they need root and other machines; `operations/join/` covers them",
                 commands: &[
-                    "conclave init --host node1.example.com --out /media/safe --region eu-central-1",
+                    "conclave init --host node1.example.com --out /media/safe --region eu-central-1 --protect-keyfile systemd",
                     ". /media/safe/env",
                 ],
             },
@@ -205,20 +205,15 @@ pub(super) const GUIDE: &[Page] = &[
                 commands: &["conclave join - --keyfile root.keyfile && rm root.keyfile"],
             },
             Skipped {
-                heading: "4. Schedule backups and check the cluster",
+                heading: "4. Schedule backups",
                 why: "the cluster is on other machines",
-                commands: &[
-                    "conclave backup schedule set --to /mnt/backup --full 'cron(0 2 * * ? *)' --every 5m",
-                    "conclave cluster health",
-                ],
+                commands: &["conclave backup schedule set --to /mnt/backup --full 'cron(0 2 * * ? *)' --every 5m"],
             },
             Skipped {
                 heading: "5. Create an operator login",
                 why: "they need the console; `follow_operator_login` runs them on a development cluster",
                 commands: &[
-                    "conclave iam create-user olga",
-                    "conclave iam attach-user-policy olga ConclaveOperator",
-                    "conclave iam create-login-profile olga",
+                    "conclave access add-person olga --operator",
                     "conclave login --cluster prod --user olga --ca ca.pem \
                      --endpoints node1.example.com:7400,node2.example.com:7400,node3.example.com:7400",
                     "conclave cluster status",
@@ -283,23 +278,11 @@ pub(super) const GUIDE: &[Page] = &[
     Page::new("deploy/docs/reference/limits.md"),
     Page::new("deploy/docs/reference/configuration.md"),
     Page {
-        left: &[
-            Skipped {
-                heading: "Unseal the cluster",
-                why: "the cluster has no such provider; `encryption/seal/` covers each provider",
-                commands: &["conclave operator unseal --with-passphrase", "conclave operator unseal --with-shares"],
-            },
-            Skipped {
-                heading: "Protect the keyfile",
-                why: "they need root and systemd",
-                commands: &[
-                    "install -d -m 700 /etc/credstore.encrypted",
-                    "systemd-creds encrypt --name=root.keyfile /etc/conclave/root.keyfile \
-                     /etc/credstore.encrypted/root.keyfile",
-                    "shred -u /etc/conclave/root.keyfile",
-                ],
-            },
-        ],
+        left: &[Skipped {
+            heading: "Unseal the cluster",
+            why: "the cluster has no such provider; `encryption/seal/` covers each provider",
+            commands: &["conclave operator unseal --with-passphrase", "conclave operator unseal --with-shares"],
+        }],
         before: &[(
             "conclave operator unseal",
             "for port in 7410 7420 7430; do until (echo > /dev/tcp/127.0.0.1/$port) 2> /dev/null; do sleep 0.2; done; done",
@@ -366,6 +349,7 @@ pub(super) const EXCLUDED: &[(&str, &str)] = &[
     ("deploy/docs/operations/operator-directory.md", "it needs systemd; `operations/repairs.rs` runs the procedure"),
     ("deploy/docs/operations/audit.md", "its only command also runs from `guides/secrets.md`"),
     ("deploy/docs/operations/backups.md", "`operations/backup.rs` runs its procedures"),
+    ("deploy/docs/operations/load-balancer.md", "`operations/load_balancer.rs` runs its setting and configurations"),
     ("deploy/docs/operations/restore.md", "`operations/restore.rs` runs its procedure"),
     ("deploy/docs/operations/recover-secret.md", "it needs a backup from the date in its example"),
     (

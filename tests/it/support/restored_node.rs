@@ -86,7 +86,7 @@ impl<'a> Restored<'a> {
             ("/mnt/backup", &directory),
             ("root.keyfile", &keyfile),
             ("node1.example.com", &host),
-            ("systemctl start conclave", &start),
+            ("systemctl enable --now conclave", &start),
         ];
         let adapt =
             |command: &str| shown.into_iter().fold(command.to_owned(), |text, (shown, real)| text.replace(shown, real));

@@ -15,8 +15,11 @@ use zeroize::Zeroizing;
 
 use super::backup::keyring::BackupUnsealArgs;
 use super::operator::args::ClusterArgs;
-use super::operator::{self, Credentials, NodeAddresses, NodeOptions, OperatorDir, StagedDir, Tuning, bracketed};
-use super::seal::args::{AttendedArgs, TokenArgs};
+use super::operator::{
+    self, Credentials, ExternalKeys, KeyfileProtection, NodeAddresses, NodeOptions, OperatorDir, StagedDir, Tuning,
+    bracketed,
+};
+use super::seal::args::{AttendedArgs, ProviderChoice, TokenArgs};
 use super::seal::write_shares;
 use crate::input::read_token;
 use crate::output::{Output, note};
@@ -42,11 +45,15 @@ pub struct NodeArgs {
     /// Peer port.
     #[arg(long, value_name = "P", default_value_t = 7401, value_parser = clap::value_parser!(u16).range(1..))]
     pub peer_port: u16,
+    /// Port of the web console, without which a node accepts no password logins [default: 7402 if the other ports have
+    /// their defaults, and otherwise no console].
+    #[arg(long, value_name = "P", value_parser = clap::value_parser!(u16).range(1..))]
+    pub console_port: Option<u16>,
     /// Address to listen on.
     #[arg(long, value_name = "IP", default_value = "0.0.0.0")]
     pub bind: IpAddr,
     /// Allow this node and its peers to unseal each other. Anyone who steals the node's disk and can reach the
-    /// cluster's network can then read the secrets.
+    /// cluster's network can then read the secrets. New machines inherit this when they join.
     #[arg(long)]
     pub peer_unseal: bool,
     /// Do not start the systemd unit.
@@ -61,6 +68,9 @@ impl NodeArgs {
             return Err(
                 Usage(format!("--client-port and --peer-port must differ, but both are {}", self.peer_port)).into()
             );
+        }
+        if self.console_port.is_some_and(|port| port == self.client_port || port == self.peer_port) {
+            return Err(Usage("--console-port must differ from --client-port and --peer-port".to_owned()).into());
         }
         let (dir, data_dir) = (std::path::absolute(&self.dir)?, std::path::absolute(&self.data_dir)?);
         if dir.starts_with(&data_dir) {
@@ -82,6 +92,7 @@ impl NodeArgs {
             peer_listen: SocketAddr::new(self.bind, self.peer_port),
             peer_advertise: format!("{host}:{}", self.peer_port),
         };
+        let has_default_ports = self.client_port == 7400 && self.peer_port == 7401;
         Ok(NodeOptions {
             id,
             hosts: hosts.to_vec(),
@@ -91,6 +102,7 @@ impl NodeArgs {
             data_dir: self.data_dir.clone(),
             tuning: Tuning::Default,
             peer_unseal: self.peer_unseal,
+            console_port: self.console_port.or_else(|| has_default_ports.then_some(7402)),
         })
     }
 }
@@ -104,6 +116,10 @@ pub struct InitArgs {
     /// Operator directory to create, for the keyfile, the CAs and root's credentials; must be empty if it exists.
     #[arg(long, value_name = "DIR")]
     pub out: PathBuf,
+    /// Keep the node's keyfile off its data disk, as production requires. `systemd` encrypts it with the machine's TPM.
+    /// Without a TPM, pass a directory on another device. Joining machines inherit this [default: none].
+    #[arg(long, value_name = "systemd|DIR|none")]
+    pub protect_keyfile: Option<KeyfileProtection>,
     /// ID of the first account [default: 12 random digits].
     #[arg(long, value_name = "ID")]
     pub account_id: Option<String>,
@@ -141,6 +157,10 @@ pub struct FirstNode {
 }
 
 impl InitArgs {
+    pub const fn has_keyfile(&self) -> bool {
+        matches!(self.cluster.provider, ProviderChoice::Keyfile)
+    }
+
     /// Writes the operator directory, prompting for a passphrase if the options select one. The caller must commit it.
     pub fn create_cluster(&self) -> anyhow::Result<(NewCluster, FirstNode, StagedDir)> {
         let account = operator::account(&self.account_id.clone().unwrap_or_else(random_account_id))?;
@@ -166,9 +186,9 @@ impl InitArgs {
 
 impl FirstNode {
     /// Writes the node into its empty directories, and `env` into the operator directory.
-    pub fn install(&self, options: &NodeOptions) -> anyhow::Result<()> {
+    pub fn install(&self, options: &NodeOptions, external: &ExternalKeys) -> anyhow::Result<()> {
         let options = NodeOptions { first: true, ..options.clone() };
-        operator::install_first_node(&self.operator, &options, self.token.as_ref())?;
+        operator::install_first_node(&self.operator, &options, self.token.as_ref(), external)?;
         self.operator.track(options.id)?;
         operator::env::write(&self.operator, Some(&self.credentials))
     }
@@ -222,9 +242,13 @@ pub struct JoinArgs {
     /// Succeed if this machine already has a member, and only make sure that it is started. The token may then be empty.
     #[arg(long)]
     pub if_needed: bool,
-    /// The cluster's keyfile. It is copied to the node's directory, unless this machine's former node kept it elsewhere.
+    /// The cluster's keyfile. The node stores its own copy, so you can delete this one afterward.
     #[arg(long, value_name = "FILE")]
     pub keyfile: Option<PathBuf>,
+    /// Where to store the node's keyfile: see `conclave init` [default: as this machine's former node did, or else as the
+    /// cluster's nodes do].
+    #[arg(long, value_name = "systemd|DIR|none", requires = "keyfile", conflicts_with = "no_copy")]
+    pub protect_keyfile: Option<KeyfileProtection>,
     /// Configure the node to read the keyfile or PIN file where it is, instead of copying it. The node's user becomes
     /// the file's owner.
     #[arg(long)]
@@ -252,6 +276,7 @@ impl JoinArgs {
             host: None,
             if_needed: false,
             keyfile: Some(keyfile),
+            protect_keyfile: None,
             no_copy: true,
             attended: AttendedArgs::default(),
             pkcs11: TokenArgs::default(),

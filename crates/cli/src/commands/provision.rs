@@ -120,6 +120,7 @@ impl ProvisionArgs {
             peer_port: self.peer_port,
             bind: self.bind,
             peer_unseal: false,
+            console_port: None,
             no_start: true,
         };
         node.resolve()
@@ -133,7 +134,12 @@ impl ProvisionArgs {
     /// Writes the operator directory of a new cluster, and its first node into the node's empty directories.
     pub fn create_cluster(&self, operator: &OperatorDir, options: &NodeOptions) -> anyhow::Result<()> {
         let created = operator::init(operator, self.init_options()?)?;
-        operator::install_first_node(operator, &NodeOptions { first: true, ..options.clone() }, None)?;
+        operator::install_first_node(
+            operator,
+            &NodeOptions { first: true, ..options.clone() },
+            None,
+            &operator::ExternalKeys::default(),
+        )?;
         operator::env::write(operator, Some(&created.credentials))
     }
 

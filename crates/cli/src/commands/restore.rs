@@ -1,6 +1,6 @@
 //! Arguments of `conclave restore`.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::path::PathBuf;
 
 use clap::Args;
@@ -10,6 +10,8 @@ use types::Timestamp;
 use zeroize::Zeroizing;
 
 use super::backup::store::StoreArgs;
+use super::install::NodeArgs;
+use super::operator::KeyfileProtection;
 use super::seal::args::{AttendedArgs, TokenArgs};
 use crate::parser::values::parse_timestamp;
 use crate::period::AgeOrTime;
@@ -40,6 +42,9 @@ pub struct RestoreArgs {
     /// Keyfile that unsealed the cluster at the time of the backup. It is copied to the node, except for a clone.
     #[arg(long, value_name = "FILE")]
     pub keyfile: Option<PathBuf>,
+    /// Keep the node's keyfile off its data disk: see `conclave init` [default: none].
+    #[arg(long, value_name = "systemd|DIR|none", requires = "keyfile", conflicts_with_all = ["no_copy", "as_new_cluster", "rehearse"])]
+    pub protect_keyfile: Option<KeyfileProtection>,
     /// Configure the node to read the keyfile or PIN file where it is, instead of copying it. The node's user becomes
     /// the file's owner.
     #[arg(long, conflicts_with_all = ["as_new_cluster", "rehearse"])]
@@ -139,12 +144,18 @@ impl RestoreArgs {
         !self.hosts.is_empty() || self.dir.as_os_str() != SYSTEM_DIR || self.data_dir.as_os_str() != SYSTEM_DATA_DIR
     }
 
-    pub const fn client_listen(&self) -> SocketAddr {
-        SocketAddr::new(self.bind, self.client_port)
-    }
-
-    pub const fn peer_listen(&self) -> SocketAddr {
-        SocketAddr::new(self.bind, self.peer_port)
+    /// Describes where the node is installed. A restore never starts it, because that can fence the original cluster.
+    pub fn node(&self) -> std::io::Result<NodeArgs> {
+        Ok(NodeArgs {
+            dir: std::path::absolute(&self.dir)?,
+            data_dir: std::path::absolute(&self.data_dir)?,
+            client_port: self.client_port,
+            peer_port: self.peer_port,
+            console_port: None,
+            bind: self.bind,
+            peer_unseal: false,
+            no_start: true,
+        })
     }
 
     /// Returns the PKCS#11 token that unwraps the root key, if the options specify one.

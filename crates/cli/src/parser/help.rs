@@ -337,7 +337,13 @@ const EXAMPLES: &[(&str, &[&str])] = &[
     ("operator rekey", &["conclave operator rekey --shares 7 --threshold 4 --with-shares"]),
     ("operator rotate-root", &["conclave operator rotate-root --with-shares"]),
     ("cluster status", &["conclave cluster status", "conclave cluster status --output json"]),
-    ("init", &["conclave init --host node1.example.com --out /media/safe"]),
+    (
+        "init",
+        &[
+            "conclave init --host node1.example.com --out /media/safe --protect-keyfile systemd",
+            "conclave init --host node1.example.com --host lb.example.com --out /media/safe --protect-keyfile /mnt/keys",
+        ],
+    ),
     ("join", &["conclave join - --keyfile root.keyfile"]),
     ("cluster join-token create", &["conclave cluster join-token create --host node2.example.com"]),
     ("cluster replace-node", &["conclave cluster replace-node 3 --host node3.example.com"]),
@@ -385,6 +391,8 @@ const EXAMPLES: &[(&str, &[&str])] = &[
         "rotator create",
         &["conclave rotator create pg --builtin postgres --allow-host db.internal --allow-user 'app_*'"],
     ),
+    ("rotator update", &["conclave rotator update pg --allow-host db1.internal --allow-host db2.internal"]),
+    ("env", &["conclave env --endpoints 127.0.0.1:7400"]),
     ("manual", &["conclave manual --out manual.html"]),
     (
         "completions",

@@ -98,6 +98,7 @@ mod tests {
             data_dir: layout.node(id).join("data"),
             tuning: Tuning::Shared,
             peer_unseal: true,
+            console_port: None,
         };
         operator::issue_node(&layout.operator(), &layout.node(id), &options).unwrap();
 

@@ -300,6 +300,7 @@ fn node_options(layout: &Layout, saved: &SavedOptions, id: NodeId, ports: Ports)
         data_dir: layout.node(id).join("data"),
         tuning: Tuning::Shared,
         peer_unseal: true,
+        console_port: None,
     }
 }
 

@@ -35,7 +35,10 @@ pub(super) fn create_and_commit<T>(
     write: impl FnOnce() -> anyhow::Result<T>,
     commit: impl FnOnce() -> anyhow::Result<()>,
 ) -> anyhow::Result<T> {
-    let owners = [dir, data_dir].map(|path| (path, Owner::of(path)));
+    // If a former node's configuration directory was moved away, the new one must not belong to the owner of /etc.
+    let is_new = !dir.exists() || is_incomplete_dir(dir)?;
+    let dir_owner = Owner::of(if is_new && Owner::of(dir).user == 0 { data_dir } else { dir });
+    let owners = [(dir, dir_owner), (data_dir, Owner::of(data_dir))];
     let incomplete = IncompleteDirs::begin(data_dir, &[dir], is_example)?;
     let written = write().and_then(|written| {
         owners.into_iter().try_for_each(|(path, owner)| owner.take_recursively(path))?;
@@ -86,6 +89,21 @@ impl Owner {
     /// Returns whether the files that this process creates must be handed over to the owner.
     pub(crate) fn is_other_user(self) -> bool {
         effective_uid() == 0 && self.user != 0
+    }
+
+    /// Returns whether the modes of `dir` and its ancestors let the owner reach the files in it.
+    pub(super) fn can_enter(self, dir: &Path) -> bool {
+        let is_searchable = |found: fs::Metadata| {
+            let bit = if found.uid() == self.user {
+                0o100
+            } else if found.gid() == self.group {
+                0o010
+            } else {
+                0o001
+            };
+            found.mode() & bit != 0
+        };
+        !self.is_other_user() || dir.ancestors().all(|dir| fs::metadata(dir).is_ok_and(is_searchable))
     }
 
     /// Runs this process's command line again as the owner, in place of this process. Returns only on failure.

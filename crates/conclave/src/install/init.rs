@@ -5,11 +5,13 @@
 
 use std::io::{self, Write};
 use std::net::ToSocketAddrs;
+use std::path::Path;
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
+use anyhow::Context;
 use cli::install::{InitArgs, NewCluster, NodeArgs};
-use cli::operator::{ConfiguredNode, NodeOptions};
+use cli::operator::{ConfiguredNode, ExternalKeys, KeyfileProtection, NodeOptions};
 use cli::output::{Output, warn};
 use client::Client;
 use client::join_tokens::ListJoinTokensRequest;
@@ -20,6 +22,7 @@ use types::NodeId;
 use types::report::Usage;
 use types::shell::{path_text, quoted};
 
+use super::keyfile::KeyfileStore;
 use super::systemd::Launcher;
 use super::{bind_ports, directories, existing};
 
@@ -39,6 +42,7 @@ pub(crate) fn run(args: &InitArgs, output: Output) -> anyhow::Result<()> {
             Usage("--out must be separate from --dir and --data-dir, so that you can lock it away".to_owned()).into()
         );
     }
+    check_protection(args, &out)?;
     let options = node.options(FIRST_NODE, &args.hosts)?;
     net::pki::check_hosts(&args.hosts).map_err(|error| Usage(format!("--host: {error}")))?;
     let cluster = if let Some(cluster) = resume(args, &node)? {
@@ -51,16 +55,41 @@ pub(crate) fn run(args: &InitArgs, output: Output) -> anyhow::Result<()> {
     } else {
         create(args, &node, &options, output)?
     };
+    protect_keyfile(args, &node, &cluster)?;
 
     let launcher = Launcher::of(&node);
     let started = start(&launcher, &node, &cluster, &options);
     if cluster.shares().is_empty() {
         let start_command = (!matches!(started, Ok(true))).then(|| launcher.command());
-        print_result(&node, &cluster, start_command.as_deref(), output)?;
+        print_result(&node, &options, &cluster, start_command.as_deref(), output)?;
     }
     started?;
     // If a crash undoes this, the only effect is that the command can be repeated.
     Ok(std::fs::remove_file(node.dir.join(UNFINISHED))?)
+}
+
+fn check_protection(args: &InitArgs, out: &Path) -> Result<(), Usage> {
+    match &args.protect_keyfile {
+        None | Some(KeyfileProtection::None) => Ok(()),
+        Some(_) if !args.has_keyfile() => Err(Usage("--protect-keyfile requires --provider keyfile".to_owned())),
+        Some(KeyfileProtection::Directory(dir)) if dir.starts_with(out) => {
+            Err(Usage("--protect-keyfile must be outside --out, which you will lock away".to_owned()))
+        }
+        Some(_) => Ok(()),
+    }
+}
+
+/// Runs after the commit point, so that starting over never finds the key of an abandoned cluster.
+fn protect_keyfile(args: &InitArgs, node: &NodeArgs, cluster: &NewCluster) -> anyhow::Result<()> {
+    let keyfile = cluster.operator.keyfile();
+    let store = KeyfileStore::check(args.protect_keyfile.as_ref(), node, Some(&keyfile))?;
+    let configured = ExternalKeys::configured(&files::read_text(&node.config())?, &[&node.dir])?;
+    anyhow::ensure!(
+        configured.keyfile == store.as_ref().map(KeyfileStore::location),
+        "the interrupted command had another --protect-keyfile. Repeat it with the same options"
+    );
+    let Some(store) = store else { return Ok(()) };
+    store.store(&keyfile).context("cannot store the node's keyfile. Fix the cause, and run the same command again")
 }
 
 /// Writes the operator directory and the node. Prints the result if it contains shares.
@@ -73,6 +102,8 @@ fn create(args: &InitArgs, node: &NodeArgs, options: &NodeOptions, output: Outpu
         )),
         _ => error,
     })?;
+    let store = KeyfileStore::check(args.protect_keyfile.as_ref(), node, None)?;
+    let external = ExternalKeys { keyfile: store.as_ref().map(KeyfileStore::location), pin_file: None };
     // Holding the port keeps a concurrent command from clearing the directories.
     let _listener = bind_ports(node)?;
     let resolve = |host: &str| (host, 0).to_socket_addrs().map(drop);
@@ -81,14 +112,20 @@ fn create(args: &InitArgs, node: &NodeArgs, options: &NodeOptions, output: Outpu
     }
     let (cluster, first_node, staged) = args.create_cluster()?;
     let write = || {
-        first_node.install(options)?;
+        first_node.install(options, &external)?;
         files::create(&node.dir.join(UNFINISHED), Access::Public, b"")
     };
     directories::create_and_commit(&node.dir, &node.data_dir, write, || {
         // Shares are stored nowhere, so the cluster must not exist before they have been printed.
         if !cluster.shares().is_empty() {
             let launcher = Launcher::of(node);
-            print_result(node, &cluster, (!launcher.starts(node)).then(|| launcher.command()).as_deref(), output)?;
+            print_result(
+                node,
+                options,
+                &cluster,
+                (!launcher.starts(node)).then(|| launcher.command()).as_deref(),
+                output,
+            )?;
         }
         staged.commit()
     })?;
@@ -161,6 +198,7 @@ async fn wait_until_serving(launcher: &Launcher, cluster: &NewCluster, address: 
 
 fn print_result(
     node: &NodeArgs,
+    options: &NodeOptions,
     cluster: &NewCluster,
     start_command: Option<&str>,
     output: Output,
@@ -184,6 +222,18 @@ fn print_result(
         writeln!(out, "Created cluster {id} with account {}.", cluster.account)?;
         let status = if start_command.is_none() { "was started" } else { "has not been started" };
         writeln!(out, "Node {FIRST_NODE} is configured in {} and {status}.", node.config().display())?;
+        if !options.has_console() {
+            writeln!(
+                out,
+                "It has no console and accepts no passwords. To change that, uncomment [console] in that file."
+            )?;
+        }
+        if server::is_on_data_disk(&node.dir.join("root.keyfile"), &node.data_dir) {
+            writeln!(
+                out,
+                "Its keyfile is on the data disk, so a stolen disk exposes the secrets: see --protect-keyfile."
+            )?;
+        }
         writeln!(out)?;
         cluster.write_shares(out)?;
         write_custody(out, cluster)?;
@@ -196,8 +246,7 @@ fn write_custody(out: &mut dyn Write, cluster: &NewCluster) -> io::Result<()> {
     writeln!(out, "Lock away {dir} after the setup, and keep a copy in a second place. It contains root's")?;
     writeln!(out, "credentials and the CA keys, so anyone who has it controls the cluster.")?;
     if cluster.operator.keyfile().exists() {
-        writeln!(out, "Without its root.keyfile, no backup can be restored. Each node also stores the keyfile, so")?;
-        writeln!(out, "a stolen disk exposes the secrets.")
+        writeln!(out, "Without its root.keyfile, no backup can be restored.")
     } else {
         writeln!(out, "Without the passphrase, shares or PKCS#11 key, no node can start and no backup can be restored.")
     }
@@ -214,9 +263,16 @@ fn write_next_steps(out: &mut dyn Write, cluster: &NewCluster, start_command: Op
         writeln!(out, "  conclave operator unseal {option}")?;
     }
     writeln!(out, "  conclave cluster join-token create --host HOST    # for each further node")?;
-    writeln!(out, "  conclave join - {}    # on that node", cluster.join_options())?;
-    writeln!(out, "  conclave backup schedule set --to DIR --full 'cron(0 2 * * ? *)' --every 5m")?;
-    writeln!(out, "  conclave cluster health")
+    let copy = if cluster.operator.keyfile().exists() { ", with a temporary copy of the keyfile" } else { "" };
+    writeln!(out, "  conclave join - {}    # on that node{copy}", cluster.join_options())?;
+    writeln!(out, "  # Mount one share at /mnt/backup on every node, writable by the node's user. Then:")?;
+    writeln!(out, "  conclave backup schedule set --to /mnt/backup --full 'cron(0 2 * * ? *)' --every 5m")?;
+    writeln!(
+        out,
+        "  conclave cluster config set 'client.trusted_proxies=[\"IP/32\"]'    # if a load balancer uses PROXY"
+    )?;
+    writeln!(out, "  conclave access add-person NAME --operator")?;
+    writeln!(out, "  conclave cluster health --production")
 }
 
 #[cfg(test)]

@@ -4,7 +4,8 @@ pub(crate) mod directories;
 mod existing;
 pub(crate) mod init;
 pub(crate) mod join;
-mod systemd;
+pub(crate) mod keyfile;
+pub(crate) mod systemd;
 
 use std::net::{SocketAddr, TcpListener};
 

@@ -20,14 +20,14 @@ const STATE_ROOT: &str = "/var/lib";
 const MAX_RESTARTS: u32 = 2;
 
 /// How a node is started.
-pub(super) enum Launcher {
+pub(crate) enum Launcher {
     Systemd,
     /// The operator runs this command.
     Manual(String),
 }
 
 impl Launcher {
-    pub(super) fn of(node: &NodeArgs) -> Self {
+    pub(crate) fn of(node: &NodeArgs) -> Self {
         let (config, owner) = (node.config(), Owner::of(&node.data_dir));
         if let Some(unit) = Unit::show().filter(|unit| unit.runs(&config)) {
             match unit.obstacle(&node.data_dir, &user(owner.user)) {
@@ -41,7 +41,7 @@ impl Launcher {
     }
 
     /// Returns the command that starts the node.
-    pub(super) fn command(&self) -> String {
+    pub(crate) fn command(&self) -> String {
         match self {
             Self::Systemd => format!("systemctl enable --now {UNIT}"),
             Self::Manual(command) => command.clone(),
@@ -115,7 +115,7 @@ impl Unit {
     }
 }
 
-fn systemctl(arguments: &[&str]) -> anyhow::Result<String> {
+pub(super) fn systemctl(arguments: &[&str]) -> anyhow::Result<String> {
     let output = Command::new("systemctl").args(arguments).stdin(Stdio::null()).output()?;
     anyhow::ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr).trim());
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())

@@ -13,7 +13,8 @@ use serde::{Deserialize, Serialize};
 use server::StoppedNode;
 use types::shell::{path_text, quoted};
 
-use crate::restore::SYSTEM_CONFIG;
+/// The configuration file of the packaged systemd service.
+const SYSTEM_CONFIG: &str = "/etc/conclave/conclave.toml";
 
 /// The other members before the recovery, which the recovery erases from the membership.
 #[derive(Default, Serialize, Deserialize)]
@@ -82,6 +83,10 @@ pub(super) fn list(args: &RecoverArgs, node: &StoppedNode, layout: &Layout) -> a
     commands.extend(setup.unseal(&own.client_address));
     commands.push(Command::operator("conclave cluster resume".to_owned()));
     let mut steps = vec![Step { description: "Start this node and resume the cluster", commands }];
+    steps.push(Step {
+        description: "Restart applications that hold sessions with an older AWS SDK. Current SDKs renew them",
+        commands: Vec::new(),
+    });
 
     steps.push(if layout.this_site.is_empty() {
         let command = Command::operator("conclave cluster join-token create --host HOST".to_owned());
@@ -113,7 +118,8 @@ pub(super) fn write(steps: &[Step], out: &mut dyn Write) -> io::Result<()> {
     writeln!(out, "A rebuilt machine first needs the package, and any file that its `join` command names.")?;
     for (number, step) in (1..).zip(steps) {
         writeln!(out)?;
-        writeln!(out, "{number}. {}:", step.description)?;
+        let end = if step.commands.is_empty() { '.' } else { ':' };
+        writeln!(out, "{number}. {}{end}", step.description)?;
         for Command { host, command } in &step.commands {
             match host {
                 Some(host) => writeln!(out, "   {host}# {command}")?,

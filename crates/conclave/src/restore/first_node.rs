@@ -6,9 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use anyhow::Context;
-use cli::operator::{
-    ExternalKeys, NodeAddresses, NodeOptions, RestoredFiles, Tuning, bracketed, regions, write_restored,
-};
+use cli::operator::{ExternalKeys, RestoredFiles, regions, write_restored};
 use cli::{RestoreArgs, ScratchDir};
 use consensus::{Clock, Member, OpenedAuthority, PriorMembership, create_first_node, trusted_authorities};
 use key_service::pkcs11::Token;
@@ -23,6 +21,7 @@ use super::audit_trail::AuditRestore;
 use super::client_cas::{ClientCas, has_rotated_server_ca};
 use super::decrypt::RestoreInputs;
 use crate::install::directories;
+use crate::install::keyfile::KeyfileStore;
 
 /// The lifetime of the node's initial certificates, which it renews automatically.
 const CERTIFICATE_LIFETIME: Duration = Duration::from_hours(90 * 24);
@@ -181,27 +180,11 @@ impl RestoredCluster {
     }
 
     fn write_into(&self, dir: &Path, data_dir: &Path, args: &RestoreArgs) -> anyhow::Result<RestoredNode> {
-        let host = bracketed(args.hosts.first().context("--host is required")?);
-        let addresses = NodeAddresses {
-            client_listen: args.client_listen(),
-            client_advertise: format!("{host}:{}", args.client_port),
-            peer_listen: args.peer_listen(),
-            peer_advertise: format!("{host}:{}", args.peer_port),
-        };
-        let member = Member {
-            peer_address: addresses.peer_advertise.clone(),
-            client_address: addresses.client_advertise.clone(),
-        };
         let id = self.remains.next_id();
-        let options = NodeOptions {
-            id,
-            hosts: args.hosts.clone(),
-            addresses,
-            first: false,
-            install_dir: dir.to_owned(),
-            data_dir: data_dir.to_owned(),
-            tuning: Tuning::Default,
-            peer_unseal: false,
+        let options = args.node()?.options(id, &args.hosts)?;
+        let member = Member {
+            peer_address: options.addresses.peer_advertise.clone(),
+            client_address: options.addresses.client_advertise.clone(),
         };
         self.keyring.store(&data_dir.join("keyring"))?;
         let node = create_first_node(data_dir, &self.barrier, &self.state, member, &self.remains)?;
@@ -212,10 +195,14 @@ impl RestoredCluster {
         if self.has_new_authority || has_rotated_server_ca(&self.state) {
             client_ca += &trusted_authorities(&self.state, AuthorityRole::Server);
         }
-        let external = match args.no_copy {
+        let mut external = match args.no_copy {
             true => ExternalKeys::in_place(self.keyfile.as_deref(), self.token.as_ref())?,
             false => ExternalKeys::default(),
         };
+        let store = keyfile_store(args)?;
+        if let Some(store) = &store {
+            external.keyfile = Some(store.location());
+        }
         let files = RestoredFiles {
             cluster: self.cluster,
             regions: configured_regions(&self.state, args)?,
@@ -230,7 +217,10 @@ impl RestoredCluster {
         let region = files.regions.first().context("the cluster has no region")?;
         let audit = self.audit.write(data_dir, node, &self.barrier, &self.state, region)?;
         write_restored(&options, &files)?;
-        directories::Owner::of(data_dir).take_keys(&external);
+        match store.zip(self.keyfile.as_deref()) {
+            Some((store, keyfile)) => store.store(keyfile)?,
+            None => directories::Owner::of(data_dir).take_keys(&external),
+        }
         Ok(RestoredNode { node, config: dir.join("conclave.toml"), data_dir: data_dir.to_owned(), audit })
     }
 
@@ -258,7 +248,12 @@ fn start_epoch(state: State, params: RestoreParams, is_drill: bool) -> anyhow::R
 /// them.
 pub(super) fn check_directories(args: &RestoreArgs) -> anyhow::Result<()> {
     let (dir, data_dir) = (std::path::absolute(&args.dir)?, std::path::absolute(&args.data_dir)?);
-    directories::check_empty(&dir, &data_dir)
+    directories::check_empty(&dir, &data_dir)?;
+    keyfile_store(args).map(drop)
+}
+
+fn keyfile_store(args: &RestoreArgs) -> anyhow::Result<Option<KeyfileStore>> {
+    KeyfileStore::check(args.protect_keyfile.as_ref(), &args.node()?, args.keyfile.as_deref())
 }
 
 /// Builds the key chain used by nodes that have an older keyring. In the chain, each barrier key term is encrypted

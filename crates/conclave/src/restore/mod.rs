@@ -24,8 +24,6 @@ pub(crate) mod summary;
 #[cfg(test)]
 mod tests;
 
-use std::path::Path;
-
 use anyhow::Context;
 use cli::RestoreArgs;
 use cli::output::progress::Progress;
@@ -43,9 +41,7 @@ use self::first_node::{RestoredCluster, RestoredNode};
 use self::revocation::Revoked;
 use self::selection::Sources;
 use self::summary::Summary;
-
-/// The configuration file of the packaged systemd service.
-pub(crate) const SYSTEM_CONFIG: &str = "/etc/conclave/conclave.toml";
+use crate::install::systemd::Launcher;
 
 /// Restores a cluster, or checks or rehearses a restore.
 pub(crate) fn run(args: &RestoreArgs, output: Output) -> anyhow::Result<()> {
@@ -180,6 +176,7 @@ fn print_result(
              months later. To test a backup, do not start this node: erase it, and restore again with --drill",
         );
     }
+    let start_command = Launcher::of(&args.node()?).command();
     let mut json = summary.json();
     json["restored"] = json!({
         "cluster_id": restored.cluster.to_string(),
@@ -190,6 +187,7 @@ fn print_result(
         "new_ca": new_ca,
         "new_keyfile": new_keyfile,
         "not_checked": silent,
+        "start_command": start_command,
     });
     output.print(&json, |out| {
         summary.write(out)?;
@@ -219,9 +217,12 @@ fn print_result(
                 args.client_port
             )?;
         }
-        if created.config == Path::new(SYSTEM_CONFIG) {
-            return writeln!(out, "next: systemctl start conclave && conclave cluster resume");
+        writeln!(out, "next: {start_command}")?;
+        writeln!(out, "      conclave cluster resume")?;
+        if !restored.state.is_drill() {
+            writeln!(out, "      conclave cluster join-token create --host HOST    # for each further node")?;
+            writeln!(out, "      conclave cluster health --production")?;
         }
-        writeln!(out, "next: conclave server --config {}, then conclave cluster resume", created.config.display())
+        Ok(())
     })
 }

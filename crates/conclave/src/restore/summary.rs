@@ -177,7 +177,6 @@ impl Summary {
             out,
             "              omit sections that are cluster settings: those are restored, and the file would override them"
         )?;
-        writeln!(out, "              behind a load balancer, also copy [client] trusted_proxies")?;
         let regions = self.regions.join(", ");
         writeln!(out, "regions       the node serves {regions}; the first is the default. Change them with --region")?;
         writeln!(out, "not restored  STS and console sessions: clients must sign in again")?;
@@ -294,7 +293,6 @@ paused        2 rotations in progress, 7 deletions that are due
 deferred      backups, audit sink deliveries and notifications, until `conclave cluster resume`
 not restored  node settings: copy [oidc], [rotation], [audit], [notify], [console], [limits] into conclave.toml
               omit sections that are cluster settings: those are restored, and the file would override them
-              behind a load balancer, also copy [client] trusted_proxies
 regions       the node serves eu-central-1, us-east-1; the first is the default. Change them with --region
 not restored  STS and console sessions: clients must sign in again
 ";

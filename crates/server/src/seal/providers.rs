@@ -190,8 +190,8 @@ pub(crate) fn keyfile(keys: &Keys) -> Option<anyhow::Result<Keyfile>> {
     let directory = keys.credentials_dir.as_deref();
     let directory = directory.with_context(|| {
         format!(
-            "systemd did not pass the credential {name} to this process: add \
-        `LoadCredentialEncrypted={name}` to a drop-in for the unit"
+            "systemd did not pass the credential {name} to this process. The unit needs \
+             `LoadCredentialEncrypted={name}`, and other commands need --keyfile"
         )
     });
     Some(directory.and_then(|directory| Ok(Keyfile::open_credential(directory, name)?)))

@@ -37,6 +37,9 @@ pub(crate) async fn run(prepared: Prepared, levels: Levels) -> anyhow::Result<Ch
     let level = consensus::level_of_data(&config.node.data_dir)?;
     match sealed::first_attempt(&config).await? {
         Ok(barrier) => bootstrap::check(&barrier, config.cluster.bootstrap_file.as_deref())?,
+        Err(_) if config.keys.keyfile_credential.is_some() && config.keys.credentials_dir.is_none() => {
+            warnings.push("unsealing was not tested, because only the systemd unit receives the keyfile".to_owned());
+        }
         Err(reason) => ensure!(sealed::needs_an_operator(&config)?, "the node would stay sealed: {reason}"),
     }
     warnings.extend(renewer.certificates().expiry_warnings(SystemTime::now()));

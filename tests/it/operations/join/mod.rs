@@ -4,6 +4,7 @@ mod audit_trail;
 mod crashes;
 mod lifecycle;
 mod load;
+mod production;
 mod providers;
 mod replacement;
 mod setup;

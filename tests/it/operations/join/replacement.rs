@@ -182,6 +182,10 @@ fn protected_keyfile_stays_off_the_disk() {
     machine.edit_config(|text| text.replace(&setting, "keyfile_credential = 'root.keyfile'"));
     assert!(join_again().contains("systemd credential"));
 
+    // Only the unit receives the credential, which must not fail the check before an upgrade.
+    let check = cluster.program(["server", "--check", "--config"]).args([machine.config()]);
+    assert!(check.run().unwrap().success().unwrap().contains("unsealing was not tested"));
+
     cluster.server_env.insert("CREDENTIALS_DIRECTORY", cluster.safe().display().to_string());
     cluster.put_machine(id, machine);
     cluster.start_node(id);
@@ -215,6 +219,10 @@ fn drill_or_clone_cannot_take_a_production_machine() {
         token
     });
     assert!(!cluster.at(&[1, 2], ["cluster", "health"]).run().unwrap().stdout.contains("do not share their data"));
+
+    let set = cluster.at(&[CLONE], ["cluster", "config", "set", "cluster.hosts=['clone.test']"]);
+    set.envs([("CONCLAVE_CA", cluster.machine(CLONE).dir().join("tls/ca.pem"))]).run().unwrap().success().unwrap();
+    cluster.wait_for_host(CLONE, "clone.test", true);
 
     cluster.kill(2);
     assert_refused(&cluster.at(&[DRILL], ["cluster", "replace-node", "2", "--host", HOST]), "restore drill");

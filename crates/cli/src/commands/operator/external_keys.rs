@@ -2,6 +2,7 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
+use std::str::FromStr;
 
 use key_service::pkcs11::Token;
 
@@ -17,6 +18,28 @@ pub enum ExternalKeyfile {
     Path(PathBuf),
     /// The name of a systemd credential.
     Credential(String),
+}
+
+/// The value of `--protect-keyfile`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum KeyfileProtection {
+    /// A plain copy in the configuration directory.
+    None,
+    Systemd,
+    Directory(PathBuf),
+}
+
+impl FromStr for KeyfileProtection {
+    type Err = anyhow::Error;
+
+    fn from_str(text: &str) -> anyhow::Result<Self> {
+        match text {
+            "none" => Ok(Self::None),
+            "systemd" => Ok(Self::Systemd),
+            _ if text.starts_with('/') => Ok(Self::Directory(text.into())),
+            _ => anyhow::bail!("expected `systemd`, `none` or the absolute path of a directory"),
+        }
+    }
 }
 
 impl ExternalKeys {

@@ -61,6 +61,18 @@ pub struct NodeOptions {
     pub tuning: Tuning,
     /// Whether this node may unseal its peers and be unsealed by them.
     pub peer_unseal: bool,
+    /// Enables the console even if the node may share its machine.
+    pub console_port: Option<u16>,
+}
+
+impl NodeOptions {
+    /// Returns whether the node serves the console, and so accepts passwords.
+    pub const fn has_console(&self) -> bool {
+        // Nodes on loopback or on non-default ports may share a machine, where another node could be using the port.
+        let client = self.addresses.client_listen;
+        let has_default_ports = client.port() == 7400 && self.addresses.peer_listen.port() == 7401;
+        self.console_port.is_some() || (has_default_ports && !client.ip().is_loopback())
+    }
 }
 
 /// The result of [`issue_node`].
@@ -129,7 +141,8 @@ pub fn issue_node(operator: &OperatorDir, out: &Path, options: &NodeOptions) -> 
     );
     ensure_empty_dir(out)?;
     let was_there = out.exists();
-    issue_into(operator, (out, &out.join("data")), options).inspect_err(|_| discard(out, was_there))
+    issue_into(operator, (out, &out.join("data")), options, &ExternalKeys::default())
+        .inspect_err(|_| discard(out, was_there))
 }
 
 /// Writes the first node directly into its install and data directories, which must be empty.
@@ -137,22 +150,29 @@ pub(crate) fn install_first_node(
     operator: &OperatorDir,
     options: &NodeOptions,
     token: Option<&Token>,
+    external: &ExternalKeys,
 ) -> anyhow::Result<()> {
-    issue_into(operator, (&options.install_dir, &options.data_dir), options)?;
+    issue_into(operator, (&options.install_dir, &options.data_dir), options, external)?;
     token.map_or(Ok(()), |token| copy_secret(&token.pin_file, &options.install_dir.join(PIN_FILE)))
 }
 
 /// Writes a node's files to a configuration directory and a data directory.
-fn issue_into(operator: &OperatorDir, dirs: (&Path, &Path), options: &NodeOptions) -> anyhow::Result<IssuedNode> {
+fn issue_into(
+    operator: &OperatorDir,
+    dirs: (&Path, &Path),
+    options: &NodeOptions,
+    external: &ExternalKeys,
+) -> anyhow::Result<IssuedNode> {
     let (cluster_file, cluster) = operator.read_cluster()?;
     let bootstrap_files = if options.first { read_bootstrap_files(operator)? } else { Vec::new() };
     let certificates = Certificates::issue(operator, cluster, options.id, &options.hosts)?;
     reserve_node_id(operator, options)?;
-    let created = write_node_files(operator, dirs, options, (&cluster_file, &certificates, bootstrap_files.as_slice()))
-        .inspect_err(|_| {
-            // No machine has received the files, so release the ID. Report the original error, not a cleanup error.
-            let _kept = files::remove(&operator.issued().join(options.id.to_string()));
-        })?;
+    let created =
+        write_node_files(operator, dirs, options, external, (&cluster_file, &certificates, bootstrap_files.as_slice()))
+            .inspect_err(|_| {
+                // No machine has received the files, so release the ID. Report the original error, not a cleanup error.
+                let _kept = files::remove(&operator.issued().join(options.id.to_string()));
+            })?;
     // The bootstrap files must be used only once.
     bootstrap_files.iter().try_for_each(|(name, _)| files::remove(&operator.0.join(name)))?;
     Ok(created)
@@ -162,6 +182,7 @@ fn write_node_files(
     operator: &OperatorDir,
     (out, data): (&Path, &Path),
     options: &NodeOptions,
+    external: &ExternalKeys,
     (cluster_file, certificates, bootstrap_files): (&super::ClusterFile, &Certificates, &[BootstrapFile]),
 ) -> anyhow::Result<IssuedNode> {
     for dir in [out, data] {
@@ -169,7 +190,7 @@ fn write_node_files(
     }
     certificates.write(&out.join("tls"))?;
     Keyring::load(&operator.keyring())?.store(&data.join("keyring"))?;
-    if operator.keyfile().exists() {
+    if operator.keyfile().exists() && external.keyfile.is_none() {
         let keyfile = zeroize::Zeroizing::new(std::fs::read(operator.keyfile())?);
         files::create(&out.join("root.keyfile"), Access::Private, &keyfile)?;
     }
@@ -179,8 +200,7 @@ fn write_node_files(
 
     let config = out.join("conclave.toml");
     let token = IssuedToken::read(operator)?;
-    let text =
-        render_config(cluster_file, options, operator.keyfile().exists(), token.as_ref(), &ExternalKeys::default())?;
+    let text = render_config(cluster_file, options, operator.keyfile().exists(), token.as_ref(), external)?;
     files::create(&config, Access::Private, text.as_bytes())?;
     Ok(IssuedNode { config, pin_file: token.map(|_| options.install_dir.join(PIN_FILE)) })
 }
@@ -503,10 +523,9 @@ fn render_config(
     writeln!(toml, "advertise = {}", text(&addresses.peer_advertise))?;
     writeln!(toml, "certificate = {}\nkey = {}", at("tls/node.pem"), at("tls/node.key"))?;
     writeln!(toml, "node_ca = {}", at("tls/node-ca.pem"))?;
-    // Nodes on loopback or on non-default ports may share a machine, where another node could be using port 7402.
-    let (client, peer) = (addresses.client_listen, addresses.peer_listen);
-    let off = if (client.port(), peer.port()) == (7400, 7401) && !client.ip().is_loopback() { "" } else { "# " };
-    writeln!(toml, "\n{off}[console]\n{off}listen = {}", text(&SocketAddr::new(client.ip(), 7402)))?;
+    let off = if options.has_console() { "" } else { "# " };
+    let console = SocketAddr::new(addresses.client_listen.ip(), options.console_port.unwrap_or(7402));
+    writeln!(toml, "\n{off}[console]\n{off}listen = {}", text(&console))?;
     if options.tuning == Tuning::Shared {
         writeln!(toml, "\n[storage]\nlog_segment_bytes = {SHARED_SEGMENT_BYTES}")?;
     }
@@ -558,6 +577,7 @@ pub(super) mod tests {
             data_dir: data_dir.into(),
             tuning: Tuning::Default,
             peer_unseal: false,
+            console_port: None,
         }
     }
 

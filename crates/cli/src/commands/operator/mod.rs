@@ -31,7 +31,7 @@ use crate::output::Output;
 use crate::prompt;
 
 pub(crate) use self::authorities::Authorities;
-pub use self::external_keys::{ExternalKeyfile, ExternalKeys};
+pub use self::external_keys::{ExternalKeyfile, ExternalKeys, KeyfileProtection};
 pub(crate) use self::init::create_cluster_files;
 pub use self::init::{Credentials, InitOptions, InitProvider, InitializedCluster, init};
 pub use self::issue_node::{
@@ -214,6 +214,7 @@ pub(crate) fn run(command: OperatorCommand, output: Output, rebuild: Rebuild) ->
                 data_dir: data,
                 tuning: Tuning::Default,
                 peer_unseal: args.peer_unseal,
+                console_port: None,
             };
             let operator = OperatorDir(args.dir);
             let IssuedNode { config, pin_file } = issue_node(&operator, &args.out, &options)?;

@@ -24,6 +24,9 @@ pub(super) struct FormerSettings<'a> {
 impl<'a> FormerSettings<'a> {
     /// Returns `None` if no node of the cluster has used the configuration directory.
     pub(super) fn find(node: &'a NodeArgs, cluster: ClusterId) -> anyhow::Result<Option<Self>> {
+        if !node.dir.try_exists()? {
+            return Ok(None);
+        }
         let mut asides: Vec<PathBuf> =
             fs::read_dir(&node.dir)?.map(|entry| entry.map(|it| it.path())).collect::<Result<_, _>>()?;
         asides.retain(|path| has_prefix(path, ASIDE_PREFIX));

@@ -18,7 +18,7 @@ use types::{ClusterId, NodeId};
 
 use crate::install::directories::{Owner, check_writable, is_example};
 
-pub(super) const ASIDE_PREFIX: &str = "aside-";
+pub(crate) const ASIDE_PREFIX: &str = "aside-";
 /// The file that identifies the owner of a data directory.
 const DATA_MARKER: &str = "node";
 /// The prefix of the only files in a data directory whose node has never started.

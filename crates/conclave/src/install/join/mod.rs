@@ -8,7 +8,7 @@
 
 mod attempt;
 mod former_settings;
-mod machine;
+pub(super) mod machine;
 mod protocol;
 
 use std::net::TcpListener;
@@ -36,6 +36,7 @@ use self::former_settings::FormerSettings;
 use self::machine::Machine;
 use self::protocol::{Cluster, Redemption};
 use super::directories::Owner;
+use super::keyfile::KeyfileStore;
 use super::systemd::Launcher;
 use super::{bind_ports, existing};
 
@@ -166,6 +167,9 @@ impl Joiner<'_> {
         machine.ensure_no_member(&offer)?;
         let keyring = Keyring::decode(&offer.keyring).context("the cluster sent an unreadable keyring")?;
         anyhow::ensure!(keyring.cluster() == self.token.cluster, "the keyring belongs to another cluster");
+        let is_reused =
+            machine.configured_id().is_some() || FormerSettings::find(self.node, self.token.cluster)?.is_some();
+        self.keyfile_store(offer.inherited.as_ref().filter(|_| !is_reused))?;
         let server_key = LeafKey::generate()?;
         let grant = self.redeem(machine, &attempt, &keyring, &server_key, listener).await?;
         self.report(&format!("redeemed the token for node {} of cluster {}", self.token.node, self.token.cluster));
@@ -208,6 +212,17 @@ impl Joiner<'_> {
         Ok(())
     }
 
+    /// Returns where to store the keyfile, if the options or the cluster's nodes ask for its protection.
+    fn keyfile_store(&self, inherited: Option<&pb::InheritedOptions>) -> anyhow::Result<Option<KeyfileStore>> {
+        let keyfile = self.args.keyfile.as_deref();
+        if keyfile.is_none() || self.args.no_copy || self.args.protect_keyfile.is_some() {
+            return KeyfileStore::check(self.args.protect_keyfile.as_ref(), self.node, keyfile);
+        }
+        let Some(text) = inherited.and_then(|options| options.protect_keyfile.as_ref()) else { return Ok(None) };
+        let store = text.parse().and_then(|protection| KeyfileStore::check(Some(&protection), self.node, keyfile));
+        store.context("cannot protect the keyfile as the other nodes do (--protect-keyfile overrides their choice)")
+    }
+
     /// Unseals the keyring and redeems the token. A definite rejection leaves nothing behind on this machine.
     async fn redeem(
         &self,
@@ -246,11 +261,24 @@ impl Joiner<'_> {
         let pkcs11 = self.args.pkcs11()?;
         let former = FormerSettings::find(self.node, self.token.cluster)?;
         let given = ExternalKeys::in_place(self.args.keyfile.as_deref(), pkcs11.as_ref())?;
-        let external = match &former {
+        let from_cluster = grant.inherited.filter(|_| former.is_none());
+        let mut options = self.node.options(self.token.node, hosts)?;
+        if from_cluster.as_ref().is_some_and(|member| member.peer_unseal) {
+            options.peer_unseal = true;
+            self.report("enabled peer unseal, as on the other nodes");
+        }
+        let mut external = match &former {
             _ if self.args.no_copy => given.clone(),
             Some(former) => former.external_keys()?,
             None => ExternalKeys::default(),
         };
+        let protected = self.keyfile_store(from_cluster.as_ref())?.zip(self.args.keyfile.as_deref());
+        if let Some((store, keyfile)) = &protected {
+            store.store(keyfile)?;
+            external.keyfile = Some(store.location());
+        } else if self.args.protect_keyfile.is_some() {
+            external.keyfile = None;
+        }
         let files = RestoredFiles {
             cluster: self.token.cluster,
             regions: grant.regions,
@@ -263,7 +291,7 @@ impl Joiner<'_> {
             external: &external,
         };
         let mut inherited = InheritedConfig::default();
-        write_adjusted(&self.node.options(self.token.node, hosts)?, &files, |generated| {
+        write_adjusted(&options, &files, |generated| {
             let Some(former) = &former else { return Ok(generated) };
             inherited = former.inherit(&generated)?;
             Ok(inherited.text.clone())
@@ -273,6 +301,11 @@ impl Joiner<'_> {
             Owner::of(&self.node.data_dir).take_keys(&given);
         }
         self.report_keys(&given, &external);
+        if let Some((store, keyfile)) = protected {
+            for copy in store.remove_former_copies(self.node, keyfile)? {
+                self.report(&format!("deleted the former node's keyfile {}", copy.display()));
+            }
+        }
         Ok(inherited)
     }
 

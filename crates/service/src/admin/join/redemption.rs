@@ -127,7 +127,7 @@ impl Service {
         let reply = match step {
             Step::Offer(key) => {
                 ensure_redeemable(&join, &request.verify_key(&key)?, self.pipeline.clock.latest())?;
-                Reply::Offer(self.offer(state, &join)?)
+                Reply::Offer(self.offer(state, &join).await?)
             }
             Step::Redeem(redemption) => Reply::Grant(self.redeem(request, &redemption, state, &join).await?),
             Step::Progress(_) => Reply::Progress(self.progress(&join)?),
@@ -135,7 +135,8 @@ impl Service {
         Ok((reply, join))
     }
 
-    fn offer(&self, state: &State, join: &Join) -> Result<pb::JoinOffer, ApiError> {
+    async fn offer(&self, state: &State, join: &Join) -> Result<pb::JoinOffer, ApiError> {
+        let inherited = self.inherited_options().await;
         let (keyring, keyring_revision) = self.replica().encoded_keyring(state).map_err(|error| {
             tracing::error!(%error, "cannot read the keyring for a joining node");
             ApiError::new(ErrorCode::ServiceUnavailable, "This node cannot read its keyring. Its log shows the cause.")
@@ -150,7 +151,15 @@ impl Service {
             level: state.level().0,
             drill: state.is_drill(),
             standby: join.standby,
+            inherited,
         })
+    }
+
+    /// Reads the options from this node's health report, which the server publishes before it opens the peer port.
+    async fn inherited_options(&self) -> Option<pb::InheritedOptions> {
+        let own = Box::pin(self.replica().probe_member(self.replica().id())).await.ok()?;
+        let keys = ::health::NodeReport::decode(&own.report)?.keys?;
+        Some(pb::InheritedOptions { protect_keyfile: keys.protect_keyfile, peer_unseal: keys.peer_unseal })
     }
 
     fn progress(&self, join: &Join) -> Result<pb::JoinProgress, ApiError> {
@@ -197,6 +206,7 @@ impl Service {
         // Issue first, so that a failure does not use up the token. The grant is released only after the commit.
         let server_key = LeafPublicKey::parse(&redemption.server_key).ok_or_else(malformed)?;
         let mut grant = self.grant(state, join, &key, &server_key)?;
+        grant.inherited = self.inherited_options().await;
         grant.term = Some(JoinProof::Member.sign(barrier, term.term, request.binding));
         let command = Command::RedeemJoin(RedeemJoin { node: join.node, secret_hash: request.secret_hash, member });
         let receipt =
@@ -259,6 +269,7 @@ impl Service {
             open(AuthorityRole::Server).and_then(|ca| ca.certify_server(&hosts, server_key, CERTIFICATE_LIFETIME, now));
         Ok(pb::JoinGrant {
             term: None,
+            inherited: None,
             node_certificate: node.map_err(cannot_issue)?,
             server_certificate: server.map_err(cannot_issue)?,
             node_ca: trusted_authorities(state, AuthorityRole::Node),
