@@ -43,11 +43,16 @@ async fn faults_take_effect_and_heal_removes_them() {
     fault(&cluster, "kill 1");
     fault(&cluster, "pause 2");
     fault(&cluster, "delay 3 200ms");
+    fault(&cluster, "bandwidth 3 5mbit");
     assert_fails(&cluster, "pause 1", 1, "dead");
     let status = fault(&cluster, "status");
     let nodes = json!([{"id": 1, "state": "dead"}, {"id": 2, "state": "paused"}, {"id": 3, "state": "running"}]);
     assert_eq!(status["nodes"], nodes);
     assert_eq!(status["links"].as_array().unwrap().iter().filter(|link| link["delay_ms"] == 200).count(), 4);
+    assert_eq!(
+        status["links"].as_array().unwrap().iter().filter(|link| link["bits_per_second"] == 5_000_000).count(),
+        4
+    );
 
     assert_eq!(fault(&cluster, "heal"), json!({"resumed": [2], "restarted": [1]}));
     cluster.settled().await.unwrap();

@@ -1,5 +1,6 @@
 //! The operations on a cluster's links.
 
+use std::num::NonZeroU64;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -19,10 +20,12 @@ pub enum Change {
     Delay { from: u64, to: u64, delay: Duration },
     /// Delays all traffic to and from a node.
     DelayNode(u64, Duration),
+    /// Limits each link to and from a node to this many bits per second.
+    LimitNode(u64, NonZeroU64),
     /// Closes all connections between two nodes and immediately closes any new ones, like a firewall that rejects
     /// packets.
     Refuse(u64, u64),
-    /// Restores one direction and removes its delay. Data sent during a cut is delivered now.
+    /// Restores one direction and removes its delay and its limit. Data sent during a cut is delivered now.
     Heal { from: u64, to: u64 },
     /// Restores all links.
     HealAll,
@@ -33,7 +36,7 @@ impl Change {
     pub(super) fn nodes(&self) -> Vec<u64> {
         match self {
             Self::Cut { from, to } => [from.as_slice(), to].concat(),
-            Self::Isolate(node) | Self::DelayNode(node, _) => vec![*node],
+            Self::Isolate(node) | Self::DelayNode(node, _) | Self::LimitNode(node, _) => vec![*node],
             Self::Partition(groups) => groups.concat(),
             Self::Delay { from, to, .. } | Self::Refuse(from, to) | Self::Heal { from, to } => vec![*from, *to],
             Self::HealAll => Vec::new(),
@@ -50,6 +53,7 @@ impl Change {
             Self::Partition(groups) if separates(groups, sender, receiver) => flow.state = LinkState::Cut,
             Self::Delay { from, to, delay } if is_link(from, to) => flow.delay = *delay,
             Self::DelayNode(node, delay) if touches(node) => flow.delay = *delay,
+            Self::LimitNode(node, rate) if touches(node) => flow.bits_per_second = Some(*rate),
             Self::Refuse(a, b) if is_link(a, b) || is_link(b, a) => flow.state = LinkState::Refused,
             Self::Heal { from, to } if is_link(from, to) => *flow = Flow::default(),
             Self::HealAll => *flow = Flow::default(),

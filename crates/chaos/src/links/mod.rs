@@ -1,5 +1,5 @@
-//! Network fault injection between the nodes of a cluster: one-way and two-way partitions, delays and rejected
-//! connections.
+//! Network fault injection between the nodes of a cluster: one-way and two-way partitions, delays, bandwidth limits
+//! and rejected connections.
 //!
 //! Each node dials each peer through a dedicated TCP proxy on 127.0.0.1, configured with [`dial_variable`]. A link is one
 //! direction: everything that `from` sends to `to`, whichever of them dialled the connection. Cutting the link from a
@@ -11,12 +11,14 @@
 //! cut is delivered after healing, as TCP would retransmit it, even if the sender has since closed the connection. A
 //! connection dialled while either direction is cut is never established.
 
+mod bandwidth;
 mod change;
 pub mod control;
 mod proxy;
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::num::NonZeroU64;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
@@ -24,6 +26,7 @@ use serde::{Deserialize, Serialize};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::watch;
 
+use self::bandwidth::Bandwidth;
 pub use self::change::Change;
 use self::proxy::Proxy;
 
@@ -55,6 +58,8 @@ pub struct Link {
 pub struct Flow {
     pub state: LinkState,
     pub delay: Duration,
+    /// The bandwidth that all connections on the link share.
+    pub bits_per_second: Option<NonZeroU64>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -83,13 +88,16 @@ impl Links {
         let flows = directions.iter().map(|direction| (*direction, watch::Sender::new(Flow::default()))).collect();
         let mut links = Self { flows, addresses: BTreeMap::new(), runtime: Some(runtime) };
         let _entered = handle.enter();
+        let shared: BTreeMap<_, _> =
+            links.flows.iter().map(|(link, flow)| (*link, Bandwidth::new(flow.subscribe()))).collect();
         for (from, to) in directions {
             let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).context("cannot open a port for a proxy")?;
             listener.set_nonblocking(true)?;
             links.addresses.insert((from, to), listener.local_addr()?);
             let (there, back) = (links.flows[&(from, to)].subscribe(), links.flows[&(to, from)].subscribe());
             let listener = tokio::net::TcpListener::from_std(listener)?;
-            handle.spawn(Proxy { listener, server: servers[&to], there, back }.run());
+            let bandwidths = [(from, to), (to, from)].map(|link| shared[&link].clone());
+            handle.spawn(Proxy { listener, server: servers[&to], there, back, bandwidths }.run());
         }
         Ok(links)
     }

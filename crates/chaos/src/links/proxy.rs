@@ -10,6 +10,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::time::Instant;
 
+use super::bandwidth::Bandwidth;
 use super::{Flow, LinkState};
 
 /// Maximum number of connections per proxy. Further connections wait to be accepted.
@@ -29,6 +30,8 @@ pub(super) struct Proxy {
     pub(super) there: watch::Receiver<Flow>,
     /// From the server to the dialler.
     pub(super) back: watch::Receiver<Flow>,
+    /// The limits of `there` and `back`.
+    pub(super) bandwidths: [Bandwidth; 2],
 }
 
 impl Proxy {
@@ -42,9 +45,10 @@ impl Proxy {
                 continue;
             };
             let (server, there, back) = (self.server, self.there.clone(), self.back.clone());
+            let bandwidths = self.bandwidths.clone();
             tokio::spawn(async move {
                 // Either side may close the connection at any time.
-                let _broken = connection(dialled, server, there, back).await;
+                let _broken = connection(dialled, server, there, back, bandwidths).await;
                 drop(permit);
             });
         }
@@ -57,6 +61,7 @@ async fn connection(
     server: SocketAddr,
     there: watch::Receiver<Flow>,
     back: watch::Receiver<Flow>,
+    [limit_there, limit_back]: [Bandwidth; 2],
 ) -> io::Result<()> {
     let held = [&there, &back].into_iter().any(|flow| flow.borrow().state == LinkState::Cut);
     let (refused_there, refused_back) =
@@ -70,7 +75,10 @@ async fn connection(
         served.set_nodelay(true)?;
         let (from_dialler, to_dialler) = dialled.into_split();
         let (from_server, to_server) = served.into_split();
-        tokio::join!(pump(from_dialler, to_server, there), pump(from_server, to_dialler, back));
+        tokio::join!(
+            pump(from_dialler, to_server, there, limit_there),
+            pump(from_server, to_dialler, back, limit_back)
+        );
         Ok(())
     };
     tokio::select! {
@@ -100,7 +108,12 @@ async fn stall_until_healed(
 }
 
 /// Forwards one direction of a connection until the receiver is gone or EOF has been forwarded.
-async fn pump(from: impl AsyncRead + Unpin, to: impl AsyncWrite + Unpin, flow: watch::Receiver<Flow>) {
+async fn pump(
+    from: impl AsyncRead + Unpin,
+    to: impl AsyncWrite + Unpin,
+    flow: watch::Receiver<Flow>,
+    bandwidth: Bandwidth,
+) {
     let (sender, receiver) = mpsc::channel(CHUNKS);
     let taken = async {
         read_chunks(from, sender, &flow).await;
@@ -108,7 +121,7 @@ async fn pump(from: impl AsyncRead + Unpin, to: impl AsyncWrite + Unpin, flow: w
     };
     tokio::select! {
         // If the connection broke, the other direction notices on its own.
-        _ = write_chunks(receiver, to, flow.clone()) => {}
+        _ = write_chunks(receiver, to, flow.clone(), bandwidth) => {}
         () = taken => {}
     }
 }
@@ -133,14 +146,20 @@ async fn write_chunks(
     mut chunks: mpsc::Receiver<Chunk>,
     mut to: impl AsyncWrite + Unpin,
     flow: watch::Receiver<Flow>,
+    bandwidth: Bandwidth,
 ) -> io::Result<()> {
     while let Some((due, chunk)) = chunks.recv().await {
         // Even an expired timer can wait for the next millisecond tick.
         if due > Instant::now() {
             tokio::time::sleep_until(due).await;
         }
-        wait_for_state(flow.clone(), LinkState::Open).await?;
-        to.write_all(&chunk).await?;
+        let mut rest = chunk.as_slice();
+        while !rest.is_empty() {
+            let length = bandwidth.transmit(rest.len()).await;
+            wait_for_state(flow.clone(), LinkState::Open).await?;
+            to.write_all(&rest[..length]).await?;
+            rest = &rest[length..];
+        }
     }
     wait_for_state(flow, LinkState::Open).await?;
     to.shutdown().await

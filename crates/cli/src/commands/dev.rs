@@ -1,5 +1,6 @@
 //! The arguments of `conclave dev`. The command itself is implemented in the binary crate.
 
+use std::num::NonZeroU64;
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
@@ -12,6 +13,8 @@ use crate::parser::values::parse_duration;
 pub const DEV_SECRET_ACCESS_KEY: &str = "CONCLAVE_DEV_SECRET_ACCESS_KEY";
 /// The longest delay that `fault delay` and `fault disk-slow` accept.
 const MAX_DELAY: Duration = Duration::from_secs(60);
+/// The lowest rate that `fault bandwidth` accepts.
+const MIN_BITS_PER_SECOND: u64 = 10_000;
 /// The largest step that `fault clock` accepts. It keeps the clock after 1970.
 const MAX_CLOCK_OFFSET_DAYS: i64 = 18_250;
 
@@ -116,6 +119,14 @@ pub enum FaultCommand {
         /// Delay in each direction, such as 200ms or 2s; at most 60s.
         #[arg(value_parser = parse_delay)]
         delay: Duration,
+    },
+    /// Limit the bandwidth between a node and each of its peers.
+    Bandwidth {
+        /// Node ID, or `leader`.
+        node: FaultTarget,
+        /// Rate per second in each direction, such as 500kbit or 5mbit; at least 10kbit.
+        #[arg(value_parser = parse_rate)]
+        rate: NonZeroU64,
     },
     /// Cut a node's power: kill it and discard data that it has not synced.
     Power {
@@ -240,6 +251,15 @@ fn parse_delay(text: &str) -> Result<Duration, String> {
     delay.ok_or_else(|| format!("expected a duration of at most {}s, such as 200ms", MAX_DELAY.as_secs()))
 }
 
+/// Parses a rate in the notation of `tc` into bits per second.
+fn parse_rate(text: &str) -> Result<NonZeroU64, &'static str> {
+    let text = text.to_ascii_lowercase();
+    let units = [("kbit", 1_000), ("mbit", 1_000_000), ("gbit", 1_000_000_000)];
+    let rate = units.iter().find_map(|(unit, bits)| text.strip_suffix(unit)?.parse::<u64>().ok()?.checked_mul(*bits));
+    let rate = rate.filter(|rate| *rate >= MIN_BITS_PER_SECOND).and_then(NonZeroU64::new);
+    rate.ok_or("expected a whole number of kbit, mbit or gbit, such as 5mbit, and at least 10kbit")
+}
+
 /// Parses a signed duration into seconds.
 fn parse_offset(text: &str) -> Result<i64, String> {
     let duration = parse_duration(text.strip_prefix(['+', '-']).unwrap_or(text)).map_err(|error| error.to_string())?;
@@ -258,6 +278,14 @@ mod tests {
         assert_eq!(parse_delay("1.5s"), Ok(Duration::from_millis(1_500)));
         for invalid in ["", "200", "-1s", "61s", "fast", "99999999999999999999h"] {
             assert!(parse_delay(invalid).is_err(), "{invalid}");
+        }
+    }
+
+    #[test]
+    fn rate_needs_a_unit_and_is_limited() {
+        assert_eq!(["10kbit", "5Mbit"].map(|text| parse_rate(text).unwrap().get()), [10_000, 5_000_000]);
+        for invalid in ["", "500", "0mbit", "9kbit", "-1mbit", "5MB", "99999999999gbit"] {
+            assert!(parse_rate(invalid).is_err(), "{invalid}");
         }
     }
 

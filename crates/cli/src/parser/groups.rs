@@ -30,7 +30,7 @@ const ROOT: Groups = &[
         &["cluster", "operator", "backup", "restore", "account", "rotator", "usage", "support-bundle"],
     ),
     ("Running nodes", &["init", "join", "provision", "probe", "dev", "server", "chaos"]),
-    ("Other commands", &["manual", "completions"]),
+    ("Other commands", &["env", "manual", "completions"]),
 ];
 
 const SECRET: Groups = &[
@@ -204,7 +204,7 @@ const ALARM: Groups = &[
 
 const FAULT: Groups = &[
     ("Node faults", &["kill", "pause", "suspend", "power", "power-all", "clock"]),
-    ("Network faults", &["isolate", "partition", "delay"]),
+    ("Network faults", &["isolate", "partition", "delay", "bandwidth"]),
     ("Disk faults", &["disk-slow", "disk-slow-all", "disk-hang", "disk-error", "disk-full", "corrupt"]),
     ("Status and recovery", &["status", "resume", "heal"]),
 ];

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 use std::io::{self, Write};
+use std::num::NonZeroU64;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -43,6 +44,7 @@ pub(super) async fn run(dir: &Path, command: FaultCommand, output: Output) -> Re
         FaultCommand::Isolate { node } => cluster.isolate(node).await?,
         FaultCommand::Partition { groups } => cluster.partition(&groups).await?,
         FaultCommand::Delay { node, delay } => cluster.delay(node, delay).await?,
+        FaultCommand::Bandwidth { node, rate } => cluster.limit_bandwidth(node, rate).await?,
         FaultCommand::Power { node, seed } => cluster.power(node, seed).await?,
         FaultCommand::PowerAll { seed } => cluster.power_all(seed).await?,
         FaultCommand::DiskSlow { node, delay, calls } => cluster.disk(node, DiskFault::Slow(delay), calls).await?,
@@ -162,6 +164,13 @@ impl Cluster {
         Ok((json!({ "fault": "delay", "node": id, "delay_ms": delay_ms }), text))
     }
 
+    async fn limit_bandwidth(&self, target: FaultTarget, rate: NonZeroU64) -> Result<Done> {
+        let id = self.resolve(target).await?.id;
+        self.control.apply(Change::LimitNode(id, rate))?;
+        let text = format!("node {id} limited to {} kbit/s to and from each peer", rate.get() / 1_000);
+        Ok((json!({ "fault": "bandwidth", "node": id, "bits_per_second": rate }), text))
+    }
+
     async fn power(&self, target: FaultTarget, seed: Option<u64>) -> Result<Done> {
         let id = self.resolve(target).await?.id;
         self.cut_power(&[id], seed).await?;
@@ -261,6 +270,7 @@ impl Cluster {
             to: link.to,
             blocked: link.flow.state != LinkState::Open,
             delay_ms: milliseconds(link.flow.delay),
+            bits_per_second: link.flow.bits_per_second,
         });
         Ok(Status { leader, nodes, links: links.collect() })
     }
@@ -343,6 +353,8 @@ struct LinkFault {
     to: u64,
     blocked: bool,
     delay_ms: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    bits_per_second: Option<NonZeroU64>,
 }
 
 impl Status {
@@ -356,11 +368,14 @@ impl Status {
         if self.leader.is_none() {
             writeln!(out, "no leader")?;
         }
-        for LinkFault { from, to, blocked, delay_ms } in &self.links {
-            match blocked {
-                true => writeln!(out, "link {from} -> {to}: blocked")?,
-                false => writeln!(out, "link {from} -> {to}: delayed by {delay_ms} ms")?,
-            }
+        for link in &self.links {
+            let fault = match (link.delay_ms, link.bits_per_second.map(|rate| rate.get() / 1_000)) {
+                _ if link.blocked => "blocked".to_owned(),
+                (delay, None) => format!("delayed by {delay} ms"),
+                (0, Some(rate)) => format!("limited to {rate} kbit/s"),
+                (delay, Some(rate)) => format!("delayed by {delay} ms, limited to {rate} kbit/s"),
+            };
+            writeln!(out, "link {} -> {}: {fault}", link.from, link.to)?;
         }
         if self.links.is_empty() {
             writeln!(out, "no network faults")?;
