@@ -1,7 +1,7 @@
 //! HTTP/2 channels to peer ports and client ports.
 //!
 //! A channel connects lazily and reconnects after a lost connection, resolving the address each time. A connection that
-//! does not acknowledge pings is dropped within the keep-alive interval plus timeout, so that calls over a broken link
+//! stays silent despite pings is dropped within the keep-alive interval plus timeout, so that calls over a broken link
 //! fail fast instead of waiting for TCP. Channels must be created inside a Tokio runtime.
 
 use std::io;
@@ -18,6 +18,7 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint};
 
+use crate::liveness::{self, Monitor, MonitoredStream};
 use crate::peer_handshake::{self, ClientExchange, ExchangeError, PeerLink};
 use crate::tls::{CONCLAVE_H2, H2, TlsError};
 use crate::transport::{Executor, Socket};
@@ -58,7 +59,7 @@ pub fn peer_channel(
     let endpoint = target
         .endpoint()
         .http2_keep_alive_interval(PEER_KEEP_ALIVE_INTERVAL)
-        .keep_alive_timeout(PEER_KEEP_ALIVE_TIMEOUT)
+        .keep_alive_timeout(liveness::PING_TIMEOUT)
         .keep_alive_while_idle(true);
     Ok(target.channel(&endpoint, tls, PEER_CONNECT_TIMEOUT, Some(exchange)))
 }
@@ -118,12 +119,14 @@ impl Target {
             let (address, name, tls, exchange) = (address.clone(), server_name.clone(), tls.clone(), exchange.clone());
             async move {
                 let mut stream = connect(&address, name, tls, limit).await?;
+                let mut monitor = None;
                 if let Some(exchange) = exchange {
                     let link =
                         peer_handshake::binding(stream.get_ref().1).map(|binding| PeerLink::new(&mut stream, binding));
                     timeout(PEER_EXCHANGE_TIMEOUT, exchange.run(link?)).await.map_err(|_| timed_out())??;
+                    monitor = Some(Monitor::client(PEER_KEEP_ALIVE_INTERVAL + PEER_KEEP_ALIVE_TIMEOUT));
                 }
-                Ok::<_, ExchangeError>(TokioIo::new(stream))
+                Ok::<_, ExchangeError>(TokioIo::new(MonitoredStream::new(stream, monitor)))
             }
         }))
     }

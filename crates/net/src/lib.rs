@@ -15,6 +15,7 @@ mod http_client;
 pub mod identity;
 pub mod join;
 mod leaf_key;
+mod liveness;
 pub mod outdated_server;
 pub mod peer_handshake;
 mod peer_tls;

@@ -62,6 +62,7 @@ use crate::client_cert::rejected::{
 };
 use crate::identity::{ClientIdentity, IdentityError, PeerIdentity};
 use crate::join::{self, JOIN, JoinHandler};
+use crate::liveness::{self, Monitor, MonitoredStream};
 use crate::peer_handshake::{self, ExchangeError, PeerAuthentication, PeerLink, ServerExchange};
 use crate::serve::admission::{Admission, TurnBacklog, Turns};
 use crate::serve::backpressure::SendQueue;
@@ -145,6 +146,8 @@ pub struct ListenerLimits {
     pub keep_alive_interval: Duration,
     /// Timeout for a ping acknowledgement.
     pub keep_alive_timeout: Duration,
+    /// Closes a connection on which nothing has arrived for this long. Must exceed the interval between pings.
+    pub silence_timeout: Option<Duration>,
     /// Maximum total size of the responses that clients have not read yet. If a response would exceed this limit, its
     /// connection is closed.
     pub unsent_bytes: usize,
@@ -177,6 +180,7 @@ impl ListenerLimits {
             window_bytes: 1 << 20,
             keep_alive_interval: Duration::from_secs(30),
             keep_alive_timeout: Duration::from_secs(10),
+            silence_timeout: None,
             unsent_bytes: limits::UNSENT_BYTES,
             send_timeout: limits::SEND_TIMEOUT,
             drain_timeout: limits::DRAIN_TIMEOUT,
@@ -196,7 +200,8 @@ impl ListenerLimits {
             pending_resets: 16 << 10,
             window_bytes: 8 << 20,
             keep_alive_interval: Duration::from_secs(5),
-            keep_alive_timeout: Duration::from_secs(5),
+            keep_alive_timeout: liveness::PING_TIMEOUT,
+            silence_timeout: Some(Duration::from_secs(10)),
             // Peers are trusted, and a log replication stream lasts as long as the connection.
             unsent_bytes: usize::MAX,
             send_timeout: Duration::MAX,
@@ -665,7 +670,8 @@ impl Listener {
 
         let is_http_2 = matches!(stream.get_ref().1.alpn_protocol(), Some(H2 | CONCLAVE_H2));
         let (stream, back) = ReturnOnDrop::new(MovableStream::new(stream, self.runtime, turns));
-        let stream = CoalescingStream::new(stream, is_http_2);
+        let monitor = self.limits.silence_timeout.map(Monitor::server);
+        let stream = CoalescingStream::new(MonitoredStream::new(stream, monitor), is_http_2);
         let ended = {
             let mut connection = pin!(self.http.serve_connection(TokioIo::new(stream), service));
             let ended = loop {
