@@ -51,10 +51,10 @@ async fn leader_is_elected_when_quorum_returns() {
     for id in 1..=3 {
         cluster.isolate(id, false);
     }
+    until("all know it", || cluster.all().iter().all(|node| node.has_quorum())).await;
     for id in 1..=3 {
         cluster.write(id, &format!("after-{id}")).await;
     }
-    until("all know it", || cluster.all().iter().all(|node| node.has_quorum())).await;
     cluster.converge().await;
 }
 

@@ -34,8 +34,8 @@ pub struct Receipt {
 /// Why a proposal has no result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
-    /// The proposal was definitely not appended: there was no leader before the deadline, or too many proposals were in
-    /// flight.
+    /// The proposal was definitely not appended: this node has no quorum, there was no leader before the deadline, or
+    /// too many proposals were in flight.
     #[error("the proposal was not submitted: no leader, or too many proposals in flight")]
     Unavailable,
     /// The proposal may have been appended and may still be applied.
@@ -76,6 +76,10 @@ impl Writes {
     pub(crate) async fn propose(&self, proposal: Proposal, deadline: Instant) -> Result<Receipt, ProposeError> {
         let mut perhaps_appended = false;
         loop {
+            // A proposal that may have been appended keeps trying, because only a retry can learn its outcome.
+            if !perhaps_appended && !self.reads.has_quorum() {
+                return Err(ProposeError::Unavailable);
+            }
             let command = &proposal.command;
             if !self.allows(command)
                 && let Some(rejected) = Box::pin(self.level_rejection(command, deadline)).await
