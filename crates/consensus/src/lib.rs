@@ -37,6 +37,7 @@ pub use base::data_dir::tombstone::NextEpoch;
 pub use base::eligibility::conflict::Conflict;
 pub use base::eligibility::eviction::EvictionReason;
 pub use base::raft::digests::HourlyDigest;
+pub use base::raft::next_write::NextWrite;
 pub use base::raft::state_machine::{AccessChanges, Published};
 pub use base::raft::type_config::Member;
 pub use base::start_error::StartError;

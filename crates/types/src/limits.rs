@@ -364,8 +364,11 @@ pub const LOG_QUEUE_BYTES: usize = 16 << 20;
 pub const LOG_QUEUE_CHANGES: usize = 16_384;
 /// Size of one log read. A read always returns at least one entry.
 pub const LOG_READ_BYTES: usize = 4 << 20;
-/// Size of one Raft append message.
-pub const APPEND_BYTES: usize = 4 << 20;
+/// Size of one Raft append message, unless a single entry is larger. A follower stores and acknowledges only whole
+/// messages, so they must cross even a narrow link quickly.
+pub const APPEND_BYTES: usize = 64 << 10;
+/// Size at which a batch of forwarded proposals is full.
+pub const FORWARD_BYTES: usize = 4 << 20;
 /// Size of the in-memory log cache that serves up-to-date followers.
 pub const LOG_CACHE_BYTES: usize = 4 << 20;
 /// Log entries retained before a checkpoint, so that briefly disconnected followers can catch up.

@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use chaos::links::Change;
 use serde_json::{Value, json};
 use testkit::{Cluster, Links, Program, WAIT_TIMEOUT, scaled, until};
 
@@ -36,6 +37,9 @@ async fn sites_switch_and_survive_a_cut() {
     assert_eq!(down.json["severity"], "problem");
 
     links.heal_all();
+    for id in STANDBYS {
+        links.apply(Change::LimitNode(id, 2_000_000.try_into().unwrap()));
+    }
     down.clears();
     wait_for_lag(&cluster, |seconds| seconds == 0);
     wait_for_audit_record(&cluster, 4);
@@ -53,6 +57,8 @@ fn voters_work_alone(cluster: &Cluster) {
     succeed(at(cluster, 1).args(["backup", "schedule", "set", "--full", "cron(0 2 * * ? *)", "--to"]).args([backups]));
     wait_for(cluster, "cluster upgrade check", |checked| checked["voters"] == json!(VOTERS));
     wait_for(cluster, "cluster status", |status| status["backups"]["last"].is_string());
+    // The standbys need the new key before they can store the audit records.
+    succeed(at(cluster, 1).args(["operator", "rotate-barrier"]));
 }
 
 /// Returns a `conclave` command that connects only to one node.

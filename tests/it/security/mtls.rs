@@ -186,7 +186,7 @@ fn node(authority: &CertificateAuthority, cluster: ClusterId, id: u64) -> Certif
 }
 
 async fn local_status(channel: Channel) -> Result<(), Status> {
-    RaftClient::new(channel).local_status(LocalStatusRequest {}).await.map(drop)
+    RaftClient::new(channel).local_status(LocalStatusRequest::default()).await.map(drop)
 }
 
 /// Requests a vote that can never be granted. Any response shows that the caller was accepted.

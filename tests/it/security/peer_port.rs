@@ -118,7 +118,7 @@ async fn call(mut channel: Channel, path: &str) -> Result<Status, tonic::transpo
 }
 
 async fn is_served(channel: Channel) -> Result<bool, Code> {
-    let status = RaftClient::new(channel).local_status(LocalStatusRequest {}).await;
+    let status = RaftClient::new(channel).local_status(LocalStatusRequest::default()).await;
     status.map(|status| !status.into_inner().sealed).map_err(|rejected| rejected.code())
 }
 
@@ -137,7 +137,7 @@ async fn peer_rpcs_require_a_barrier_term() {
 
     // An ID that was issued but never added can be revoked just like a member's ID.
     let as_never_added = || RaftClient::new(peers.channel_with(&peers.barrier, NEVER_ADDED, 2));
-    let refusal = async || as_never_added().local_status(LocalStatusRequest {}).await.unwrap_err();
+    let refusal = async || as_never_added().local_status(LocalStatusRequest::default()).await.unwrap_err();
     assert_eq!(refusal().await.message(), "not a member");
     conclave(&cluster, &["cluster", "remove-node", &NEVER_ADDED.to_string()]);
     until_async("the node to learn of the removal", WAIT_TIMEOUT, async || {

@@ -15,6 +15,8 @@ use crate::base::transport::errors::PeerError;
 
 const NOT_OPEN: &str = "the audit trail is not open yet";
 const COPY_STATUS_TIMEOUT: Duration = Duration::from_secs(2);
+/// Timeout for reading one response from the disk.
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Asks a member for the status of its copy.
 pub(crate) async fn copy_status_of(calls: &PeerCalls, id: NodeId) -> Result<TrailCopy, PeerError> {
@@ -124,7 +126,9 @@ impl AuditTrail {
             return Ok(pb::ReadTrailResponse { parcels: Vec::new(), status: Some(copy_to(source.copy_status())) });
         }
         let known = request.known.iter().map(|end| (NodeId(end.node), end.sequence)).collect();
-        let read = tasks::blocking(move || source.parcels_after(&known, request.packed)).await;
+        let read = tasks::blocking(move || source.parcels_after(&known, request.packed));
+        let read = tokio::time::timeout(READ_TIMEOUT, read).await;
+        let read = read.map_err(|_| Status::deadline_exceeded("reading the audit trail timed out"))?;
         let read = read.map_err(io::Error::other).flatten().map_err(|error| Status::aborted(error.to_string()))?;
         let parcel = |TrailParcel { node, first, sealed }| pb::TrailParcel { node: node.0, first, sealed };
         Ok(pb::ReadTrailResponse { parcels: read.into_iter().map(parcel).collect(), status: None })

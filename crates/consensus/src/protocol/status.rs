@@ -9,6 +9,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use parking_lot::Mutex;
 use proto::raft::v1 as pb;
 pub use proto::raft::v1::{LocalSettingsResponse as SettingsReport, ReportedSetting};
+use storage::LogCodec;
 use storage::log::LogStore;
 use tokio::time::Instant;
 
@@ -16,6 +17,7 @@ use crate::base::data_dir::level::{DataLevel, LevelReport};
 use crate::base::data_dir::loss::Refill;
 use crate::base::eligibility::eviction::EvictionState;
 use crate::base::raft::log_store::from_store;
+use crate::base::raft::next_write::NextWrite;
 use crate::base::raft::state_machine::Publisher;
 use crate::base::raft::type_config::{LogId, Raft, ServerMetrics};
 use crate::base::raft::view::RaftView;
@@ -78,6 +80,7 @@ pub(crate) struct Reporter {
     raft: Raft,
     pub(crate) publisher: Publisher,
     pub(crate) log: Arc<dyn LogStore>,
+    codec: LogCodec,
     level: Arc<DataLevel>,
     pub(crate) refill: Arc<Refill>,
     pub(crate) eviction: Arc<EvictionState>,
@@ -93,6 +96,7 @@ impl Reporter {
             raft: handles.raft.clone(),
             publisher: handles.publisher.clone(),
             log: handles.log.clone(),
+            codec: LogCodec::new(handles.barrier.clone()),
             level: handles.level.clone(),
             refill: handles.refill.clone(),
             eviction: handles.eviction.clone(),
@@ -109,18 +113,29 @@ impl Reporter {
         let metrics = metrics.borrow_watched();
         let index = |id: Option<LogId>| id.map_or(0, |id| id.index);
         let quorum = self.reads.has_quorum();
+        let published = self.publisher.current();
         LocalStatus {
             role: role_of(metrics.state),
             term: metrics.current_term,
             last_log: metrics.last_log_index.unwrap_or(0),
             committed: index(metrics.local_committed),
-            applied: self.publisher.current().applied_index,
+            applied: published.applied_index,
+            log_time: published.state.time(),
             checkpoint: index(metrics.snapshot),
             leader: metrics.current_leader.filter(|_| quorum),
             quorum,
             levels: self.level_report(),
             digest: self.publisher.digests.last(),
         }
+    }
+
+    /// Returns the first applied write after `index`, or `None` if the log cannot be read.
+    pub(crate) async fn next_write(&self, index: u64) -> Option<NextWrite> {
+        let applied = self.publisher.current().applied_index;
+        let log = self.log.clone();
+        let codec = self.codec.clone();
+        let found = tasks::blocking(move || NextWrite::find(&*log, &codec, index, applied)).await.ok()?;
+        found.inspect_err(|error| tracing::debug!(%error, index, "cannot date a log entry")).ok()
     }
 
     pub(crate) async fn digest(&self) -> (u64, [u8; 32]) {

@@ -15,8 +15,9 @@ use crate::base::transport::stub::PeerClient;
 use crate::protocol::audit_replication::{chain_from, copy_status_of};
 use crate::replica::Replica;
 
-/// Timeout for a peer to return a few megabytes of audit records.
-const TRAIL_TIMEOUT: Duration = Duration::from_secs(10);
+/// Timeout for a few megabytes of audit records to cross a narrow link. A dead connection fails much sooner, and the peer
+/// limits the wait for its own disk.
+const TRAIL_TIMEOUT: Duration = Duration::from_mins(5);
 /// Timeout for one step of a peer's verification. It must be shorter than the client's timeout.
 const VERIFY_TIMEOUT: Duration = Duration::from_secs(50);
 
@@ -51,7 +52,7 @@ impl Replica {
         let handles = &self.inner.handles;
         let known = known.iter().map(|(node, sequence)| pb::TrailEnd { node: node.0, sequence: *sequence }).collect();
         let request = pb::ReadTrailRequest { known, packed, status_only: false };
-        let client = handles.peers.client(peer.id, &peer.node, Traffic::Command);
+        let client = handles.peers.client(peer.id, &peer.node, Traffic::Audit);
         let mut client = client.map_err(|error| PeerError::Failed { id: peer.id, why: error.to_string() })?;
         let response = handles.calls.await_response(peer.id, TRAIL_TIMEOUT, client.read_trail(request)).await?;
         let parcel = |parcel: pb::TrailParcel| TrailParcel {
@@ -60,6 +61,11 @@ impl Replica {
             sealed: parcel.sealed,
         };
         Ok(response.parcels.into_iter().map(parcel).collect())
+    }
+
+    /// Returns the newest barrier key term under which this node can decrypt a peer's audit records.
+    pub fn newest_key_term(&self) -> u32 {
+        self.inner.handles.barrier.active_term()
     }
 
     /// Returns the status of a member's copy of the trail.

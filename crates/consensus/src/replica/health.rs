@@ -51,7 +51,7 @@ impl Replica {
         let cause = Arc::new(OnceLock::new());
         let observed = cause.clone();
         let request = async move |mut peer: PeerClient| {
-            peer.local_status(pb::LocalStatusRequest {})
+            peer.local_status(pb::LocalStatusRequest::default())
                 .await
                 .inspect_err(|status| _ = observed.set(root_cause(status)))
         };

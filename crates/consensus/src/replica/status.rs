@@ -8,6 +8,7 @@ use futures_util::future::join_all;
 use proto::raft::v1 as pb;
 use types::NodeId;
 
+use crate::base::raft::next_write::NextWrite;
 use crate::base::transport::errors::PeerError;
 use crate::base::transport::status::{LocalStatus, PeerStatus, STATUS_TIMEOUT};
 use crate::protocol::latency::Link;
@@ -71,12 +72,31 @@ impl Replica {
         self.inner.handles.calls.peer_status_of(id).await
     }
 
+    /// Returns the cluster's first write after log index `index`, or `None` if that cannot be determined now.
+    pub async fn next_write(&self, index: u64) -> Option<NextWrite> {
+        let local = self.inner.reporter.next_write(index).await?;
+        let leader = self.inner.handles.view.leader()?;
+        if leader == self.id() || matches!(local, NextWrite::At(_)) {
+            return Some(local);
+        }
+        // This node may be behind too, or have a shorter log.
+        let request = pb::LocalStatusRequest { next_write_after: Some(index) };
+        let call = self
+            .inner
+            .handles
+            .calls
+            .call_peer(leader, STATUS_TIMEOUT, async move |mut peer| peer.local_status(request).await);
+        let status = call.await.ok().filter(|status| !status.sealed)?;
+        // A leader that runs release 0.5.0 reports only its indexes.
+        status.next_write.map(Into::into).or((status.applied <= index).then_some(NextWrite::None))
+    }
+
     /// Asks every peer for an upper bound on the index of its last change to identities, policies or keys. Omits the
     /// peers that do not respond. A sealed peer reports 0.
     pub async fn peer_access_indexes(&self) -> BTreeMap<NodeId, u64> {
         let peers = self.members().into_keys().filter(|id| *id != self.id()).map(|id| async move {
             let call = self.inner.handles.calls.call_peer(id, STATUS_TIMEOUT, async move |mut peer| {
-                peer.local_status(pb::LocalStatusRequest {}).await
+                peer.local_status(pb::LocalStatusRequest::default()).await
             });
             call.await.ok().map(|status| (id, status.access_index.unwrap_or(status.applied)))
         });

@@ -161,7 +161,7 @@ async fn removed_node_neither_serves_nor_disrupts() {
     assert_eq!(code(outsider.snapshot(futures_util::stream::empty()).await), rejected);
     assert_eq!(code(outsider.transfer_leader(pb::TransferLeaderRequest::default()).await), rejected);
     assert_eq!(code(outsider.read_indexes(futures_util::stream::empty()).await), rejected);
-    assert_eq!(code(outsider.local_status(pb::LocalStatusRequest {}).await), rejected);
+    assert_eq!(code(outsider.local_status(pb::LocalStatusRequest::default()).await), rejected);
 
     // The same holds after a restart.
     let term = cluster.node(leader).status().term;
@@ -316,7 +316,7 @@ async fn request_for_other_data_directory_is_rejected() {
     let cluster = Cluster::start().await;
     let mut peer = client(&cluster, 2, 3);
     let mut ask = async |data: DataId| {
-        let mut request = tonic::Request::new(pb::LocalStatusRequest {});
+        let mut request = tonic::Request::new(pb::LocalStatusRequest::default());
         request.metadata_mut().insert(DATA_METADATA, data.to_string().parse().unwrap());
         code(peer.local_status(request).await)
     };

@@ -7,11 +7,12 @@ use std::time::Duration;
 use net::simulation::{MemoryListener, connect};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, ReadHalf, WriteHalf, split};
 use tokio::sync::{mpsc, watch};
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 use types::NodeId;
 
 /// The number of writes that can be in transit in one direction of a connection.
 const WINDOW: usize = 1_024;
+const PACKET_BYTES: usize = 4 << 10;
 
 /// The condition of the connections that one node opens to another.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -23,6 +24,8 @@ pub(super) struct Link {
     pub(super) holds_responses: bool,
     /// Data takes between half of this time and all of it, in addition to a millisecond.
     pub(super) delay_ms: u64,
+    /// The throughput of each connection in each direction.
+    pub(super) bytes_per_ms: Option<usize>,
     /// The node that responds instead of the intended one.
     pub(super) redirect: Option<u64>,
 }
@@ -114,7 +117,15 @@ async fn forward(
         let mut link = link.clone();
         while let Some((arrival, bytes)) = in_transit.recv().await {
             transit(&mut link, arrival, is_held).await?;
-            to.write_all(&bytes).await?;
+            let rate = link.borrow().bytes_per_ms;
+            let Some(rate) = rate else {
+                to.write_all(&bytes).await?;
+                continue;
+            };
+            for packet in bytes.chunks(PACKET_BYTES) {
+                sleep(Duration::from_millis((packet.len() / rate) as u64)).await;
+                to.write_all(packet).await?;
+            }
         }
         to.shutdown().await
     };

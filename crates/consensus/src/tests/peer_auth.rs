@@ -78,7 +78,7 @@ async fn non_member_cannot_send_commands() {
     let rejected = Some(Code::PermissionDenied);
     assert_eq!(code(outsider.propose_batches(futures_util::stream::empty()).await), rejected);
     assert_eq!(code(outsider.read_indexes(futures_util::stream::empty()).await), rejected);
-    assert_eq!(code(outsider.local_status(pb::LocalStatusRequest {}).await), rejected);
+    assert_eq!(code(outsider.local_status(pb::LocalStatusRequest::default()).await), rejected);
     assert_eq!(code(outsider.local_checkpoint(pb::LocalCheckpointRequest::default()).await), rejected);
     assert_eq!(code(outsider.local_digest(pb::LocalDigestRequest {}).await), rejected);
     let request = pb::ChangeMembershipRequest {
@@ -100,14 +100,14 @@ async fn node_of_another_cluster_is_rejected() {
     let tls = dialer.config_for(NodeId(1)).unwrap();
     let exchange = Arc::new(UnsealedHandshake::new(cluster.barrier.clone(), NodeId(2), NodeId(1)));
     let mut client = RaftClient::new(net::connect::peer_channel(&cluster.address_of(1), tls, exchange).unwrap());
-    assert!(client.local_status(pb::LocalStatusRequest {}).await.is_err());
+    assert!(client.local_status(pb::LocalStatusRequest::default()).await.is_err());
 }
 
 #[tokio::test(start_paused = true)]
 async fn proof_binds_term_cluster_and_nodes() {
     let cluster = Cluster::start().await;
     let status = async |exchange: UnsealedHandshake| {
-        let response = client_with(&cluster, 2, 3, exchange).local_status(pb::LocalStatusRequest {}).await;
+        let response = client_with(&cluster, 2, 3, exchange).local_status(pb::LocalStatusRequest::default()).await;
         response.map(drop).map_err(|rejected| PeerHandshakeError::find_in(&rejected))
     };
     let barrier = || cluster.barrier.clone();
@@ -132,7 +132,7 @@ async fn certificate_alone_cannot_propose_or_evict() {
     // A plaintext principal and command, which the leader must reject.
     let request = plaintext_request("stolen");
     assert_eq!(code(thief.propose_batches(futures_util::stream::iter([request])).await), rejected);
-    let mut request = tonic::Request::new(pb::LocalStatusRequest {});
+    let mut request = tonic::Request::new(pb::LocalStatusRequest::default());
     let known = format!("{} 9 {:016x} reverted", node.inner.handles.data, 1);
     request.metadata_mut().insert(KNOWN_METADATA, known.parse().unwrap());
     assert_eq!(code(thief.local_status(request).await), rejected);

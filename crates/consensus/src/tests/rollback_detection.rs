@@ -201,7 +201,7 @@ async fn single_peer_cannot_evict_a_node() {
         let mut accuser = client(&cluster, followers[1], accused);
         let claim = format!("{} 99 {:016x} reverted", node.inner.handles.data, 1);
         let mut accuse = async || {
-            let mut request = tonic::Request::new(pb::LocalStatusRequest {});
+            let mut request = tonic::Request::new(pb::LocalStatusRequest::default());
             request.metadata_mut().insert(KNOWN_METADATA, claim.parse().unwrap());
             accuser.local_status(request).await
         };
@@ -335,7 +335,7 @@ async fn only_contradictory_boot_reports_are_rejected() {
     // A node checks a peer's claim against its own directory. A boot that the node itself reported is no evidence of a
     // rollback.
     let mut to_node = client(&cluster, voter, id);
-    let mut request = tonic::Request::new(pb::LocalStatusRequest {});
+    let mut request = tonic::Request::new(pb::LocalStatusRequest::default());
     let known = format!("{data} {} {:016x} current", boot.counter, boot.nonce);
     request.metadata_mut().insert(KNOWN_METADATA, known.parse().unwrap());
     assert_eq!(code(to_node.local_status(request).await), None);

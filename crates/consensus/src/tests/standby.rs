@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use openraft::async_runtime::watch::WatchReceiver;
 use state::{Command, JoinStage, Level, RevokeJoin};
 use storage::scratch;
@@ -11,18 +12,23 @@ use tokio::time::Instant;
 use types::NodeId;
 use types::limits::REQUEST_DEADLINE;
 
-use super::harness::{Cluster, create, enter_simulation, next_number, until, wait};
+use super::harness::{Cluster, create, enter_simulation, next_number, put_policy, soon, until, wait};
 use super::join::{run, token_commands};
 use super::network::Link;
 use crate::base::raft::adaptive_clock;
-use crate::{EvictionReason, MembershipError, NextEpoch, ProposeError, Retention, Tuning};
+use crate::{EvictionReason, MembershipError, NextEpoch, NextWrite, ProposeError, Retention, Tuning};
 
-/// Starts three voters, led by node 1, and three standbys.
-async fn two_sites() -> (TempDir, Cluster) {
+async fn voters_without_retained_log(count: u64) -> (TempDir, Cluster) {
     enter_simulation();
     let dir = scratch::directory();
     let tuning = Tuning { retention: Retention { retained_entries: 0, ..Retention::default() }, ..Tuning::default() };
-    let mut cluster = Box::pin(Cluster::start_in_memory(dir.path(), 3, tuning)).await;
+    let cluster = Box::pin(Cluster::start_in_memory(dir.path(), count, tuning)).await;
+    (dir, cluster)
+}
+
+/// Starts three voters, led by node 1, and three standbys.
+async fn two_sites() -> (TempDir, Cluster) {
+    let (dir, mut cluster) = voters_without_retained_log(3).await;
     for id in 4..=6 {
         join_standby(&mut cluster, id, None).await;
     }
@@ -212,4 +218,65 @@ async fn fenced_sole_voter_acknowledges_nothing() {
     let epoch = NextEpoch::from_parts(2, 1).unwrap();
     cluster.node(1).inner.handles.eviction.evict(EvictionReason::Superseded(epoch));
     assert!(matches!(cluster.propose_on(1, create("lost")).await, Err(ProposeError::Unavailable)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn standby_catches_up_over_a_narrow_link() {
+    let (_dir, mut cluster) = voters_without_retained_log(1).await;
+    join_standby(&mut cluster, 4, None).await;
+    let leader = cluster.node(1);
+    for needs_snapshot in [false, true] {
+        set_site_link(&cluster, Link { is_cut: true, ..Link::default() });
+        // This takes 40 seconds to cross the link, which is longer than any timeout for a ping or a reply.
+        for _ in 0..30 {
+            let name = format!("secret-{}", next_number());
+            let created = cluster.write(1, &name).await.index;
+            let policy: String = std::iter::repeat_with(fastrand::alphanumeric).take(20_000).collect();
+            cluster.propose_on(1, put_policy(&name, &policy, created)).await.unwrap().outcome.unwrap();
+        }
+        let last = leader.status().applied;
+        if needs_snapshot {
+            leader.checkpoint().await.unwrap();
+            wait(&leader, "the log is purged", |m| m.purged.is_some_and(|id| id.index >= last)).await;
+        }
+        set_site_link(&cluster, Link { bytes_per_ms: Some(15), ..Link::default() });
+        let publisher = cluster.node(4).inner.handles.publisher.clone();
+        let caught_up = tokio::time::timeout(Duration::from_mins(2), publisher.applied_at_least(last)).await;
+        assert!(caught_up.is_ok(), "snapshot: {needs_snapshot}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn cut_off_standby_refuses_a_write_as_not_applied() {
+    let (_dir, cluster) = two_sites().await;
+    cluster.write(4, "before").await;
+    set_site_link(&cluster, Link { holds_requests: true, holds_responses: true, ..Link::default() });
+    let standby = cluster.node(4);
+    until("the standby has no quorum", || !standby.has_quorum()).await;
+    let result = standby.propose(create("refused"), soon()).now_or_never();
+    assert!(matches!(result, Some(Err(ProposeError::Unavailable))), "{result:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn every_node_dates_the_first_write_that_a_standby_lacks() {
+    let (_dir, mut cluster) = two_sites().await;
+    let next_write = async |cluster: &Cluster, id, index| {
+        let node = cluster.node(id);
+        cluster.host(id).spawn(async move { node.next_write(index).await }).await.unwrap()
+    };
+    cluster.cut(1, 4, true);
+    let leader = cluster.node(1);
+    let missed = cluster.write(1, "missed").await.index;
+    let at = leader.local_state().state.time();
+    cluster.write(1, "later").await;
+    cluster.crash(2);
+    Box::pin(cluster.start_node(2)).await;
+    assert!(cluster.sees(2, "later").await);
+    for id in [1, 2, 4] {
+        assert_eq!(next_write(&cluster, id, missed - 1).await, Some(NextWrite::At(at)), "node {id}");
+        assert_eq!(next_write(&cluster, id, u64::MAX).await, Some(NextWrite::None), "node {id}");
+    }
+    leader.checkpoint().await.unwrap();
+    wait(&leader, "the log is purged", |m| m.purged.is_some_and(|id| id.index >= missed)).await;
+    assert_eq!(next_write(&cluster, 4, missed - 1).await, Some(NextWrite::Purged));
 }

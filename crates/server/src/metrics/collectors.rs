@@ -123,7 +123,7 @@ fn standbys(sheet: &MetricSet, service: &Service) {
     let standbys = service.standby_lags();
     sheet.gauge("raft_standbys", "Number of standbys.", standbys.len() as f64);
     let lags = standbys.into_iter().filter_map(|(id, lag)| Some((id, lag?.as_secs_f64())));
-    sheet.gauges("standby_lag_seconds", "Age of the oldest committed log entry that a standby lacks.", "peer", lags);
+    sheet.gauges("standby_lag_seconds", "Age of the oldest committed write that a standby lacks.", "peer", lags);
 }
 
 fn disk(sheet: &MetricSet, data_dir: &Path) {

@@ -1,25 +1,22 @@
 //! Measures how far each standby is behind.
 //!
-//! The lag is the age of the oldest committed entry that a standby is not known to have applied. Each node measures it
-//! with its own monotonic clock, so neither an idle cluster nor a wrong system clock looks like lag. It keeps growing
-//! while the standby is unreachable, and survives a change of leader.
+//! The lag is the age of the oldest committed write that a standby is not known to have applied. It comes from that
+//! write's timestamp in the log, so an idle cluster has no lag, and a restart does not reset it.
 
-use std::collections::{BTreeMap, VecDeque};
-use std::time::{Duration, Instant};
+use std::collections::BTreeMap;
+use std::time::Duration;
 
-use consensus::{LocalStatus, Replica};
+use consensus::{LocalStatus, NextWrite, Replica};
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use state::{JoinStage, SUPPORTS_STANDBYS, State};
 use tasks::Ticker;
-use types::NodeId;
+use types::{NodeId, Timestamp};
 
 use crate::pipeline::Pipeline;
 use crate::service::Service;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Maximum number of commit indexes that are remembered for one standby.
-const MAX_SAMPLES: usize = 4_096;
 
 /// The progress of the standbys that have responded since this node started.
 #[derive(Default)]
@@ -30,8 +27,12 @@ impl Service {
     pub fn standby_lags(&self) -> BTreeMap<NodeId, Option<Duration>> {
         let standbys = standbys(self.replica());
         let has_quorum = self.replica().has_quorum();
+        let now = self.pipeline.clock.settled();
         let progress = self.pipeline.extension::<StandbyProgress>().0.lock();
-        standbys.into_iter().map(|id| (id, progress.get(&id).filter(|_| has_quorum).map(|it| it.lag))).collect()
+        standbys
+            .into_iter()
+            .map(|id| (id, progress.get(&id).filter(|_| has_quorum).and_then(|it| it.lag(now))))
+            .collect()
     }
 }
 
@@ -53,23 +54,21 @@ impl StandbyProgress {
     async fn poll(&self, replica: &Replica) {
         let standbys = standbys(replica);
         self.0.lock().retain(|id, _| standbys.contains(id));
-        if standbys.is_empty() {
-            return;
+        join_all(standbys.into_iter().map(|id| self.poll_one(replica, id))).await;
+    }
+
+    async fn poll_one(&self, replica: &Replica, id: NodeId) {
+        let known = self.0.lock().get(&id).copied();
+        let reported =
+            status_of(replica, id).await.filter(|status| known.is_none_or(|it| it.applied != status.applied));
+        let moved =
+            reported.map(|status| Progress { applied: status.applied, log_time: status.log_time, missing: None });
+        let Some(mut progress) = moved.or(known) else { return };
+        // A write keeps its date, even after it has been purged.
+        if !matches!(progress.missing, Some(NextWrite::At(_))) {
+            progress.missing = replica.next_write(progress.applied).await;
         }
-        // This node may be behind too.
-        let own = replica.status();
-        let committed = status_of(replica, own.leader.unwrap_or_else(|| replica.id())).await.unwrap_or(own).committed;
-        let now = Instant::now();
-        let statuses = join_all(standbys.iter().map(|id| status_of(replica, *id))).await;
-        let mut all = self.0.lock();
-        for (id, status) in standbys.into_iter().zip(statuses) {
-            if let Some(status) = status {
-                all.entry(id).or_default().applied = status.applied;
-            }
-            if let Some(progress) = all.get_mut(&id) {
-                progress.update(now, committed);
-            }
-        }
+        self.0.lock().insert(id, progress);
     }
 }
 
@@ -86,26 +85,23 @@ async fn status_of(replica: &Replica, id: NodeId) -> Option<LocalStatus> {
     replica.peer_status(id).await.ok().filter(|peer| !peer.sealed).map(|peer| peer.status)
 }
 
-#[derive(Default)]
+/// The position that a standby last reported.
+#[derive(Clone, Copy)]
 struct Progress {
-    /// The index that the standby last reported.
     applied: u64,
-    /// The later commit indexes and when each was first seen, oldest first.
-    pending: VecDeque<(u64, Instant)>,
-    lag: Duration,
+    log_time: Timestamp,
+    /// The first write after `applied`, if it is known.
+    missing: Option<NextWrite>,
 }
 
 impl Progress {
-    fn update(&mut self, now: Instant, committed: u64) {
-        let is_full = self.pending.len() == MAX_SAMPLES;
-        match self.pending.back_mut() {
-            Some((index, _)) if *index >= committed => {}
-            // This can only overstate the lag.
-            Some((index, _)) if is_full => *index = committed,
-            _ => self.pending.push_back((committed, now)),
+    fn lag(&self, now: Timestamp) -> Option<Duration> {
+        match self.missing? {
+            NextWrite::None => Some(Duration::ZERO),
+            NextWrite::At(at) => Some(now.since(at)),
+            // The standby's last write is older than the missing one, so this can only overstate the lag.
+            NextWrite::Purged => (self.log_time > Timestamp::ZERO).then(|| now.since(self.log_time)),
         }
-        self.pending.retain(|(index, _)| *index > self.applied);
-        self.lag = self.pending.front().map_or(Duration::ZERO, |(_, seen)| now.duration_since(*seen));
     }
 }
 
@@ -114,28 +110,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lag_is_the_age_of_the_oldest_missing_entry() {
-        let start = Instant::now();
-        let mut progress = Progress::default();
-        for (second, committed, applied, lag) in
-            [(0, 5, 5, 0), (900, 5, 5, 0), (901, 6, 5, 0), (931, 9, 5, 30), (961, 9, 6, 30), (962, 10, 9, 0)]
-        {
-            progress.applied = applied;
-            progress.update(start + Duration::from_secs(second), committed);
-            assert_eq!(progress.lag.as_secs(), lag, "at second {second}");
+    fn lag_is_never_understated() {
+        let second = |number: u64| Timestamp::from_millis(number * 1_000);
+        for (log_time, missing, lag) in [
+            (10, Some(NextWrite::None), Some(0)),
+            (10, Some(NextWrite::At(second(70))), Some(30)),
+            (10, Some(NextWrite::Purged), Some(90)),
+            (0, Some(NextWrite::Purged), None),
+            (10, None, None),
+        ] {
+            let progress = Progress { applied: 5, log_time: second(log_time), missing };
+            assert_eq!(progress.lag(second(100)), lag.map(Duration::from_secs), "{missing:?}");
         }
-    }
-
-    #[test]
-    fn long_outage_needs_bounded_memory() {
-        let start = Instant::now();
-        let mut progress = Progress::default();
-        for second in 0..=5_000 {
-            progress.update(start + Duration::from_secs(second), second + 1);
-        }
-        assert_eq!((progress.pending.len(), progress.lag.as_secs()), (MAX_SAMPLES, 5_000));
-        progress.applied = 4_900;
-        progress.update(start + Duration::from_secs(5_000), 5_001);
-        assert!(progress.lag.as_secs() >= 100);
     }
 }

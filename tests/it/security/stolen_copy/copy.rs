@@ -182,7 +182,7 @@ impl<'a> StolenCopy<'a> {
         let channel =
             net::connect::peer_channel(&address, tls, Arc::new(UnsealedHandshake::new(barrier, caller, node)));
         // This response comes only after both handshakes have succeeded.
-        RaftClient::new(channel.unwrap()).local_status(LocalStatusRequest {}).await.unwrap_err().message()
+        RaftClient::new(channel.unwrap()).local_status(LocalStatusRequest::default()).await.unwrap_err().message()
             == "not a member"
     }
 

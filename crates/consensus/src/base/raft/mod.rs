@@ -9,6 +9,7 @@ pub(crate) mod digests;
 pub(crate) mod leader_state;
 pub(crate) mod log_store;
 pub(crate) mod membership_codec;
+pub(crate) mod next_write;
 pub(crate) mod state_machine;
 pub(crate) mod type_config;
 pub(crate) mod view;

@@ -40,7 +40,9 @@ impl PeerCalls {
 
     pub(crate) async fn peer_status_of(&self, id: NodeId) -> Result<PeerStatus, PeerError> {
         let response = self
-            .call_peer(id, STATUS_TIMEOUT, async move |mut peer| peer.local_status(pb::LocalStatusRequest {}).await)
+            .call_peer(id, STATUS_TIMEOUT, async move |mut peer| {
+                peer.local_status(pb::LocalStatusRequest::default()).await
+            })
             .await?;
         status::status_from(response).map_err(|error| PeerError::Failed { id, why: error.to_string() })
     }

@@ -13,7 +13,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use futures_util::{Stream, StreamExt, stream};
+use futures_util::{FutureExt, Stream, StreamExt, stream};
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, ReplicationClosed, StreamingError, Timeout, Unreachable};
 use openraft::network::v2::RaftNetworkV2;
@@ -25,7 +25,7 @@ use openraft::raft::{
 use proto::raft::v1 as pb;
 use proto::raft::v1::raft_client::RaftClient;
 use storage::{Barrier, SnapshotSource};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 use tonic::metadata::AsciiMetadataValue;
 use tonic::service::Interceptor;
@@ -90,6 +90,8 @@ pub(crate) enum Traffic {
     Sealed,
     Snapshot,
     Backup,
+    /// Copies of audit records.
+    Audit,
 }
 
 /// Adds metadata to every peer request. It includes the caller's own boots and lineage, and the target's expected data
@@ -488,7 +490,10 @@ impl RaftNetworkV2<Config> for Connection {
             // peer would be redialled thousands of times per second.
             let Some(first) = input.next().await else { return Ok(Box::pin(stream::empty()) as BoxStream<'s, _>) };
             let replies = self.response_filter(&first.vote);
-            let requests = stream::iter([first]).chain(input).map(wire::append_to);
+            // A failed attempt must leave little in the connection's buffers, or the next one would time out behind it.
+            let (opened, is_open) = oneshot::channel();
+            let rest = is_open.map(|opened| stream::iter(opened.ok().map(|()| input)).flatten()).flatten_stream();
+            let requests = stream::iter([first]).chain(rest).map(wire::append_to);
             let unanswered = Unanswered::default();
             let requests = unanswered.clone().count(self.peers.commit_delay.apply(self.target, requests));
             let mut client = self.client(Traffic::Replication)?;
@@ -502,6 +507,7 @@ impl RaftNetworkV2<Config> for Connection {
                 Err(elapsed) => return Err(RpcError::Unreachable(Unreachable::new(&elapsed))),
             };
             let responses = unanswered.watch(self.inspect_response(response)?);
+            let _closed = opened.send(());
             let (mut replies, peers, target) = (replies.with_data_dir(self.data()), self.peers.clone(), self.target);
             let oldest_term = peers.barrier.oldest_term();
             let results = responses.map(move |item| match item {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use proto::raft::v1 as pb;
-use types::NodeId;
+use types::{NodeId, Timestamp};
 
 use crate::base::data_dir::level::LevelReport;
 use crate::base::data_dir::node_file::DataId;
@@ -35,6 +35,8 @@ pub struct LocalStatus {
     pub committed: u64,
     /// The last applied index.
     pub applied: u64,
+    /// The highest applied timestamp, or zero if it is unknown.
+    pub log_time: Timestamp,
     /// The index of the last checkpoint.
     pub checkpoint: u64,
     /// The known leader, or `None` without a quorum.
@@ -70,6 +72,7 @@ pub(crate) fn status_to(status: &LocalStatus, version: &str, data: DataId) -> pb
         last_log: status.last_log,
         committed: status.committed,
         applied: status.applied,
+        log_time_ms: status.log_time.as_millis(),
         sealed: false,
         version: version.to_owned(),
         checkpoint: status.checkpoint,
@@ -103,6 +106,7 @@ pub(crate) fn status_from(response: pb::LocalStatusResponse) -> Result<PeerStatu
         last_log: response.last_log,
         committed: response.committed,
         applied: response.applied,
+        log_time: Timestamp::from_millis(response.log_time_ms),
         checkpoint: response.checkpoint,
         leader: nonzero_node_id(response.leader),
         quorum: response.quorum,
@@ -128,8 +132,19 @@ mod tests {
             let levels = LevelReport::read(&pb::LocalStatusResponse { newest_level: 3, ..Default::default() });
             let (last_log, committed, applied, checkpoint) = (9, 8, 8, 5);
             let digest = quorum.then_some(HourlyDigest { index: 4, digest: [3; 32] });
-            let status =
-                LocalStatus { role, term: 7, last_log, committed, applied, checkpoint, leader, quorum, levels, digest };
+            let status = LocalStatus {
+                role,
+                term: 7,
+                last_log,
+                committed,
+                applied,
+                log_time: Timestamp::from_millis(6),
+                checkpoint,
+                leader,
+                quorum,
+                levels,
+                digest,
+            };
             let received = status_from(status_to(&status, "1.2.3", DataId([9; 16]))).unwrap();
             assert_eq!(received, PeerStatus { status, version: "1.2.3".to_owned(), sealed: false });
         }

@@ -130,7 +130,7 @@ fn oldest_term_of(log: &dyn LogStore) -> io::Result<Option<u32>> {
     let (mut next, end) =
         (state.purged.map_or(0, |purged| purged.index + 1), state.last.map_or(0, |last| last.index + 1));
     while next < end {
-        let entries = log.read(next..end, limits::APPEND_BYTES)?;
+        let entries = log.read(next..end, limits::LOG_READ_BYTES)?;
         // The remaining entries were purged in the meantime and will not be read again.
         let Some(last) = entries.last() else { break };
         next = last.id.index + 1;

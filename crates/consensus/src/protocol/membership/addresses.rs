@@ -110,7 +110,8 @@ impl MembershipChanges {
     /// Identifies the process that responds at a node's address, if any.
     async fn boot_report(&self, id: NodeId, node: &Node) -> Option<AsciiMetadataValue> {
         let mut client = self.peers.client(id, node, Traffic::Command).ok()?;
-        let response = tokio::time::timeout(PROBE_TIMEOUT, client.local_status(pb::LocalStatusRequest {})).await;
+        let response =
+            tokio::time::timeout(PROBE_TIMEOUT, client.local_status(pb::LocalStatusRequest::default())).await;
         response.ok()?.ok()?.metadata().get(BOOTS_METADATA).cloned()
     }
 }

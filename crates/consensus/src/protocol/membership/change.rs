@@ -336,7 +336,7 @@ impl MembershipChanges {
             return Ok(());
         }
         let Some(mut client) = self.calls.peer_client(id, Traffic::Command) else { return Ok(()) };
-        match tokio::time::timeout(PROBE_TIMEOUT, client.local_status(pb::LocalStatusRequest {})).await {
+        match tokio::time::timeout(PROBE_TIMEOUT, client.local_status(pb::LocalStatusRequest::default())).await {
             Ok(Err(status)) if errors::is_other_data_status(&status) => Err(MembershipError::NotAllowed(format!(
                 "node {id} is a member that has lost its data, so it cannot rejoin under this ID. Remove it with \
                  `conclave cluster remove-node {id}` and give the machine a new ID. See \"Replace a node\" in the \
@@ -400,7 +400,7 @@ impl MembershipChanges {
             if self.view.leader() != Some(self.id) {
                 return Err(MembershipError::NoLeader);
             }
-            let call = client.local_status(pb::LocalStatusRequest {});
+            let call = client.local_status(pb::LocalStatusRequest::default());
             let reason = match tokio::time::timeout(PROBE_TIMEOUT, call).await {
                 Ok(Ok(response)) if response.get_ref().sealed => return Err(refused("it is sealed")),
                 Ok(Ok(response)) => {

@@ -81,7 +81,7 @@ impl EvictionCheck {
 
     async fn poll_voter(&self, voter: NodeId) -> VoterVerdict {
         let Some(mut client) = self.calls.peer_client(voter, Traffic::Command) else { return VoterVerdict::None };
-        match tokio::time::timeout(STATUS_TIMEOUT, client.local_status(pb::LocalStatusRequest {})).await {
+        match tokio::time::timeout(STATUS_TIMEOUT, client.local_status(pb::LocalStatusRequest::default())).await {
             Ok(Ok(status)) if !status.get_ref().sealed => VoterVerdict::Belongs,
             Ok(Err(status)) if is_removed_status(&status) => VoterVerdict::Removed,
             Ok(Err(status)) if self.boots.peer_reports_rollback(status.metadata()) => VoterVerdict::OlderCopy,

@@ -267,8 +267,9 @@ impl Transfers {
     pub(super) async fn readiness(&self, id: NodeId) -> Readiness {
         // A leader behind a slow link must be able to hand over.
         let timeout = adaptive_clock::stretch(STATUS_TIMEOUT);
-        let status =
-            self.calls.call_peer(id, timeout, async move |mut peer| peer.local_status(pb::LocalStatusRequest {}).await);
+        let status = self
+            .calls
+            .call_peer(id, timeout, async move |mut peer| peer.local_status(pb::LocalStatusRequest::default()).await);
         match status.await {
             Ok(status) if status.stopping => Readiness::Stopping,
             Ok(status) if status.sealed => Readiness::Sealed,

@@ -252,7 +252,7 @@ impl Fencing {
             return true;
         }
         let status_of = |id| {
-            let call = async move |mut peer: PeerClient| peer.local_status(pb::LocalStatusRequest {}).await;
+            let call = async move |mut peer: PeerClient| peer.local_status(pb::LocalStatusRequest::default()).await;
             self.calls.call_peer(id, STATUS_TIMEOUT, call)
         };
         let others = join_all(self.view.voters().into_iter().filter(|id| *id != self.id).map(status_of)).await;

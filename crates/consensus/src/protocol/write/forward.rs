@@ -31,7 +31,7 @@ impl Writes {
                 waiter.complete(Attempt::Busy);
                 continue;
             }
-            let mut call = calls.pop_if(|call| call.bytes < limits::APPEND_BYTES).unwrap_or_default();
+            let mut call = calls.pop_if(|call| call.bytes < limits::FORWARD_BYTES).unwrap_or_default();
             call.bytes += encoded.len();
             call.proposals.push(encoded);
             call.waiters.push(waiter);

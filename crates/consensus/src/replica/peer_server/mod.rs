@@ -385,7 +385,11 @@ impl Raft for PeerService {
         let health_report = self.inner.reporter.health_report.encode();
         let access_index = Some(self.inner.handles.publisher.current().access_index);
         let uptime = self.inner.handles.lease.uptime.periods().into_iter().map(Into::into).collect();
-        let status = pb::LocalStatusResponse { uptime, ..status };
+        let next_write = match request.get_ref().next_write_after {
+            Some(index) => self.inner.reporter.next_write(index).await.map(Into::into),
+            None => None,
+        };
+        let status = pb::LocalStatusResponse { uptime, next_write, ..status };
         Ok(self.respond(pb::LocalStatusResponse { stopping, without_trail, health_report, access_index, ..status }))
     }
 

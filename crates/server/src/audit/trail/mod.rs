@@ -1,6 +1,7 @@
 //! Opens the node's audit trail and exposes it to peers.
 
 pub(crate) mod anchoring;
+mod copy_backoff;
 mod rejoin;
 pub(crate) mod replication;
 

@@ -10,11 +10,13 @@ use std::time::Duration;
 
 use audit::{Hole, NodeTrail, Parcel, Trail};
 use consensus::{Replica, TrailParcel, TrailPeer};
+use key_service::record_term;
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use types::{AccountId, NodeId};
 
+use super::copy_backoff::{CopyBackoff, MissingTerm};
 use super::{WARN_AFTER_FAILURES, rejoin};
 use crate::config::Keys;
 
@@ -149,8 +151,10 @@ struct Source {
     is_silent: Arc<AtomicBool>,
     /// `None` unless the peer is a member and its last turn succeeded.
     supply: Option<Supply>,
-    /// Number of consecutive failed turns.
+    /// Number of consecutive turns that failed or were skipped.
     failures: u64,
+    last_error: String,
+    backoff: Option<CopyBackoff>,
     /// The holes for which the peer has nothing more.
     requested: Vec<Hole>,
     removed_at: Option<Instant>,
@@ -165,6 +169,8 @@ impl Source {
             is_silent: Arc::default(),
             supply: None,
             failures: 0,
+            last_error: String::new(),
+            backoff: None,
             requested: Vec::new(),
             removed_at: None,
         }
@@ -172,11 +178,23 @@ impl Source {
 
     fn record(&mut self, turn: anyhow::Result<Supply>) {
         self.supply = turn.as_ref().ok().copied();
-        self.failures = if turn.is_ok() { 0 } else { self.failures + 1 };
-        if let Err(error) = turn
-            && self.failures == WARN_AFTER_FAILURES
-        {
-            tracing::warn!(peer = %self.peer.id, error = format!("{error:#}"), "cannot copy audit records from a peer");
+        let previous = self.backoff.take();
+        let Err(error) = turn else {
+            self.failures = 0;
+            return;
+        };
+        // Asking a silent peer for its status costs nothing, and its records should be copied as soon as it returns.
+        if !self.is_silent.load(Ordering::Relaxed) {
+            self.backoff = Some(CopyBackoff::after(previous, &error, Instant::now()));
+        }
+        self.last_error = format!("{error:#}");
+        self.count_failure();
+    }
+
+    fn count_failure(&mut self) {
+        self.failures += 1;
+        if self.failures == WARN_AFTER_FAILURES {
+            tracing::warn!(peer = %self.peer.id, error = self.last_error, "cannot copy audit records from a peer");
         }
     }
 }
@@ -192,7 +210,10 @@ struct Copier {
 
 impl Copier {
     async fn turn(self: Arc<Self>, mut source: Source, is_member: bool, left_out: BTreeSet<NodeId>) -> (Source, bool) {
-        if is_member {
+        let is_due = source.backoff.is_none_or(|it| it.has_ended(Instant::now(), self.replica.newest_key_term()));
+        if is_member && !is_due {
+            source.count_failure();
+        } else if is_member {
             let polled = Box::pin(self.poll(&mut source, &left_out)).await;
             source.record(polled);
         }
@@ -346,6 +367,9 @@ impl Copier {
 
     async fn fetch(&self, peer: &TrailPeer, known: &BTreeMap<NodeId, u64>) -> anyhow::Result<Vec<Parcel>> {
         let parcels = self.replica.peer_trail(peer, known, self.trail.accepts_packed()).await?;
+        if let Some(term) = parcels.iter().filter_map(|parcel| record_term(&parcel.sealed)).max() {
+            anyhow::ensure!(term <= self.replica.newest_key_term(), MissingTerm(term));
+        }
         Ok(parcels.into_iter().map(|TrailParcel { node, first, sealed }| Parcel { node, first, sealed }).collect())
     }
 }
