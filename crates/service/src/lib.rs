@@ -51,6 +51,7 @@ mod workers;
 pub use ::cloudwatch::{Prices, TrialKind, presets as alarm_presets};
 pub use admin::backups::{
     BackupDownload, BackupStatus, DescribeBackupsOutput, ListBackupsOutput, RecoverSecretOutput, RewrapBackupOutput,
+    open_destination_offline,
 };
 pub use admin::barrier_terms::{ChangedTerms, KeyringEditor, Terms, TermsHealth, resealed_for};
 pub use admin::certificates::{AuthorityStatus, ExpiringClient, ListCertificatesOutput, NodeCertificate};

@@ -250,6 +250,14 @@ async fn stores_receive_manual_and_scheduled_backups() {
     let listed = cluster.conclave(["backup", "list", "--output", "json"]).run().unwrap().json().unwrap();
     let names = listed["backups"].as_array().unwrap().iter().map(|backup| &backup["name"]);
     assert_eq!(names.collect::<Vec<_>>(), [&created["name"], &output["last"]["name"]]);
+
+    // Commands accept the schedule's options.
+    let list = cluster.conclave(["backup", "list", &destination, "--credentials-secret", "ops/s3"]);
+    assert!(list.args(["--endpoint-url", &endpoint, "--s3-ca", &ca]).run().unwrap().success().unwrap().contains(name));
+
+    let unmounted = cluster.dir().join("unmounted");
+    let refused = cluster.conclave(["backup", "create", "--to"]).args([&unmounted]).run().unwrap();
+    assert!(refused.stderr.contains("mkdir -p") && !unmounted.exists(), "{refused:?}");
 }
 
 #[ignore = "needs `cargo xtask test`"]
@@ -282,4 +290,11 @@ async fn proxied_versioned_bucket_lists_deleted_backups() {
     let check = check.envs([("AWS_CONFIG_FILE", store.aws_config())]).envs([("HTTPS_PROXY", proxy.url())]);
     check.run().unwrap().success().unwrap();
     assert!(proxy.targets().len() > before);
+
+    // A recovery plan lists the bucket with the credentials in the stopped node's state.
+    cluster.kill_9(&[1]).unwrap();
+    let config = cluster.node(1).unwrap().data_dir.with_file_name("conclave.toml");
+    let plan = cluster.conclave(["cluster", "recover", "--output", "json", "--config"]).args([config]);
+    let plan = plan.envs([("HTTPS_PROXY", proxy.url())]).run().unwrap();
+    assert!(plan.stdout.contains("none_newer"), "{plan:?}");
 }

@@ -7,6 +7,7 @@ use testkit::{WAIT_TIMEOUT, until};
 
 use crate::support::health::succeed;
 use crate::support::joined_cluster::{HOST, JoinedCluster};
+use crate::support::pod::ServiceAccount;
 
 /// The standby that takes over. Node 1 is the only voter, and the only node that advertises [`HOST`].
 const SURVIVOR: u64 = 2;
@@ -15,12 +16,22 @@ const SURVIVOR: u64 = 2;
 #[test]
 fn destroyed_site_is_rebuilt() {
     let mut sites = Sites::start(JoinedCluster::init(&[], "").0, String::new());
+    succeed(sites.cluster.conclave(["cluster", "config", "set", "client.trusted_proxies=['10.0.0.9']"]));
+    let account = ServiceAccount::create(&sites.cluster.conclave(["access"]), "before", &sites.cluster.env());
+    let mut pod = account.start_pod("takeover", &sites.cluster.machine(SURVIVOR).client_address());
+    assert_eq!(pod.read("before"), "kept");
+
     let mut machine = sites.cluster.take_machine(1);
     machine.destroy();
     fs::create_dir(machine.dir()).unwrap();
     fs::copy(sites.cluster.keyfile(), machine.dir().join("root.keyfile")).unwrap();
     sites.cluster.put_machine(1, machine);
     sites.take_over_and_return();
+    sites.cluster.assert_readable(SURVIVOR, "before", "kept");
+    assert_eq!(pod.read("before"), "kept");
+    let proxies = sites.cluster.machine(sites.node).data_dir().join("trusted-proxies");
+    let proxies = until("the new node to trust the proxy", WAIT_TIMEOUT, || Ok(fs::read_to_string(&proxies).ok()));
+    assert_eq!(proxies.unwrap(), "10.0.0.9/32");
 }
 
 #[ignore = "needs `cargo xtask test`"]
@@ -31,6 +42,36 @@ fn site_with_old_data_returns_with_shares() {
     let mut sites = Sites::start(cluster, shares.concat());
     sites.cluster.kill(1);
     sites.take_over_and_return();
+}
+
+#[ignore = "needs `cargo xtask test`"]
+#[test]
+fn plan_names_a_newer_backup() {
+    let mut sites = Sites::start(JoinedCluster::init(&[], "").0, String::new());
+    let backups = sites.cluster.machine(1).dir().join("backups");
+    fs::create_dir(&backups).unwrap();
+    sites.run(&format!("conclave backup schedule set --every 1h --to {}", backups.display()));
+    let show = sites.cluster.conclave(["backup", "schedule", "show", "--output", "json"]);
+    until("a backup", WAIT_TIMEOUT, || Ok(show.run()?.json()?["last"].is_object().then_some(()))).unwrap();
+    sites.cluster.assert_readable(SURVIVOR, "last", "kept");
+    sites.cluster.kill(SURVIVOR);
+    sites.cluster.create_secret("missed", "in the backup");
+    let created = succeed(sites.cluster.conclave(["backup", "create", "--to"]).args([&backups]));
+    let newer = Regex::new(r"conclave-[\w-]+\.backup").unwrap().find(&created).unwrap().as_str();
+    sites.cluster.kill(1);
+
+    let config = sites.cluster.machine(SURVIVOR).config();
+    let assert_plan_has = |text: &str| {
+        let plan = succeed(sites.cluster.program(["cluster", "recover", "--config"]).args([&config]));
+        assert!(plan.contains(text) && plan.contains("never rehearse"), "{plan}");
+    };
+    assert_plan_has(&format!("newer backup  {newer}"));
+    fs::remove_file(backups.join(newer)).unwrap();
+    assert_plan_has("backups       none in");
+    // An empty mount point proves nothing.
+    fs::remove_dir_all(&backups).unwrap();
+    fs::create_dir(&backups).unwrap();
+    assert_plan_has("could not check");
 }
 
 struct Sites {
@@ -79,7 +120,7 @@ impl Sites {
         format!("{}\n{}", self.token, self.shares)
     }
 
-    fn take_over_and_return(mut self) {
+    fn take_over_and_return(&mut self) {
         self.node = SURVIVOR;
         self.cluster.kill(SURVIVOR);
         let config = self.cluster.machine(SURVIVOR).config();

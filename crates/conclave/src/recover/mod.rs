@@ -6,6 +6,7 @@
 //! The epoch's lineage ID ends with the plan's code. This is how a repeated command recognizes that it has succeeded.
 
 mod audit_trail;
+mod backups;
 mod next_steps;
 mod report;
 
@@ -25,6 +26,7 @@ use state::{Levels, Lineage, RestoreParams, State};
 use storage::Head;
 use types::NodeId;
 
+use self::backups::BackupCheck;
 use self::next_steps::Layout;
 use crate::install::directories::Owner;
 use crate::restore::first_node::key_chain;
@@ -69,8 +71,10 @@ pub(crate) async fn run(args: RecoverArgs, output: Output) -> anyhow::Result<()>
     let mut state = next_epoch(&stored, &keys, plan.code(), options)?;
     let revoked = args.revoke_credentials.then(|| revoke(&args, &node, &stored, &mut state)).transpose()?;
     let Some(code) = args.apply else {
+        progress.phase("looking for a newer backup");
+        let backups = BackupCheck::run(&stored, &keys.barrier).await;
         drop(progress);
-        report::print_plan(&stored, &plan, plan.code() ^ options, revoked.as_ref(), output)?;
+        report::print_plan(&stored, &plan, &backups, plan.code() ^ options, revoked.as_ref(), output)?;
         return plan.obstacle().map_or(Ok(()), |obstacle| Err(obstacle.into()));
     };
     ensure_unchanged(&plan, code, options)?;

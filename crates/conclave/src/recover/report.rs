@@ -12,12 +12,14 @@ use state::{Level, State};
 use types::Timestamp;
 use types::format::counted;
 
+use super::backups::BackupCheck;
 use super::next_steps::{self, Layout};
 use crate::restore::revocation::Revoked;
 
 pub(super) fn print_plan(
     stored: &StoredNode,
     plan: &RecoveryPlan,
+    backups: &BackupCheck,
     code: u32,
     revoked: Option<&Revoked>,
     output: Output,
@@ -37,6 +39,7 @@ pub(super) fn print_plan(
         "secrets": stored.state.secret_count(),
         "members": plan.members.iter().map(member_json).collect::<Vec<_>>(),
         "best_survivor": !is_undecided && !plan.members.iter().any(is_newer),
+        "backups": backups.json(),
         "damage": stored.loss,
         "may_lose_writes": !plan.has_every_acknowledged_write(),
         "revoked": revoked.map(Revoked::json),
@@ -67,9 +70,15 @@ pub(super) fn print_plan(
             "survivor      no member that responds has a newer log. Start any other survivors to compare them"
         )?;
         write_losses(stored, plan, revoked, out)?;
+        backups.write(out)?;
         writeln!(out, "afterwards    node {node} is the only member; other machines must join it")?;
         writeln!(out, "              all sessions are revoked, and rotations and scheduled deletions are paused")?;
         write_fencing_limit(&stored.state, out)?;
+        writeln!(out, "warning       never rehearse on a real standby or voter: after `cluster resume`, this node")?;
+        writeln!(
+            out,
+            "              shuts down every old node that it reaches. To practice: `conclave restore --drill`"
+        )?;
         writeln!(out, "to recover, run the same command with --apply {code}")
     })
 }
@@ -188,6 +197,6 @@ pub(super) fn print_result(
     })
 }
 
-fn date(at: Timestamp) -> String {
+pub(super) fn date(at: Timestamp) -> String {
     jiff::Timestamp::from_second((at.as_millis() / 1_000).cast_signed()).unwrap_or_default().to_string()
 }

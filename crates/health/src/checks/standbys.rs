@@ -65,8 +65,14 @@ mod tests {
     fn healthy_standby_has_no_finding() {
         let mut facts = with_standby(59);
         node(&mut facts, 4).applied = 1;
-        report(&mut facts, 4).backup_destination = Some(DestinationFault::Missing("latest".to_owned()));
         assert_eq!(evaluate(&facts), []);
+    }
+
+    #[test]
+    fn standby_must_share_the_backup_destination() {
+        let mut facts = with_standby(0);
+        report(&mut facts, 4).backup_destination = Some(DestinationFault::Missing("latest".to_owned()));
+        assert_eq!(found(&facts), ["warning backup-destination 4"]);
     }
 
     #[test]

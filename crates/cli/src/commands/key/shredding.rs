@@ -18,13 +18,7 @@ const NO_BACKUPS: &str = "not configured";
 pub(crate) async fn print(client: &Client, status: &ShredStatus, output: Output) -> anyhow::Result<()> {
     let backups = match scheduled_backups(client).await {
         Ok(None) => NO_BACKUPS.to_owned(),
-        Ok(Some(ListBackupsResponse { backups, unlisted_versions })) => {
-            let listed = describe(&backups, status.destroyed_index);
-            match unlisted_versions {
-                Some(reason) => format!("unknown for old object versions, because {reason}; otherwise, {listed}"),
-                None => listed,
-            }
-        }
+        Ok(Some(listing)) => describe_listing(&listing, status.destroyed_index),
         Err(error) => format!("unknown: {error}"),
     };
     let dates = [status.destroyed_ms, status.deletion_ms].map(|ms| ms.map(date).transpose());
@@ -61,6 +55,18 @@ async fn scheduled_backups(client: &Client) -> Result<Option<ListBackupsResponse
         return Ok(None);
     }
     Ok(Some(client.backups().list_backups(ListBackupsRequest {}).await?))
+}
+
+/// Describes the listed backups, after any that the listing cannot see.
+fn describe_listing(listing: &ListBackupsResponse, destroyed_index: Option<u64>) -> String {
+    let listed = describe(&listing.backups, destroyed_index);
+    match (&listing.unlisted_versions, &listing.unlisted_storage) {
+        (Some(reason), _) => format!("unknown for old object versions, because {reason}; otherwise, {listed}"),
+        (None, Some(reason)) => {
+            format!("unknown for storage that is not shared, because {reason}; otherwise, {listed}")
+        }
+        (None, None) => listed,
+    }
 }
 
 /// Counts the backups that may contain the key: those taken before its destruction, those of other histories, and
@@ -129,6 +135,13 @@ const fn is_shredded(remains: &KeyRemains) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn unshared_storage_makes_the_answer_unknown() {
+        let unlisted_storage = Some("node 4 does not see the latest backup".to_owned());
+        let text = describe_listing(&ListBackupsResponse { unlisted_storage, ..Default::default() }, Some(10));
+        assert!(text.starts_with("unknown") && text.contains("node 4"), "{text}");
+    }
 
     #[test]
     fn renamed_and_unreadable_backups_may_contain_key() {

@@ -4,28 +4,17 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use ::backup_store::{BackupDestination, Bucket, Credentials, DestinationError, S3ClientOptions};
-use consensus::Replica;
-use serde::Deserialize;
-use state::BackupSettings;
+use consensus::{Member, Replica};
+use key_service::Barrier;
+use state::{BackupSettings, State};
 use types::{SecretArn, StagingLabel, limits};
-use zeroize::Zeroizing;
 
 use super::{BackupState, store};
 use crate::pipeline::Pipeline;
 use crate::pipeline::caller::Caller;
-use crate::pipeline::encryption::SecretValue;
+use crate::pipeline::egress::{Destinations, EgressPolicy};
+use crate::pipeline::encryption::{SecretValue, Vault, WrappedDataKey};
 use crate::secrets::usage::{Consumer, read_for};
-
-/// Object store credentials, as stored in a secret. Accepts the field names of AWS's various tools.
-#[derive(Deserialize)]
-struct AccessKey {
-    #[serde(alias = "AccessKeyId", alias = "accessKeyId", alias = "aws_access_key_id")]
-    access_key_id: String,
-    #[serde(alias = "SecretAccessKey", alias = "secretAccessKey", alias = "aws_secret_access_key")]
-    secret_access_key: String,
-    #[serde(default, alias = "SessionToken", alias = "sessionToken", alias = "aws_session_token")]
-    session_token: Option<String>,
-}
 
 /// Opens the destination of a schedule.
 ///
@@ -43,6 +32,36 @@ pub(super) async fn open_destination(
         None => None,
     };
     let reach = pipeline.extension::<BackupState>().reach.get().cloned().ok_or("the node is starting")?;
+    open_bucket(settings, credentials, &reach).await
+}
+
+/// Opens the destination of a schedule from a stopped node's state, for a caller who has unsealed that node. No audit trail
+/// is open, so the use of a bucket's credentials is not recorded. They only sign requests.
+///
+/// # Errors
+/// Returns the reason why the destination cannot be used. The message never includes credentials.
+pub async fn open_destination_offline(
+    settings: &BackupSettings,
+    state: &State,
+    barrier: Arc<Barrier>,
+    members: Vec<Member>,
+) -> Result<BackupDestination, String> {
+    if !BackupDestination::is_bucket(&settings.to) {
+        return Ok(BackupDestination::Directory(settings.to.as_ref().into()));
+    }
+    let read = |arn| {
+        offline_credentials(state, barrier, arn).ok_or("the secret with the credentials has no usable access key")
+    };
+    let credentials = settings.credentials.as_ref().map(read).transpose()?;
+    let reach = EgressPolicy::outside_cluster(Destinations::default(), Vec::new(), Box::new(move || members.clone()));
+    open_bucket(settings, credentials, &reach).await
+}
+
+async fn open_bucket(
+    settings: &BackupSettings,
+    credentials: Option<Credentials>,
+    reach: &EgressPolicy,
+) -> Result<BackupDestination, String> {
     let may_reach = reach.filter(true).await;
     // Proxy settings depend on each node's network, so they are not part of the replicated schedule.
     let store = S3ClientOptions { proxies: net::Proxies::from_env(), ..store(settings) };
@@ -83,37 +102,21 @@ async fn credentials(pipeline: &Pipeline<Replica>, arn: &SecretArn) -> Result<Cr
                     access_key_id and secret_access_key"
             .to_owned());
     };
-    access_key(value.expose_secret()).ok_or_else(|| {
+    Credentials::from_json(value.expose_secret()).ok_or_else(|| {
         "the secret with the credentials does not contain an access key: expected JSON with access_key_id and \
          secret_access_key"
             .to_owned()
     })
 }
 
-fn access_key(json: &[u8]) -> Option<Credentials> {
-    let AccessKey { access_key_id, secret_access_key, session_token } = serde_json::from_slice(json).ok()?;
-    Some(Credentials {
-        access_key_id,
-        secret_access_key: Zeroizing::new(secret_access_key),
-        session_token: session_token.map(Zeroizing::new),
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn accepts_aws_credential_field_names() {
-        for json in [
-            r#"{"access_key_id": "AKIA", "secret_access_key": "s"}"#,
-            r#"{"AccessKeyId": "AKIA", "SecretAccessKey": "s", "Status": "Active"}"#,
-            r#"{"aws_access_key_id": "AKIA", "aws_secret_access_key": "s"}"#,
-        ] {
-            let key = access_key(json.as_bytes()).unwrap();
-            assert_eq!((&*key.access_key_id, &**key.secret_access_key), ("AKIA", "s"));
-            assert!(key.session_token.is_none());
-        }
-        assert!(access_key(b"AKIA").is_none() && access_key(b"{}").is_none());
-    }
+fn offline_credentials(state: &State, barrier: Arc<Barrier>, arn: &SecretArn) -> Option<Credentials> {
+    let secret = state.secret_by_arn(arn).filter(|secret| !secret.is_scheduled_for_deletion())?;
+    let version = &secret.version(secret.version_with_label(&StagingLabel::Current)?)?.version;
+    let sealed = version.value.as_ref()?;
+    let wrap = state.used_wrap(secret, version)?;
+    let arn = state.sealed_under(secret, version);
+    let wrapped = WrappedDataKey { arn, version: &version.id, by: wrap.by, wrapped_key: wrap.wrapped_key };
+    let value = Vault::new(barrier).open(state, &wrapped, sealed.kind, sealed.ciphertexts.value()).ok()?;
+    let (SecretValue::String(value) | SecretValue::Binary(value)) = value;
+    Credentials::from_json(value.expose_secret())
 }

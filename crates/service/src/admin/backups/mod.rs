@@ -37,6 +37,7 @@ use storage::backup::BackupReader;
 use tasks::{FairPool, PoolLimits};
 use types::{ApiError, ErrorCode, Namespace, Principal, Timestamp, limits};
 
+pub use self::destination::open_destination_offline;
 pub use self::recover_secret::RecoverSecretOutput;
 pub(crate) use self::schedule::needs_older_terms;
 use self::schedule::{Times, is_overdue};
@@ -188,6 +189,8 @@ pub struct ListBackupsOutput {
     pub problems: Vec<Problem>,
     /// If set, explains why old object versions in the bucket may hold further backups.
     pub unlisted_versions: Option<&'static str>,
+    /// Why other storage at the same path may hold further backups.
+    pub unlisted_storage: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -239,6 +242,7 @@ responses! {
         "Backups": listed.backups.iter().map(Ok).chain(listed.problems.iter().map(Err))
             .map(|entry| BackupListEntry(entry, &listed.history)).collect::<Vec<_>>(),
         "UnlistedVersions": listed.unlisted_versions,
+        "UnlistedStorage": listed.unlisted_storage.as_deref(),
     }
     BackupListEntry<'_>: |listed| {
         "Name": listed.0.map_or_else(|problem| &problem.file, |found| &found.file).display().to_string(),
@@ -290,7 +294,9 @@ impl Administration for ListBackups {
         let destination = destination::open_destination(&service.pipeline, &schedule.terms).await.map_err(failed)?;
         let listed =
             try_join(destination.list_of(service.replica().cluster()), destination::unlisted_versions(&destination));
-        let listed = tokio::time::timeout(limits::REQUEST_DEADLINE, Box::pin(listed)).await;
+        let listed = tokio::time::timeout(limits::REQUEST_DEADLINE, Box::pin(listed));
+        let unshared = Box::pin(probe::unlisted_storage(service.replica(), &destination));
+        let (listed, unlisted_storage) = tokio::join!(listed, unshared);
         let slow = format!(
             "Listing the backups in {} timed out. Check that the node can reach the destination.",
             schedule.terms.to
@@ -302,6 +308,7 @@ impl Administration for ListBackups {
             history: history(&service.pipeline),
             problems: listing.problems,
             unlisted_versions,
+            unlisted_storage,
         })
     }
 }

@@ -7,8 +7,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ::backup_store::{BackupDestination, BackupInfo, Relation};
-use ::health::DestinationFault;
+use ::health::{DestinationFault, NodeReport};
 use consensus::Replica;
+use futures_util::future::join_all;
 use parking_lot::Mutex;
 use state::{BackupSchedule, CompletedBackup, State};
 use tasks::Ticker;
@@ -34,12 +35,11 @@ impl LastFault {
         *self.0.lock() = fault.map(|fault| (schedule.since, fault));
     }
 
-    /// Returns the fault, unless a new schedule or a newer backup has made it obsolete.
+    /// Returns the fault, unless a new schedule has made it obsolete.
     fn current(&self, state: &State) -> Option<DestinationFault> {
         let (since, fault) = self.0.lock().clone()?;
-        let (schedule, last) = latest_backup(state)?;
-        let is_replaced = matches!(&fault, DestinationFault::Missing(name) if **name != *last.name);
-        (schedule.since == since && !is_replaced).then_some(fault)
+        let (schedule, _) = latest_backup(state)?;
+        (schedule.since == since).then_some(fault)
     }
 }
 
@@ -48,6 +48,23 @@ impl Service {
     pub fn backup_destination_fault(&self) -> Option<DestinationFault> {
         self.pipeline.extension::<BackupState>().fault.current(&self.replica().local_state().state)
     }
+}
+
+/// Returns why a member may have written backups to other storage than the directory that this node lists.
+pub(super) async fn unlisted_storage(replica: &Replica, destination: &BackupDestination) -> Option<String> {
+    let BackupDestination::Directory(_) = destination else { return None };
+    let reasons = replica.members().into_keys().map(|id| async move {
+        let Some(report) = replica.probe_member(id).await.ok().and_then(|it| NodeReport::decode(&it.report)) else {
+            return (id != replica.id()).then(|| format!("node {id} did not confirm that it shares the destination"));
+        };
+        match report.backup_destination? {
+            DestinationFault::Missing(_) => Some(format!("node {id} does not see the latest backup")),
+            DestinationFault::Inaccessible(_) => Some(format!("node {id} cannot list the destination")),
+            DestinationFault::Fork(_) | DestinationFault::Unreadable(_) => None,
+        }
+    });
+    let reasons: Vec<String> = join_all(reasons).await.into_iter().flatten().collect();
+    (!reasons.is_empty()).then(|| reasons.join(", "))
 }
 
 /// Probes the destination periodically once it holds a backup. Returns when the service is dropped.
@@ -60,6 +77,8 @@ pub(super) async fn run(ticker: Ticker<Pipeline<Replica>>) {
             continue;
         };
         let interval = match (BackupDestination::is_bucket(&schedule.terms.to), last_fault.current(&published.state)) {
+            // A newer backup clears the fault only if this node can see it.
+            (_, Some(DestinationFault::Missing(name))) if *name != *last.name => Duration::ZERO,
             (false, _) => DIRECTORY_INTERVAL,
             (true, None) => BUCKET_INTERVAL,
             (true, Some(_)) => FAULTY_BUCKET_INTERVAL,
