@@ -125,6 +125,7 @@ pub fn run(binary: &Binary) -> ExitCode {
         Command::Console { print, fingerprint, connection } => {
             commands::console::run(&connection, print, fingerprint, output)
         }
+        Command::Env { endpoints } => commands::env::run(&endpoints, output),
         Command::Whoami { connection } => commands::login::whoami(&connection, output),
         Command::Manual(args) => commands::manual::run(&args, binary.manual, output),
         Command::Completions { shell } => commands::completions::run(shell),

@@ -19,6 +19,7 @@ mod request;
 mod response;
 mod retry;
 mod sigv4;
+mod stored_key;
 #[cfg(test)]
 mod tests;
 mod upload;

@@ -12,6 +12,7 @@ pub(crate) mod cluster;
 pub(crate) mod completions;
 pub(crate) mod console;
 pub(crate) mod dev;
+pub(crate) mod env;
 pub(crate) mod export;
 pub(crate) mod iam;
 pub(crate) mod import;

@@ -14,6 +14,7 @@
 pub(crate) mod aws;
 pub(crate) mod renewal;
 pub(crate) mod saved_clusters;
+pub(crate) mod sourced_env;
 pub(crate) mod web_identity;
 
 use std::ffi::OsString;
@@ -214,7 +215,7 @@ impl Connection {
     pub(crate) fn from_options(options: ConnectionOptions, environment: Environment<'_>) -> Self {
         let options = options.without_empty();
         let given = Self {
-            endpoints: options.endpoints.or_else(|| environment.text(ENDPOINTS)),
+            endpoints: options.endpoints.or_else(|| sourced_env::endpoints(environment)),
             ca: options.ca.or_else(|| environment.path(CA)),
             cert: options.cert.or_else(|| environment.path(CERTIFICATE)),
             key: options.key.or_else(|| environment.path(KEY)),

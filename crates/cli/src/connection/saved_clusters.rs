@@ -80,10 +80,14 @@ impl fmt::Display for SavedCluster {
 }
 
 impl SavedCluster {
-    /// Returns whether `other` has the same endpoints and caller.
+    /// Returns whether `other` has the same caller and shares an endpoint. The saved ones follow the membership.
     pub(crate) fn is_same(&self, other: &Self) -> bool {
         let caller = |it: &Self| (it.cert.clone(), it.aws_profile.clone(), it.access_key_id.clone());
-        self.endpoints == other.endpoints && caller(self) == caller(other)
+        self.addresses().any(|own| other.addresses().any(|address| address == own)) && caller(self) == caller(other)
+    }
+
+    pub(crate) fn addresses(&self) -> impl Iterator<Item = &str> {
+        self.endpoints.split(',').map(str::trim).filter(|address| !address.is_empty())
     }
 
     /// Returns the caller's access key, if it uses one instead of a certificate.

@@ -188,6 +188,14 @@ pub(crate) enum Command {
         #[command(flatten)]
         connection: Connection,
     },
+    /// Print shell commands that point `conclave` and the AWS tools at other endpoints.
+    ///
+    /// Pass the output to `eval`. Credentials stay as they are. To print secrets as variables, use `conclave export`.
+    Env {
+        /// Comma-separated client addresses. The AWS tools use the first.
+        #[arg(long, value_name = "HOST:PORT,...")]
+        endpoints: String,
+    },
     /// Open the web console, signed in with your current identity.
     ///
     /// The sign-in link works once and expires after 60 seconds.

@@ -7,26 +7,27 @@ use clap::Subcommand;
 use super::keyring::BackupUnsealArgs;
 use super::rescue::RescueArgs;
 use super::schedule::ScheduleCommand;
-use super::store::StoreArgs;
+use super::store::ClusterStoreArgs;
 use crate::connection::Connection;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum BackupCommand {
     /// Create and verify an encrypted backup of the whole cluster.
     Create {
-        /// Local directory, `s3://bucket/prefix`, or `-` for stdout.
+        /// Existing local directory, `s3://bucket/prefix`, or `-` for stdout.
         #[arg(long, value_name = "DIR|s3://...|-")]
         to: String,
         #[command(flatten)]
         rescue: Box<RescueArgs>,
         #[command(flatten)]
-        store: StoreArgs,
+        store: ClusterStoreArgs,
         #[command(flatten)]
         connection: Connection,
     },
     /// Verify a backup's integrity.
     ///
-    /// If unseal credentials are provided, also decrypts and checks every record. Does not need a running cluster.
+    /// If unseal credentials are provided, also decrypts and checks every record. Only --credentials-secret needs a
+    /// running cluster.
     Check {
         /// Backup to verify.
         #[arg(value_name = "FILE|s3://...")]
@@ -34,7 +35,9 @@ pub(crate) enum BackupCommand {
         #[command(flatten)]
         opening: BackupUnsealArgs,
         #[command(flatten)]
-        store: StoreArgs,
+        store: ClusterStoreArgs,
+        #[command(flatten)]
+        connection: Connection,
     },
     /// List the backups at a destination, or the scheduled backups.
     List {
@@ -42,7 +45,7 @@ pub(crate) enum BackupCommand {
         #[arg(value_name = "DIR|s3://...")]
         place: Option<String>,
         #[command(flatten)]
-        store: StoreArgs,
+        store: ClusterStoreArgs,
         #[command(flatten)]
         connection: Connection,
     },

@@ -30,6 +30,7 @@ use state::RecordKind;
 use storage::backup::{BACKUP_TRAILER_BYTES, BackupChecksum, BackupHeader, BackupReader};
 use types::Timestamp;
 use types::format::{counted, size};
+use types::shell::{path_text, quoted};
 
 use self::args::BackupCommand;
 use self::keyring::BackupUnsealArgs;
@@ -48,16 +49,22 @@ pub(crate) fn run(command: BackupCommand, output: Output, read_data_dir: rescue:
     block_on(Box::pin(async move {
         match command {
             BackupCommand::Create { to, rescue, store, connection } => {
+                let store = store.resolve(&connection).await?;
                 // Resolve the destination first, so that an invalid one does not waste the cluster's work.
                 let destination = if to == STDOUT { None } else { Some(resolve_location(&to, &store)?) };
+                if let Some(BackupDestination::Directory(directory)) = &destination {
+                    require_directory(directory)?;
+                }
                 match rescue.data_dir()? {
                     Some(dir) => rescue::create(dir, &rescue, destination, read_data_dir, output).await,
                     None => create(&connect(&connection)?, destination, output).await,
                 }
             }
-            BackupCommand::Check { file, opening, store } => check(&file, opening, &store, output).await,
-            BackupCommand::List { place: Some(of), store, .. } => {
-                let listing = resolve_location(&of, &store)?.list().await?;
+            BackupCommand::Check { file, opening, store, connection } => {
+                check(&file, opening, &store.resolve(&connection).await?, output).await
+            }
+            BackupCommand::List { place: Some(of), store, connection } => {
+                let listing = resolve_location(&of, &store.resolve(&connection).await?)?.list().await?;
                 let problems = listing.problems.iter().map(Row::from);
                 list(listing.backups.iter().map(Row::from).chain(problems).collect(), output)
             }
@@ -69,6 +76,17 @@ pub(crate) fn run(command: BackupCommand, output: Output, read_data_dir: rescue:
             BackupCommand::Schedule(command) => schedule::run(command, output).await,
         }
     }))
+}
+
+/// The directory is never created, because that would hide a missing mount.
+fn require_directory(directory: &Path) -> anyhow::Result<()> {
+    let path = path_text(directory);
+    anyhow::ensure!(
+        directory.try_exists().with_context(|| format!("cannot access {path}"))?,
+        "the directory {path} does not exist. Check that its disk or share is mounted, or create it: mkdir -p {}",
+        quoted(&path)
+    );
+    Ok(())
 }
 
 async fn create(client: &Client, destination: Option<BackupDestination>, output: Output) -> anyhow::Result<()> {

@@ -1,7 +1,6 @@
 //! `conclave backup schedule`: scheduled backups.
 
 use std::io::{self, Write};
-use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Subcommand;
@@ -14,6 +13,7 @@ use serde_json::{Value, json};
 use types::Timestamp;
 use types::format::{counted, size};
 
+use super::store::S3Args;
 use crate::commands::connect;
 use crate::connection::Connection;
 use crate::input;
@@ -48,18 +48,8 @@ pub(crate) enum ScheduleCommand {
         /// Secret that holds the S3 credentials, as JSON with `access_key_id` and `secret_access_key`.
         #[arg(long, value_name = "ID")]
         credentials_secret: Option<String>,
-        /// Endpoint URL of an S3-compatible store.
-        #[arg(long, value_name = "URL")]
-        endpoint_url: Option<String>,
-        /// S3 region.
-        #[arg(long, value_name = "R")]
-        s3_region: Option<String>,
-        /// CA certificates for verifying the S3 endpoint (PEM) [default: each node's system trust store].
-        #[arg(long, value_name = "FILE")]
-        s3_ca: Option<PathBuf>,
-        /// Put the bucket name in the URL path (the default) or in the host name.
-        #[arg(long, value_name = "STYLE", value_parser = ["path", "virtual"])]
-        s3_addressing_style: Option<String>,
+        #[command(flatten)]
+        s3: S3Args,
         #[command(flatten)]
         connection: Connection,
     },
@@ -77,18 +67,8 @@ pub(crate) enum ScheduleCommand {
 
 pub(super) async fn run(command: ScheduleCommand, output: Output) -> anyhow::Result<()> {
     match command {
-        ScheduleCommand::Set {
-            to,
-            full,
-            every,
-            keep,
-            credentials_secret,
-            endpoint_url,
-            s3_region,
-            s3_ca,
-            s3_addressing_style,
-            connection,
-        } => {
+        ScheduleCommand::Set { to, full, every, keep, credentials_secret, s3, connection } => {
+            let S3Args { endpoint_url, s3_region, s3_ca, s3_addressing_style } = s3;
             let schedule = BackupSchedule {
                 place: to,
                 endpoint_url,

@@ -159,6 +159,7 @@ async fn create(args: CreateArgs, replaces: Option<u64>, standby: bool, output: 
             warn_of_external_certificate(&client, old).await;
         }
     }
+    super::saved_members::refresh(&client, &connection).await;
     if let Some((operator, listed)) = operator.zip(listed) {
         sync(&client, &operator, &listed, output).await;
     }
@@ -219,8 +220,9 @@ fn time(time: Option<&prost_types::Timestamp>) -> Option<String> {
     time.and_then(from_wire_time).map(format_timestamp)
 }
 
-/// Updates the members in `env`, if the connection uses an operator directory that tracks them.
+/// Updates the members in the saved cluster or the operator directory that the connection uses.
 pub(super) async fn refresh_env(client: &Client, connection: &Connection, output: Output) {
+    super::saved_members::refresh(client, connection).await;
     if let Some(operator) = tracking_operator(connection)
         && let Some(listed) = fetch(client).await
     {
@@ -244,10 +246,7 @@ async fn sync(client: &Client, operator: &OperatorDir, listed: &ListJoinTokensRe
     }
     match operator.sync_members(listed) {
         Ok(true) if output != Output::Json => {
-            note(&format!(
-                "Updated the endpoints in {}. They apply the next time you source it.",
-                operator.env().display()
-            ));
+            note(&format!("Updated the endpoints in {}.", operator.env().display()));
         }
         Ok(_) => {}
         Err(error) => warn(&format!("cannot record the members in {}: {error:#}", operator.0.display())),

@@ -78,13 +78,14 @@ pub(crate) fn run(command: ClusterCommand, output: Output, binary: &crate::Binar
                 let same_cluster = check_operator_dir(&client, &connection).await;
                 let voters = diagnose_failure(remove_node(id, &client, output).await, &client).await?;
                 let env = remove_from_env_file(id, &connection, same_cluster);
+                saved_members::refresh(&client, &connection).await;
                 output.print(&json!({ "voters": voters, "was_member": was_member }), |out| {
                     if was_member == Some(false) {
                         writeln!(out, "node {id} was not a member; its ID can no longer be used")?;
                     }
                     writeln!(out, "voters: {voters:?}")?;
                     if let Some(env) = env {
-                        writeln!(out, "{} now lists the remaining nodes: source it again", env.display())?;
+                        writeln!(out, "{} now lists the remaining nodes", env.display())?;
                     }
                     if voters.len() == 1 { writeln!(out, "{SINGLE_NODE_WARNING}") } else { Ok(()) }
                 })

@@ -9,6 +9,7 @@ use types::shell::{path_text, quoted};
 use zeroize::Zeroizing;
 
 use super::{Credentials, OperatorDir};
+use crate::connection::sourced_env::{SOURCED_ENDPOINTS, value};
 
 const ACCESS_KEY_ID: &str = "AWS_ACCESS_KEY_ID";
 const SECRET_ACCESS_KEY: &str = "AWS_SECRET_ACCESS_KEY";
@@ -63,6 +64,7 @@ pub(crate) fn write(operator: &OperatorDir, credentials: Option<&Credentials>) -
     if let Some(first) = endpoints.first() {
         export(AWS_ENDPOINT_URL, custom_endpoint_url(&old).unwrap_or(&url(first)));
         export(CONCLAVE_ENDPOINTS, &endpoints.join(","));
+        export(SOURCED_ENDPOINTS, &endpoints.join(","));
     }
     export("CONCLAVE_CA", &ca);
     export("CONCLAVE_CERT", &path_text(&operator.root_certificate()));
@@ -84,9 +86,10 @@ fn with_endpoints(old: &str, endpoints: &[String]) -> Zeroizing<String> {
     let Some(first) = endpoints.first() else { return Zeroizing::new(old.to_owned()) };
     let alternative = format!("# export {AWS_ENDPOINT_URL}=");
     let mut text = Zeroizing::new(String::new());
-    for line in old.lines() {
+    for line in old.lines().filter(|line| value(line, SOURCED_ENDPOINTS).is_none()) {
         if value(line, CONCLAVE_ENDPOINTS).is_some() {
             push_line(&mut text, CONCLAVE_ENDPOINTS, &endpoints.join(","));
+            push_line(&mut text, SOURCED_ENDPOINTS, &endpoints.join(","));
             push_alternatives(&mut text, endpoints);
         } else if value(line, AWS_ENDPOINT_URL).is_some() && custom_endpoint_url(old).is_none() {
             push_line(&mut text, AWS_ENDPOINT_URL, &url(first));
@@ -100,6 +103,7 @@ fn with_endpoints(old: &str, endpoints: &[String]) -> Zeroizing<String> {
             push_line(&mut text, AWS_ENDPOINT_URL, &url(first));
         }
         push_line(&mut text, CONCLAVE_ENDPOINTS, &endpoints.join(","));
+        push_line(&mut text, SOURCED_ENDPOINTS, &endpoints.join(","));
     }
     push_sts_endpoint(&mut text);
     text
@@ -138,12 +142,6 @@ fn url(address: &str) -> String {
 fn custom_endpoint_url(text: &str) -> Option<&str> {
     let nodes = value(text, CONCLAVE_ENDPOINTS)?;
     value(text, AWS_ENDPOINT_URL).filter(|chosen| nodes.split(',').all(|node| url(node) != *chosen))
-}
-
-/// Returns the value of an exported variable. The value must not contain a quote.
-fn value<'a>(text: &'a str, name: &str) -> Option<&'a str> {
-    let line = text.lines().find_map(|line| line.strip_prefix("export ")?.strip_prefix(name)?.strip_prefix('='))?;
-    Some(line.trim().trim_matches(['\'', '"']))
 }
 
 /// Parses the access key that [`key_lines`] wrote at the start of a file.
@@ -231,7 +229,10 @@ mod tests {
         assert!(grown.starts_with(own));
         assert_eq!(value(&grown, CONCLAVE_ENDPOINTS), Some("n2:1,n1:1"));
         assert_eq!(value(&grown, AWS_ENDPOINT_URL), Some("https://n2:1"));
-        assert_eq!(*with_endpoints(&grown, &["n1:1".to_owned()]), old + STS_LINE);
+        assert_eq!(
+            *with_endpoints(&grown, &["n1:1".to_owned()]),
+            format!("{old}export {SOURCED_ENDPOINTS}=n1:1\n{STS_LINE}")
+        );
     }
 
     #[test]

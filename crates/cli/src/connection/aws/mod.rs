@@ -20,9 +20,9 @@ use zeroize::Zeroizing;
 
 use self::process::Mode;
 use self::profile::{DEFAULT_PROFILE, Profile};
-use super::Environment;
 use super::renewal::blocking_provider;
 use super::web_identity::WebIdentity;
+use super::{Environment, sourced_env};
 
 pub(crate) const ACCESS_KEY_ID: &str = "AWS_ACCESS_KEY_ID";
 pub(crate) const SECRET_ACCESS_KEY: &str = "AWS_SECRET_ACCESS_KEY";
@@ -142,23 +142,37 @@ pub(crate) struct S3Settings {
 }
 
 impl S3Settings {
-    /// Reads the settings that `aws s3` would use. If a profile is named explicitly, the environment is ignored.
+    /// Reads the settings that `aws s3` would use, except for the access key and CA from the cluster's `env` file. If a
+    /// profile is named explicitly, the environment is ignored.
     ///
     /// # Errors
     /// Fails on an unreadable file, an unknown profile, an invalid setting, or credentials that cannot be obtained.
     pub(crate) fn read(named: Option<&str>, environment: Environment<'_>) -> Result<Self, String> {
         let sources = Sources::read(named, environment)?;
-        let store = Self {
-            endpoint: sources.endpoint(&STORE_ENDPOINT, "s3")?,
-            region: sources.region()?,
-            ca: sources.ca()?,
-            addressing_style: sources.addressing_style()?,
-            access_key: sources.access_key()?,
+        let store = Self::read_without_key(named, environment)?;
+        let store = if sourced_env::has_set_access_key(environment) {
+            Self { access_key: sources.profile.access_key(Mode::Interactive)?, ..store }
+        } else {
+            // This environment was prepared for the store, which may share a CA with the cluster.
+            Self { access_key: sources.access_key()?, ca: sources.ca()?, ..store }
         };
         if named.is_some() && store.access_key.is_none() {
             return Err(sources.profile.missing_key());
         }
         Ok(store)
+    }
+
+    /// Like [`Self::read`], for a caller that already has the store's access key.
+    pub(crate) fn read_without_key(named: Option<&str>, environment: Environment<'_>) -> Result<Self, String> {
+        let sources = Sources::read(named, environment)?;
+        let is_cluster_ca = environment.path(CA_BUNDLE) == environment.path(super::CA);
+        Ok(Self {
+            endpoint: sources.endpoint(&STORE_ENDPOINT, "s3")?,
+            region: sources.region()?,
+            ca: if is_cluster_ca { sources.profile.text("ca_bundle")?.map(PathBuf::from) } else { sources.ca()? },
+            addressing_style: sources.addressing_style()?,
+            access_key: None,
+        })
     }
 }
 
