@@ -475,7 +475,7 @@ pub struct RotationFacts {
     pub overdue_tenants: u64,
 }
 
-/// A sealed node's own explanation, which it gives only to root.
+/// A sealed node's own explanation. Only root learns the details and the providers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SealFacts {
     /// The `host:port` of the client port.

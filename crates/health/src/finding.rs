@@ -2,6 +2,8 @@
 
 use types::NodeId;
 
+use crate::privilege::{annotate, with_caller};
+
 /// Maximum length of a message, which may quote an error from another system.
 const MESSAGE_CHARS: usize = 800;
 
@@ -123,7 +125,14 @@ impl Finding {
     pub(crate) fn new(check: Check, severity: Severity, message: impl AsRef<str>, action: impl Into<String>) -> Self {
         let printable = |character: char| if character.is_control() { ' ' } else { character };
         let message = message.as_ref().chars().take(MESSAGE_CHARS).map(printable).collect();
-        Self { check: check.name().to_owned(), severity, node: None, message, action: action.into(), command: None }
+        Self {
+            check: check.name().to_owned(),
+            severity,
+            node: None,
+            message,
+            action: annotate(&action.into()),
+            command: None,
+        }
     }
 
     pub(crate) fn problem(check: Check, message: impl AsRef<str>, action: impl Into<String>) -> Self {
@@ -143,7 +152,8 @@ impl Finding {
     }
 
     pub(crate) fn run(self, command: impl Into<String>) -> Self {
-        Self { command: Some(command.into()), ..self }
+        let command = command.into();
+        Self { action: with_caller(&self.action, &command), command: Some(command), ..self }
     }
 
     pub fn is(&self, check: Check) -> bool {

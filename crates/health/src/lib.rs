@@ -10,12 +10,14 @@
 //! 2. Name the check in `finding.rs`, and list its function in `checks/mod.rs`.
 //! 3. Add a row to `deploy/docs/operations/health.md`. A test compares that table with [`Check::ALL`].
 //! 4. If a finding prints a command, add a cluster test that causes the problem, runs the command and sees the finding
-//!    clear. `tests/it/operations/health_fixes/coverage.rs` fails until there is one.
+//!    clear. `tests/it/operations/health_fixes/coverage.rs` fails until there is one. If an operator cannot run the
+//!    command, list it in `privilege.rs`.
 
 mod checks;
 mod facts;
 mod finding;
 mod format;
+mod privilege;
 
 pub use crate::checks::{
     ca_warning_period, client_certificate, client_clock, endpoints, evaluate, explain_seal, has_quorum, production,
@@ -27,3 +29,4 @@ pub use crate::facts::{
     RepairFacts, RotationFacts, Running, SealFacts, SettingsFacts, SinkFacts, StorageFacts, Unsealing,
 };
 pub use crate::finding::{Check, Finding, Severity, sort};
+pub use crate::privilege::required_caller;

@@ -6,6 +6,7 @@ mod grpc;
 mod markdown;
 mod migration;
 mod overrides;
+pub(crate) mod remedies;
 mod shell;
 
 use std::collections::BTreeSet;

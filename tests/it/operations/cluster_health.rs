@@ -12,6 +12,7 @@ use testkit::{Cluster, Program, SmallDisk, Strace, WAIT_TIMEOUT, Webhook, until,
 
 use crate::support::health::{Health, NO_ARGUMENTS, findings, succeed};
 use crate::support::joined_cluster::JoinedCluster;
+use crate::support::operator_login::log_in_as_operator;
 use crate::support::restored_node::Restored;
 use crate::support::server::Running;
 
@@ -68,8 +69,15 @@ async fn stopped_and_sealed_nodes() {
     let all = health(&cluster);
     succeed(all.clone());
 
+    // This login names only node 3, and learns of the others.
+    let home = tempfile::tempdir().unwrap();
+    let operator = log_in_as_operator(&cluster, home.path(), &cluster.node(3).unwrap().client_addr);
+    let as_operator = |arguments: [&str; 2]| succeed(operator.clone().args(arguments));
+    as_operator(["cluster", "status"]);
+
     // A crashed node.
     cluster.kill_9(&[3]).unwrap();
+    as_operator(["cluster", "quotas"]);
     let down = problem(&all, "node-down", Some(3));
     assert!(down["action"].as_str().unwrap().contains("`conclave cluster replace-node 3 --host 127.0.0.1`"), "{down}");
     assert!(down["command"].as_str().unwrap().ends_with(" restart-node 3"), "{down}");
@@ -109,7 +117,11 @@ async fn stopped_and_sealed_nodes() {
     problem(&health_at(&cluster, 2), "fault-tolerance", None);
     let sealed = Health::of(&cluster).expect("sealed", "root.keyfile");
     assert!(sealed.json["node"] == 2 && sealed.json["command"].is_null(), "{}", sealed.json);
+    let summarized = Health(operator.clone()).expect("sealed", "its keyfile is missing");
+    let status = as_operator(["operator", "seal-status"]);
+    assert!(status.contains("node 1 is not sealed") && status.contains("2 is sealed: its keyfile"), "{status}");
     fs::rename(&aside, &keyfile).unwrap();
+    summarized.clears();
     sealed.clears();
     until_healthy(&all);
     restart.wait().unwrap();
@@ -118,15 +130,12 @@ async fn stopped_and_sealed_nodes() {
     succeed(cluster.conclave(["operator", "seal", "--yes"]));
     let is_sealed = |it: &&Value| it["check"] == "sealed" && it["severity"] == "problem" && it["node"].is_u64();
     wait_for("three sealed nodes", &all, |found| (found.iter().filter(is_sealed).count() == 3).then_some(()));
-    let [id, secret] = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"].map(|name| cluster.variable(name).unwrap());
-    let unexplained = Health(signed_with(cluster.conclave(NO_ARGUMENTS), id, secret)).expect("sealed", "is sealed");
-    let as_root = ["CONCLAVE_CERT", "CONCLAVE_KEY"].map(|name| (name, cluster.variable(name).unwrap()));
-    let status = unexplained.printed("sealed", "conclave operator seal-status").program().envs(as_root);
-    assert!(succeed(status).contains("an operator has sealed"));
+    // The reason needs no session, because nobody can log in now.
+    fs::remove_dir_all(home.path().join(".config/conclave/sessions")).unwrap();
+    assert!(as_operator(["operator", "seal-status"]).contains("an operator has sealed"));
     let sealed = Health::of(&cluster).expect("sealed", "an operator has sealed");
     sealed.printed("sealed", "conclave operator unseal").run();
     sealed.clears();
-    unexplained.clears();
     until_healthy(&all);
 }
 

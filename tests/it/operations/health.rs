@@ -59,7 +59,7 @@ async fn metrics_default_to_the_client_port() {
     let cluster = Cluster::start_with(1, &[("CONCLAVE_METRICS_LISTEN", &free)]).unwrap();
     let client_port = cluster.nodes().unwrap().remove(0).client_addr;
     assert_eq!(get(&cluster, &client_port, "/metrics").await, Err(404));
-    assert_eq!(get(&cluster, &client_port, "/healthz").await.unwrap(), "ok\nleader\n");
+    assert_eq!(get(&cluster, &client_port, "/healthz").await.unwrap(), "ok\nleader\nrole: leader\n");
     assert_eq!(get(&cluster, &client_port, "/readyz").await.unwrap(), "ready\n");
     assert_eq!(grpc_health(&cluster, &client_port).await, ServingStatus::Serving);
     assert_eq!(get(&cluster, &free, "/healthz").await, Err(404), "it has metrics and nothing else");

@@ -5,7 +5,7 @@ mod certificates;
 pub(crate) mod cluster_health;
 mod drill;
 mod health;
-mod health_fixes;
+pub(crate) mod health_fixes;
 mod interrupted;
 pub(crate) mod join;
 mod load_balancer;

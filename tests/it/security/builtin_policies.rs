@@ -54,6 +54,8 @@ async fn built_in_policies_prevent_privilege_escalation() {
 
     User::with_policy(&cluster, "reader", "ReadOnlyAccess").assert_denied(&all_trails, "conclave:DescribeEvents");
     User::with_policy(&cluster, "auditor", "ConclaveAuditor").run(&all_trails).success().unwrap();
+
+    crate::docs::remedies::follow_as_operator(&cluster);
 }
 
 async fn resume_leaves_tenants_alone(operator: &User<'_>, account: &serde_json::Value) {
@@ -80,4 +82,17 @@ async fn resume_leaves_tenants_alone(operator: &User<'_>, account: &serde_json::
     json(&tenant, "secret cancel-rotate private");
     root.resume_cluster(1, skipped).await.unwrap();
     assert_eq!(json(&tenant, "secret describe private")["RotationEnabled"], false);
+
+    // Updating a rotator needs more privileges than deleting it, which warns even about a tenant's secrets.
+    let id = field("account_id");
+    let update = ["rotator", "update", "own", "--at-once", "3", "--account", &id];
+    operator.assert_denied(&update, "conclave:CreateRotator");
+    cluster.conclave(update).run().unwrap().success().unwrap();
+    let listed = &json(operator, &format!("rotator list --account {id}"))["rotators"][0];
+    assert!(listed["at_once"] == 3 && listed["kind"]["lambda_url"] == url && listed["secret_count"] == 0, "{listed}");
+    let secret = serde_json::json!({"Name": "second", "SecretString": "v", "ClientRequestToken": "0".repeat(32)});
+    signed.call("CreateSecret", &secret).await.unwrap().success().unwrap();
+    json(&tenant, &format!("secret rotate second --rotator {} --automatically-after-days 30", rotator.trim()));
+    let deleted = operator.run(&["rotator", "delete", "own", "--account", &id]);
+    assert!(deleted.code == Some(0) && deleted.stderr.contains("1 secret will stop rotating"), "{deleted:?}");
 }

@@ -12,6 +12,7 @@ pub(crate) mod load;
 pub(crate) mod manual_cluster;
 pub(crate) mod mfa;
 pub(crate) mod openssl;
+pub(crate) mod operator_login;
 pub(crate) mod pod;
 pub(crate) mod proxy;
 pub(crate) mod python;

@@ -8,21 +8,26 @@ use crate::finding::{Check, Finding, Severity};
 const UNSEAL: &str = "conclave operator unseal";
 
 pub(super) fn unexplained(name: &str, severity: Severity) -> Finding {
-    let action = "As root, find the reason with `conclave operator seal-status`, and unseal it, adding \
+    let action = "Find the reason with `conclave operator seal-status`, and unseal it, adding \
                   --with-passphrase or --with-shares if its provider needs one";
     Finding::new(Check::Sealed, severity, format!("{name} is sealed"), action).run(UNSEAL)
 }
 
 /// Adds the reason to a finding of [`Check::Sealed`] or [`Check::Join`], and selects the command that can unseal the node.
 pub fn explain_seal(finding: &Finding, seal: &SealFacts) -> Finding {
-    let command = if seal.has_unattended && seal.reason == SealFacts::BY_OPERATOR {
+    let knows_providers = seal.has_unattended || seal.has_passphrase || seal.has_shares;
+    let command = if (seal.has_unattended || !knows_providers) && seal.reason == SealFacts::BY_OPERATOR {
         Some(UNSEAL)
     } else if seal.has_passphrase {
         Some("conclave operator unseal --with-passphrase")
     } else {
         seal.has_shares.then_some("conclave operator unseal --with-shares")
     };
-    let action = if command.is_some() { "Unseal it" } else { "Fix the cause on the node, which then unseals itself" };
+    let action = match command {
+        Some(_) => "Unseal it",
+        None if knows_providers => "Fix the cause on the node, which then unseals itself",
+        None => "Its log has the details. Fix the cause on the node, or unseal it as root",
+    };
     let (check, message, options) = match finding.node.filter(|_| finding.is(Check::Join)) {
         // The caller's endpoints do not include a joining node yet.
         Some(id) => (
@@ -33,7 +38,11 @@ pub fn explain_seal(finding: &Finding, seal: &SealFacts) -> Finding {
         None => (Check::Sealed, finding.message.clone(), String::new()),
     };
     let explained = Finding::new(check, finding.severity, format!("{message}: {}", seal.reason), action);
-    Finding { node: finding.node, command: command.map(|command| format!("{command}{options}")), ..explained }
+    let explained = Finding { node: finding.node, ..explained };
+    match command {
+        Some(command) => explained.run(format!("{command}{options}")),
+        None => explained,
+    }
 }
 
 #[cfg(test)]

@@ -28,13 +28,19 @@ use types::limits::REQUEST_DEADLINE;
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Reports that the process is alive. The second line is the role: `leader`, `standby`, or `sealed` for a node that is
-/// waiting to be unsealed.
+/// Reports that the process is alive. Released probes match the second line, which says `standby` for every node but
+/// the leader. The third has the exact role.
 pub(crate) async fn live(State(replica): State<Replica>) -> &'static str {
     match replica.status().role {
-        Role::Leader => "ok\nleader\n",
-        Role::Follower | Role::Candidate | Role::Learner => "ok\nstandby\n",
+        Role::Leader => "ok\nleader\nrole: leader\n",
+        Role::Follower | Role::Candidate => "ok\nstandby\nrole: follower\n",
+        Role::Learner if is_standby(&replica) => "ok\nstandby\nrole: standby\n",
+        Role::Learner => "ok\nstandby\nrole: learner\n",
     }
+}
+
+fn is_standby(replica: &Replica) -> bool {
+    replica.members().contains_key(&replica.id()) && service::is_standby(&replica.local_state().state, replica.id())
 }
 
 /// Reports whether reads can succeed on this node.

@@ -144,14 +144,7 @@ pub(crate) fn options_for<'a>(providers: impl IntoIterator<Item = &'a ProviderNa
 
 /// Explains why no available provider can unseal a keyring, including the command to run if an operator is needed.
 pub(crate) fn explain_unseal_failure(keyring: &Keyring, error: &UnsealError, failures: &[String]) -> String {
-    let has = |kind| keyring.providers().any(|name| name.kind == kind);
-    let waits_for = match (has(ProviderKind::Passphrase), has(ProviderKind::Shamir)) {
-        (true, true) => Some(WAITS_FOR_EITHER),
-        (true, false) => Some(WAITS_FOR_PASSPHRASE),
-        (false, true) => Some(WAITS_FOR_SHARES),
-        (false, false) => None,
-    };
-    let reason = match (error, waits_for) {
+    let reason = match (error, awaited_input(keyring)) {
         (UnsealError::NoProvider { configured, .. }, Some(waits_for)) => {
             let rejected = configured.iter().map(|name| format!("; the {name} {UNKNOWN_PROVIDER}"));
             std::iter::once(waits_for.to_owned()).chain(rejected).collect()
@@ -164,6 +157,17 @@ pub(crate) fn explain_unseal_failure(keyring: &Keyring, error: &UnsealError, fai
         _ => with_causes(error),
     };
     failures.iter().fold(reason, |all, failure| format!("{all}; {failure}"))
+}
+
+/// Says what an operator can enter to unseal the keyring, if anything.
+pub(crate) fn awaited_input(keyring: &Keyring) -> Option<&'static str> {
+    let has = |kind| keyring.providers().any(|name| name.kind == kind);
+    match (has(ProviderKind::Passphrase), has(ProviderKind::Shamir)) {
+        (true, true) => Some(WAITS_FOR_EITHER),
+        (true, false) => Some(WAITS_FOR_PASSPHRASE),
+        (false, true) => Some(WAITS_FOR_SHARES),
+        (false, false) => None,
+    }
 }
 
 /// Unseals the barrier key terms of the node with the given configuration file, without operator input. Also returns

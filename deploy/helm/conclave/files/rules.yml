@@ -14,7 +14,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: The node is sealed. Run conclave operator unseal.
+          summary: The node is sealed. Run conclave operator seal-status to see the cause.
           runbook_url: file:///usr/share/doc/conclave/manual.html#alert-ConclaveSealed
       - alert: ConclaveNoQuorum
         expr: conclave_raft_quorum == 0
@@ -247,5 +247,5 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: Barrier key rotation is overdue. Run conclave operator rotate-barrier.
+          summary: Barrier key rotation is overdue. As root, run conclave operator rotate-barrier.
           runbook_url: file:///usr/share/doc/conclave/manual.html#alert-ConclaveBarrierTermOverdue

@@ -132,7 +132,8 @@ async fn sealed_cluster_serves_nothing_until_unsealed() {
             parts.push(get(&cluster, *id, "/healthz").await.1);
         }
         parts.sort();
-        Ok((parts == ["ok\nleader\n", "ok\nstandby\n", "ok\nstandby\n"]).then_some(()))
+        Ok((parts == ["ok\nleader\nrole: leader\n", "ok\nstandby\nrole: follower\n", "ok\nstandby\nrole: follower\n"])
+            .then_some(()))
     })
     .await
     .unwrap();
@@ -149,7 +150,7 @@ async fn sealed_cluster_serves_nothing_until_unsealed() {
     for (id, pid) in ids.iter().zip(&pids) {
         assert!(is_alive(*pid), "node {id}");
         assert_eq!(fs::read_to_string(format!("/proc/{pid}/comm")).unwrap(), "conclave\n");
-        assert_eq!(get(&cluster, *id, "/healthz").await, (StatusCode::OK, "ok\nsealed\n".to_owned()));
+        assert_eq!(get(&cluster, *id, "/healthz").await, (StatusCode::OK, "ok\nsealed\nrole: sealed\n".to_owned()));
         assert_eq!(get(&cluster, *id, "/readyz").await, (StatusCode::SERVICE_UNAVAILABLE, "sealed\n".to_owned()));
         assert!(get(&cluster, *id, "/metrics").await.1.contains("\nconclave_sealed 1\n"));
         // Request a secret name other than the one being searched for, because requests are held in memory too.
@@ -185,10 +186,10 @@ async fn sealed_cluster_serves_nothing_until_unsealed() {
     assert_eq!(rejected.code(), tonic::Code::PermissionDenied, "{rejected:?}");
     assert_eq!(seal_statuses(&cluster)[&1]["sealed"], true);
 
-    // A client with an unbound certificate learns no more from a sealed node than the health check reveals, and learns
-    // nothing from an unsealed node.
+    // A client with an unbound certificate learns only why a node is sealed, and nothing from an unsealed node.
     let status = nobody.seal_status(SealStatusRequest {}).await.unwrap().into_inner();
-    assert_eq!(status, SealStatusResponse { node: 1, sealed: true, ..SealStatusResponse::default() });
+    let why = "an operator has sealed the node".to_owned();
+    assert_eq!(status, SealStatusResponse { node: 1, sealed: true, why, ..SealStatusResponse::default() });
     // Sealing again reports that each node was already sealed.
     let again = conclave(&cluster, &["operator", "seal"]);
     let nodes = again["nodes"].as_array().unwrap();

@@ -109,6 +109,6 @@ async fn removed_node_receives_no_keys() {
     assert_eq!(seal_statuses(&cluster)[&3]["sealed"], true);
     assert_eq!(transfers_to(&cluster, 3), given);
     let text = get(&cluster, 3, "/healthz").await.1;
-    assert_eq!(text, "ok\nsealed\n");
+    assert_eq!(text, "ok\nsealed\nrole: sealed\n");
     assert_readable(&cluster, 1).await;
 }

@@ -15,6 +15,8 @@ const UNTESTED: &[(&str, &str, &str)] = &[
     ("durability", "conclave cluster recover", "the `quorum` finding leads to the same procedure"),
     ("replication", "conclave cluster digest", "only a bug makes states differ"),
     ("replication", "conclave cluster replace-node {} --host {}", "only a bug makes one node's state differ"),
+    ("resources", "conclave cluster config set keys.retire_barrier_terms=true", "it takes hundreds of key rotations"),
+    ("sealed", "conclave operator seal-status", "the command line replaces this advice with the reason"),
 ];
 
 #[test]
@@ -25,9 +27,7 @@ fn every_printed_command_is_followed_by_a_test() {
     let covered: Vec<[&str; 2]> = followed.chain(UNTESTED.iter().map(|(file, command, _)| [*file, *command])).collect();
 
     let mut missing = Vec::new();
-    for (file, text) in sources(&source_root().join("crates/health/src/checks")) {
-        let lines = text.split("\nmod tests {").next().unwrap().lines().filter(|it| !it.trim_start().starts_with("//"));
-        let code = lines.map(|line| line.trim_start().trim_end_matches('\\')).collect::<String>();
+    for (file, code) in checks() {
         // `mod.rs` builds commands for the other files.
         let own: Vec<&str> = covered.iter().filter(|[of, _]| *of == file || file == "mod").map(|[_, it]| *it).collect();
         missing
@@ -43,6 +43,19 @@ fn every_printed_command_is_followed_by_a_test() {
 fn commands_are_found_in_literals_and_in_advice() {
     let code = r#"f("Try `conclave a {id}` first").run(format!("systemctl b {}", c))"#;
     assert_eq!(commands(code), ["conclave a {}", "systemctl b {}"]);
+}
+
+/// Returns every command that a finding can print, with `{}` for each variable part.
+pub(crate) fn printed_commands() -> Vec<String> {
+    checks().flat_map(|(_, code)| commands(&code)).collect()
+}
+
+/// Returns the stem of each check's file, and its code on one line, without tests and comments.
+fn checks() -> impl Iterator<Item = (String, String)> {
+    sources(&source_root().join("crates/health/src/checks")).into_iter().map(|(file, text)| {
+        let lines = text.split("\nmod tests {").next().unwrap().lines().filter(|it| !it.trim_start().starts_with("//"));
+        (file, lines.map(|line| line.trim_start().trim_end_matches('\\')).collect())
+    })
 }
 
 fn commands(code: &str) -> Vec<String> {

@@ -1,7 +1,7 @@
 //! The commands that `cluster health` prints work as printed. Other tests follow a finding too where they already cause
 //! its problem, and `coverage` checks that no command is left out.
 
-mod coverage;
+pub(crate) mod coverage;
 mod expiry;
 mod membership;
 mod next_start;

@@ -6,6 +6,7 @@ pub(crate) mod args;
 mod display;
 pub(super) mod key_policy;
 mod nodes;
+mod signed_status;
 mod unseal;
 
 use anyhow::Context;
@@ -29,9 +30,7 @@ pub(crate) use self::display::write_shares;
 pub(crate) fn run(command: LiveCommand, output: Output) -> anyhow::Result<()> {
     block_on(Box::pin(async move {
         match command {
-            LiveCommand::SealStatus { exit_code, connection } => {
-                seal_status(&mut Nodes::of(&connection)?, exit_code, output).await
-            }
+            LiveCommand::SealStatus { exit_code, connection } => seal_status(&connection, exit_code, output).await,
             LiveCommand::Seal { yes, connection } => seal(&mut Nodes::of(&connection)?, yes, output).await,
             LiveCommand::Unseal { attended, accept_certificate, connection } => {
                 unseal::unseal(&mut Nodes::accepting(&connection, accept_certificate)?, attended, output).await
@@ -72,9 +71,11 @@ pub(super) async fn node_at(address: &str, connection: &Connection) -> anyhow::R
     })
 }
 
-/// Returns the seal status of the node at `address`. A sealed node responds only to callers with a client certificate,
-/// and gives its reason and the other members only to root.
+/// Returns the seal status of the node at `address`. A sealed node gives details and the other members only to root.
 pub(super) async fn status_at(address: &str, connection: &Connection) -> Option<pb::SealStatusResponse> {
+    if connection.cert.is_none() {
+        return signed_status::query(address, None, connection).await.status.ok();
+    }
     Nodes::only_at(address, connection).ok()?.query_all().await.pop()?.status.ok()
 }
 
@@ -128,8 +129,11 @@ fn new_shares(shares: u8, threshold: u8) -> pb::add_provider::Provider {
     pb::add_provider::Provider::Shares(pb::NewShares { shares: shares.into(), threshold: threshold.into() })
 }
 
-async fn seal_status(nodes: &mut Nodes, exit_code: bool, output: Output) -> anyhow::Result<()> {
-    let replies = nodes.discover().await;
+async fn seal_status(connection: &Connection, exit_code: bool, output: Output) -> anyhow::Result<()> {
+    let replies = match connection.cert {
+        Some(_) => Nodes::of(connection)?.discover().await,
+        None => signed_status::discover(connection).await?,
+    };
     let json = |reply: &NodeSealStatus| {
         let mut json = status_json(&reply.address, reply.status.as_ref());
         if let Some(id) = reply.id {

@@ -23,7 +23,7 @@ use crate::input::{read_certificates, read_key_pair};
 /// election.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(90);
 /// Timeout for a status request.
-const STATUS_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const STATUS_TIMEOUT: Duration = Duration::from_secs(10);
 /// Shown for a listed node that is unreachable and no longer a member.
 pub(super) const DEPARTED: &str = "unreachable, and not a member of the cluster";
 /// Maximum response size.
@@ -263,7 +263,7 @@ impl Node {
 
 /// Marks unreachable nodes that the unsealed nodes do not list as members. Does nothing if any member is also
 /// unreachable, because the unreachable address may be an alias for that member.
-fn mark_departed(replies: &mut [NodeSealStatus]) {
+pub(super) fn mark_departed(replies: &mut [NodeSealStatus]) {
     let open = replies.iter().filter_map(|reply| reply.status.as_ref().ok()).filter(|status| !status.sealed);
     let members: BTreeMap<u64, String> =
         open.flat_map(|status| &status.members).map(|member| (member.id, member.address.clone())).collect();

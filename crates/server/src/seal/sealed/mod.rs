@@ -6,10 +6,12 @@
 //!
 //! A sealed node cannot look up clients in the state. It recognizes root from the certificate list that it saved while
 //! unsealed. Other clients can see how many shares have been submitted, and can submit a passphrase or a share, since
-//! those are self-authenticating. That includes clients whose certificates expired while the cluster was off.
+//! those are self-authenticating. That includes clients whose certificates expired while the cluster was off. A client
+//! without a certificate sees only the node's ID and a summary of the reason.
 
 mod attempts;
 mod log_limit;
+mod reason;
 mod shares;
 
 use std::io;
@@ -45,6 +47,7 @@ use zeroize::Zeroizing;
 
 use self::attempts::{Attempt, Attempts};
 use self::log_limit::LogRateLimiter;
+use self::reason::SealReason;
 use self::shares::ShareCollector;
 use super::providers::{self, AvailableProviders};
 use super::{keyring, known_peers, root_certificates, term_usage};
@@ -140,7 +143,7 @@ pub(crate) async fn wait(
     let (opened, mut unsealed) = mpsc::channel(1);
     let node = Arc::new(SealedNode {
         config: config.clone(),
-        why: Mutex::new(why),
+        why: Mutex::new(SealReason::new(why, config)),
         attempts: Arc::default(),
         shares: Mutex::default(),
         callers: Mutex::default(),
@@ -260,7 +263,7 @@ async fn from_peers(config: &Config, dialer: &PeerDialer) -> Result<Barrier, Str
 struct SealedNode {
     config: Arc<Config>,
     /// Why the node is sealed, as shown in its status.
-    why: Mutex<String>,
+    why: Mutex<SealReason>,
     attempts: Arc<Attempts>,
     /// The verified shares submitted so far.
     shares: Mutex<ShareCollector>,
@@ -274,19 +277,23 @@ struct SealedNode {
 impl SealedNode {
     fn set_reason(&self, why: String) {
         let mut current_reason = self.why.lock();
-        if *current_reason != why {
+        if current_reason.detail != why {
             tracing::warn!(why, "the node is still sealed");
-            *current_reason = why;
+            *current_reason = SealReason::new(why, &self.config);
         }
     }
 
-    /// Returns the full seal status to root, and only the share progress to other clients.
+    /// Returns the part of the status that needs no credential.
+    fn public_status(&self, sealed: bool) -> pb::SealStatusResponse {
+        let why = if sealed { self.why.lock().summary.clone() } else { String::new() };
+        pb::SealStatusResponse { node: self.config.node.id.0, sealed, why, ..pb::SealStatusResponse::default() }
+    }
+
+    /// Returns the full seal status to root. Other clients get the public status and the share progress.
     fn status(&self, client: &ClientIdentity, sealed: bool) -> pb::SealStatusResponse {
         let (given, needed) = self.shares.lock().count();
         let (shares_given, shares_needed) = (u32::try_from(given).unwrap_or(u32::MAX), needed.into());
-        let node = self.config.node.id.0;
-        let of_all =
-            pb::SealStatusResponse { node, sealed, shares_given, shares_needed, ..pb::SealStatusResponse::default() };
+        let of_all = pb::SealStatusResponse { shares_given, shares_needed, ..self.public_status(sealed) };
         if !self.is_root(client) {
             return of_all;
         }
@@ -305,7 +312,7 @@ impl SealedNode {
             barrier_term,
             peer_unseal: self.config.keys.peer_unseal,
             members: self.members(),
-            why: if sealed { self.why.lock().clone() } else { String::new() },
+            why: if sealed { self.why.lock().detail.clone() } else { String::new() },
             ..of_all
         }
     }
@@ -443,7 +450,7 @@ fn sealed<T>() -> Result<T, Status> {
     Err(failed(&ApiError::SEALED))
 }
 
-/// Rejects clients without a trusted certificate. Any other client may query the status and submit a credential, since
+/// Rejects clients without a trusted certificate. Any other client may see the share progress and submit a credential, since
 /// a valid credential is sufficient authorization.
 ///
 /// The URI of an expired certificate gets a prefix, so that it never matches one of root's.
@@ -463,8 +470,10 @@ impl Seal for SealedService {
         &self,
         request: tonic::Request<pb::SealStatusRequest>,
     ) -> Result<Response<pb::SealStatusResponse>, Status> {
-        let client = require_client_identity(&request)?;
-        Ok(Response::new(self.0.status(&client, true)))
+        Ok(Response::new(match require_client_identity(&request) {
+            Ok(client) => self.0.status(&client, true),
+            Err(_) => self.0.public_status(true),
+        }))
     }
 
     async fn unseal(
@@ -543,7 +552,7 @@ fn app(node: &Arc<SealedNode>, stopping: &CancellationToken, spawner: &Spawner) 
     let seal = SealServer::new(SealedService(node.clone())).max_decoding_message_size(limits::REQUEST_BODY_BYTES);
     let seal = tonic::service::Routes::new(seal).into_axum_router();
     let handler = |probe| match probe {
-        Probe::Liveness => any(|| async { "ok\nsealed\n" }),
+        Probe::Liveness => any(|| async { "ok\nsealed\nrole: sealed\n" }),
         Probe::Readiness => any(|| async { (StatusCode::SERVICE_UNAVAILABLE, "sealed\n") }),
         Probe::Metrics => get(|| async { crate::metrics::text(true) }),
     };
@@ -588,7 +597,7 @@ mod tests {
             let (sender, opened) = mpsc::channel(1);
             let node = SealedNode {
                 config,
-                why: Mutex::new("no unseal attempt yet".to_owned()),
+                why: Mutex::new(SealReason { detail: "no unseal attempt yet".to_owned(), summary: String::new() }),
                 attempts: Arc::default(),
                 shares: Mutex::default(),
                 callers: Mutex::default(),
@@ -713,7 +722,12 @@ mod tests {
             (1, 1, "no unseal attempt yet")
         );
         assert_eq!(reported.members, [pb::ClientPort { id: 2, address: "n2:7400".to_owned() }]);
-        let expected = pb::SealStatusResponse { node: 1, sealed: true, ..pb::SealStatusResponse::default() };
+        world.frontend.0.set_reason("cannot read /etc/private".to_owned());
+        let why = status(&nobody()).await.why;
+        assert!(why.starts_with("waiting for a passphrase") && !why.contains('/'), "{why}");
+        let expected = pb::SealStatusResponse { node: 1, sealed: true, why, ..pb::SealStatusResponse::default() };
+        let anonymous = world.frontend.seal_status(tonic::Request::new(pb::SealStatusRequest {})).await;
+        assert_eq!(anonymous.unwrap().into_inner(), expected);
         assert_eq!(status(&nobody()).await, expected);
         let other_cluster = ClientIdentity::root(ClusterId([9; 16]), "123456789012".parse().unwrap());
         assert_eq!(status(&other_cluster).await, expected);
