@@ -42,7 +42,9 @@ pub fn message(text: &str) -> String {
     let mut redacted = String::with_capacity(text.len());
     for piece in text.split_inclusive(|c| !is_in_word(c)) {
         let word = piece.trim_end_matches(|c| !is_base64(c));
-        let is_key_path = quotes_path && (is_key(word) || word.rsplit('/').next().is_some_and(is_key));
+        let is_labelled = || redacted.trim_end_matches(['=', ':', '"']).ends_with("_fingerprint");
+        let is_key_path =
+            quotes_path && !is_labelled() && (is_key(word) || word.rsplit('/').next().is_some_and(is_key));
         redacted.push_str(if is_key_path || is_token(word) { PLACEHOLDER } else { word });
         redacted.push_str(&piece[word.len()..]);
     }
@@ -137,6 +139,14 @@ mod tests {
     const JWT: &str = "eyJhbGciOiJIUzI1NiJ9.eyJzdWIiOiJjaSJ9.c2ln";
     /// From AWS's documentation.
     const ACCESS_KEY: &str = "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY";
+
+    #[test]
+    fn fingerprint_after_a_missing_file_is_kept() {
+        let digits = "0f".repeat(32);
+        let event = format!("why=\"cannot read /mnt/key: No such file (os error 2)\" certificate_fingerprint={digits}");
+        assert_eq!(message(&event), event);
+        assert!(!message(&format!("cannot read {digits}: No such file (os error 2)")).contains(&digits));
+    }
 
     #[test]
     fn credentials_are_removed_however_they_are_quoted() {
