@@ -56,8 +56,8 @@ pub fn foreign_owner_advice(path: &Path) -> Option<String> {
 fn directory_advice(dir: &Path, owner: u32, own: u32) -> String {
     let (shown, owner, own) = (dir.display(), user(owner), user(own));
     format!(
-        "directory {shown} belongs to user {owner} and is not accessible to {own}: put the files where {own} can \
-         read them or, if the directory is dedicated to the node, run `chown {own}: {}` as root",
+        "directory {shown} belongs to user {owner} and is not accessible to {own}: put the files where {own} \
+         can read them. Only if it is a node's own directory and the node runs as {own}, run `chown {own}: {}` as root",
         quoted(&path_text(dir))
     )
 }

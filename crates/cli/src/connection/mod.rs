@@ -382,7 +382,10 @@ impl Connection {
         let missing: Vec<String> = missing.map(|(_, variable, option)| format!("{variable} ({option})")).collect();
         let verb = if missing.len() == 1 { "is" } else { "are" };
         let advice = match self.endpoints {
-            Some(_) => "Source the cluster's `env` file, which has all the settings: `. DIR/env`",
+            Some(_) => {
+                "Source the cluster's `env` file, which has all the settings: `. DIR/env`. For a saved login, add \
+                 --cluster NAME"
+            }
             None => {
                 "Select a cluster: source the file written by `conclave dev` or `conclave operator init` with `. \
                  DIR/env`, or save one with `conclave login --cluster NAME`"

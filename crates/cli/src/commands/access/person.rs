@@ -49,7 +49,7 @@ pub(super) async fn add(args: &PersonArgs, output: Output) -> anyhow::Result<()>
         writeln!(out)?;
         writeln!(out, "One-time password: {}", password.as_str())?;
         writeln!(out)?;
-        writeln!(out, "Send it to {name} with this command. On another machine, --ca must name a copy of that file.")?;
+        writeln!(out, "Send it to {name} with this command and a copy of the CA file. Change --ca to that copy.")?;
         writeln!(out)?;
         writeln!(out, "  {login}")
     })

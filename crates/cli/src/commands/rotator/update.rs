@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use clap::Args;
+use clap::{Args, value_parser};
 use client::{Client, RotatorDescription, RotatorKind};
 use types::ErrorCode;
 use types::report::Usage;
@@ -39,10 +39,10 @@ pub(crate) struct RotatorChanges {
     #[arg(long, value_name = "MODE")]
     tls_mode: Option<String>,
     /// Timeout for each rotation step, in seconds.
-    #[arg(long, value_name = "SECONDS")]
+    #[arg(long, value_name = "SECONDS", value_parser = value_parser!(u64).range(1..))]
     timeout: Option<u64>,
     /// Maximum number of concurrent rotation steps.
-    #[arg(long, value_name = "N")]
+    #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..))]
     at_once: Option<u32>,
 }
 
