@@ -56,6 +56,11 @@ fn group_forbids_swap(membership: &str, mount: &Path) -> bool {
     !own.starts_with("..") && Path::new(own).ancestors().any(forbids)
 }
 
+/// Returns whether the machine has a TPM 2.0.
+pub fn has_tpm() -> bool {
+    fs::read_dir("/sys/class/tpmrm").is_ok_and(|mut devices| devices.next().is_some())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -100,6 +100,10 @@ pub mod hardening {
     pub fn is_swap_forbidden() -> bool {
         false
     }
+
+    pub const fn has_tpm() -> bool {
+        false
+    }
 }
 
 pub mod memory {

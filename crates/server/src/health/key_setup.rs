@@ -12,7 +12,6 @@ use crate::config::Keys;
 pub const PROTECTED_KEYFILE: &str = "conclave.keyfile";
 /// Where systemd keeps its host key for credentials.
 const HOST_KEY_DIR: &str = "/var/lib/systemd";
-const TPM_DEVICES: &str = "/sys/class/tpmrm";
 
 /// Returns whether `path` exists on the file system that holds `data_dir`, or that will once it has been created.
 pub fn is_on_data_disk(path: &Path, data_dir: &Path) -> bool {
@@ -22,8 +21,7 @@ pub fn is_on_data_disk(path: &Path, data_dir: &Path) -> bool {
 
 /// Returns whether the data disk holds everything that is needed to decrypt a systemd credential.
 pub fn is_host_key_on_data_disk(data_dir: &Path) -> bool {
-    let has_tpm = Path::new(TPM_DEVICES).read_dir().is_ok_and(|mut devices| devices.next().is_some());
-    !has_tpm && is_on_data_disk(Path::new(HOST_KEY_DIR), data_dir)
+    !platform::hardening::has_tpm() && is_on_data_disk(Path::new(HOST_KEY_DIR), data_dir)
 }
 
 pub(crate) fn inspect(keys: &Keys, data_dir: &Path) -> KeySetup {
