@@ -53,6 +53,7 @@ async fn free_text_sid_requires_level_5() {
     let created = world.write::<CreateKey>(new_key()).await.map(drop);
     for result in set_policies(&world, &key, FREE_TEXT).await.into_iter().chain([created]) {
         let error = result.unwrap_err();
-        assert!(error.message.contains("needs cluster version 5"), "{error}");
+        // A replicated rejection keeps the wording of its level.
+        assert!(["needs level 5", "needs cluster version 5"].iter().any(|it| error.message.contains(it)), "{error}");
     }
 }
