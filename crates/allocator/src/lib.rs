@@ -20,6 +20,12 @@ pub fn release_free_memory() {
     unsafe { ffi::mi_collect(true) }
 }
 
+/// Gives up the calling thread's empty pages, so that [`release_free_memory`] covers them on any thread.
+pub fn collect_thread_heap() {
+    // SAFETY: As in `release_free_memory`.
+    unsafe { ffi::mi_collect(false) }
+}
+
 /// Every block that mimalloc returns is aligned to at least a word.
 const fn is_word_aligned(layout: Layout) -> bool {
     layout.align() <= align_of::<usize>()

@@ -5,12 +5,17 @@ use proto::prost::bytes::BufMut;
 use proto::prost::encoding::{WireType, encode_varint, encoded_len_varint};
 use proto::to_wire_time;
 use proto::tonic::Status;
-use proto::tonic::codec::{EncodeBuf, Encoder};
+use proto::tonic::codec::{BufferSettings, EncodeBuf, Encoder};
 use service::ServiceResponse;
 use types::{ApiError, ErrorCode};
 
 /// Name of the response field that holds the log index of the state that the response reflects.
 const APPLIED_INDEX: &str = "AppliedIndex";
+
+/// The initial size of a stream's buffer, which an idle watch keeps. Each message reserves what it needs.
+const BUFFER_BYTES: usize = 1 << 10;
+/// A stream sends its buffer once it holds this much. This is tonic's default.
+const YIELD_BYTES: usize = 32 << 10;
 
 /// A response that has been measured and is ready to encode.
 pub(crate) struct PreparedResponse {
@@ -68,6 +73,10 @@ impl Encoder for ResponseEncoder {
         out.reserve(response.length());
         response.write(out);
         Ok(())
+    }
+
+    fn buffer_settings(&self) -> BufferSettings {
+        BufferSettings::new(BUFFER_BYTES, YIELD_BYTES)
     }
 }
 

@@ -7,6 +7,7 @@ const INTERVAL: Duration = Duration::from_secs(5);
 
 /// Releases free memory now and then periodically. Run this on the thread that applies commands, which owns most of it.
 pub(crate) async fn release_periodically() {
+    tasks::thread_heap::set_collector(allocator::collect_thread_heap);
     loop {
         crate::hardening::recheck_swap();
         allocator::release_free_memory();

@@ -9,6 +9,7 @@ mod fair_pool;
 #[cfg(feature = "simulation")]
 pub mod simulation;
 mod supervisor;
+pub mod thread_heap;
 
 use std::any::Any;
 use std::pin::Pin;
@@ -64,7 +65,11 @@ fn blocking_boxed(work: Box<dyn FnOnce() -> AnyResult + Send>) -> JoinHandle<Any
     if let Some(host) = simulation::Host::current() {
         return host.blocking(Box::new(work));
     }
-    tokio::task::spawn_blocking(work)
+    tokio::task::spawn_blocking(move || {
+        let result = work();
+        thread_heap::collect_if_due();
+        result
+    })
 }
 
 /// Blocking work panicked or was cancelled.

@@ -40,6 +40,7 @@ impl TrailCore {
             if !*is_closing {
                 drop(is_closing);
                 self.maintain(&mut scrub);
+                tasks::thread_heap::collect_if_due();
                 is_closing = self.is_closing.lock();
             }
         }

@@ -23,7 +23,14 @@ impl Runtimes {
     /// Builds runtimes with `threads` threads in total, including the calling thread, but at most one per core.
     pub(crate) fn new(threads: usize) -> io::Result<Self> {
         let threads = std::thread::available_parallelism().map_or(threads, |cores| threads.min(cores.get()));
-        let pool = || Builder::new_multi_thread().worker_threads(threads - 1).thread_name("pool").enable_all().build();
+        let pool = || {
+            Builder::new_multi_thread()
+                .worker_threads(threads - 1)
+                .thread_name("pool")
+                .on_thread_park(tasks::thread_heap::collect_if_due)
+                .enable_all()
+                .build()
+        };
         Ok(Self {
             main: Builder::new_current_thread().enable_all().build()?,
             pool: (threads > 1).then(pool).transpose()?,

@@ -51,6 +51,7 @@ impl Writer {
             if result.is_ok() {
                 self.drop_purged();
             }
+            tasks::thread_heap::collect_if_due();
         }
         let committed = self.shared.committed();
         if self.shared.failed().is_none() && committed != self.written.committed {
