@@ -11,6 +11,9 @@ use super::driver::Run;
 use super::systems::Api;
 use crate::output::print_line;
 
+/// The share of the CPUs that other processes may use. They slow down the contestants unequally.
+const MAX_OTHERS_PERCENT: f64 = 8.0;
+
 /// A measured quantity. The variants are in display order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Metric {
@@ -213,9 +216,16 @@ impl Report {
         let conditions = [
             sync.map(|latency| format!("An append with fdatasync took {latency:.2} ms (median).")),
             others.map(|share| format!("Idle clusters and other processes used {share:.0}% of the CPUs (median).")),
+            self.is_disturbed().then(|| {
+                format!("**This run is unfit for publication**, because that is more than {MAX_OTHERS_PERCENT}%.")
+            }),
             others.filter(|_| self.errors.is_empty()).map(|_| "No request failed.".to_owned()),
         ];
         conditions.into_iter().flatten().collect()
+    }
+
+    fn is_disturbed(&self) -> bool {
+        median(self.others.iter().copied()).is_some_and(|fraction| fraction * 100.0 > MAX_OTHERS_PERCENT)
     }
 
     fn json(&self) -> Value {
@@ -242,6 +252,7 @@ impl Report {
             "errors": self.errors,
             "fdatasync_ms": self.sync_latencies_ms,
             "other_processes_cpu_fraction": self.others,
+            "unfit_for_publication": self.is_disturbed(),
         })
     }
 }
@@ -287,6 +298,14 @@ mod tests {
         assert_eq!(median([3.0].into_iter()), Some(3.0));
         assert_eq!(median([9.0, 1.0, 4.0].into_iter()), Some(4.0));
         assert_eq!(median([9.0, 1.0, 4.0, 5.0].into_iter()), Some(4.5));
+    }
+
+    #[test]
+    fn busy_machine_is_unfit_for_publication() {
+        for (others, is_unfit) in [([0.13, 0.09, 0.02], true), ([0.13, 0.07, 0.02], false)] {
+            let report = Report { others: others.into(), ..Report::new(Vec::new(), Vec::new()) };
+            assert_eq!(report.markdown().contains("unfit for publication"), is_unfit);
+        }
     }
 
     #[test]
