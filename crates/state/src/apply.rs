@@ -179,7 +179,7 @@ impl State {
             last_accessed: None,
             rotation: None,
             versions: Versions::default(),
-            labels: Vec::new(),
+            labels: Labels::default(),
             next_part: 0,
             changed_at: index,
             value_changed_at: index,
@@ -191,6 +191,7 @@ impl State {
             let author = self.author(principal, secret.namespace.account);
             secret.versions.push(VersionEntry::unread(part, token.clone(), self.time, value, author));
         }
+        secret.share_strings();
         let secret = Arc::new(secret);
         self.insert_secret(secret.clone());
         self.replicate_new(&secret, &command.add_replicas);

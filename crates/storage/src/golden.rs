@@ -431,7 +431,8 @@ fn secret() -> SecretRecord {
             (StagingLabel::Current, version_id('f')),
             (StagingLabel::Previous, version_id('e')),
             (StagingLabel::parse("blue").unwrap(), version_id('e')),
-        ],
+        ]
+        .into(),
         next_part: 3,
         changed_at: 0,
         value_changed_at: 0,
@@ -444,7 +445,12 @@ fn secret() -> SecretRecord {
 /// Returns a secret with all optional fields unset.
 fn bare_secret() -> SecretRecord {
     let full = secret();
-    let secret = Secret { details: Arc::default(), last_accessed: None, labels: Vec::new(), ..(*full.secret).clone() };
+    let secret = Secret {
+        details: Arc::default(),
+        last_accessed: None,
+        labels: state::Labels::default(),
+        ..(*full.secret).clone()
+    };
     SecretRecord { secret: Arc::new(secret), versions: Vec::new() }
 }
 

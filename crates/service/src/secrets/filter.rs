@@ -323,7 +323,7 @@ mod tests {
             last_accessed: None,
             rotation: None,
             versions: state::Versions::default(),
-            labels: Vec::new(),
+            labels: state::Labels::default(),
             next_part: 0,
             changed_at: 0,
             value_changed_at: 0,

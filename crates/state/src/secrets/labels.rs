@@ -4,10 +4,59 @@
 //! rules match recorded AWS behaviour. [`attach`] handles writing a value, and [`move_current`] handles moving only
 //! AWSCURRENT.
 
+use std::ops::{Deref, DerefMut};
+use std::slice;
+
 use types::{StagingLabel, VersionId};
 
 /// Each label with the version that has it, sorted by label.
-pub(crate) type Labels = Vec<(StagingLabel, VersionId)>;
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Labels(Storage);
+
+type Label = (StagingLabel, VersionId);
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Storage {
+    /// Saves an allocation for a secret whose value has never changed.
+    One(Label),
+    /// Never has exactly one entry.
+    List(Box<[Label]>),
+}
+
+impl Default for Labels {
+    fn default() -> Self {
+        Vec::new().into()
+    }
+}
+
+impl From<Vec<Label>> for Labels {
+    fn from(labels: Vec<Label>) -> Self {
+        Self(match <[Label; 1]>::try_from(labels) {
+            Ok([label]) => Storage::One(label),
+            Err(labels) => Storage::List(labels.into()),
+        })
+    }
+}
+
+impl Deref for Labels {
+    type Target = [Label];
+
+    fn deref(&self) -> &[Label] {
+        match &self.0 {
+            Storage::One(label) => slice::from_ref(label),
+            Storage::List(labels) => labels,
+        }
+    }
+}
+
+impl DerefMut for Labels {
+    fn deref_mut(&mut self) -> &mut [Label] {
+        match &mut self.0 {
+            Storage::One(label) => slice::from_mut(label),
+            Storage::List(labels) => labels,
+        }
+    }
+}
 
 /// Returns the version that has `label`.
 pub(crate) fn holder<'a>(labels: &'a Labels, label: &StagingLabel) -> Option<&'a VersionId> {
@@ -38,10 +87,10 @@ pub(crate) fn move_current(labels: &mut Labels, to: &VersionId) {
     if from.as_ref() == Some(to) {
         return;
     }
-    detach(labels, &StagingLabel::Previous);
     set_label(labels, StagingLabel::Current, to);
-    if let Some(from) = from {
-        set_label(labels, StagingLabel::Previous, &from);
+    match from {
+        Some(from) => set_label(labels, StagingLabel::Previous, &from),
+        None => detach(labels, &StagingLabel::Previous),
     }
 }
 
@@ -49,18 +98,14 @@ pub(crate) fn move_current(labels: &mut Labels, to: &VersionId) {
 pub(crate) fn set_label(labels: &mut Labels, label: StagingLabel, to: &VersionId) {
     match position(labels, &label) {
         Ok(at) => labels[at].1 = to.clone(),
-        Err(at) => {
-            // Most secrets only ever have one or two labels, and a `Vec` would otherwise allocate four.
-            labels.reserve_exact(1);
-            labels.insert(at, (label, to.clone()));
-        }
+        Err(at) => *labels = [&labels[..at], &[(label, to.clone())], &labels[at..]].concat().into(),
     }
 }
 
 /// Removes `label` from whichever version has it.
 pub(crate) fn detach(labels: &mut Labels, label: &StagingLabel) {
     if let Ok(at) = position(labels, label) {
-        labels.remove(at);
+        *labels = [&labels[..at], &labels[at + 1..]].concat().into();
     }
 }
 
@@ -109,12 +154,12 @@ mod tests {
 
         #[track_caller]
         fn shows(&mut self, expected: &[(u32, &str)]) -> &mut Self {
-            let mut wanted: Labels = Vec::new();
+            let mut wanted = Vec::new();
             for (number, labels) in expected {
                 wanted.extend(stages(labels).into_iter().map(|label| (label, version(*number))));
             }
             wanted.sort();
-            assert_eq!(self.0, wanted);
+            assert_eq!(*self.0, wanted);
             self
         }
     }

@@ -13,7 +13,7 @@ use types::{KeyId, Namespace, SecretArn, SecretName, StagingLabel, Tag, Timestam
 use crate::kms::RegionWraps;
 use crate::rotation::config::Rotation;
 use crate::secrets::ciphertexts::Ciphertexts;
-use crate::secrets::labels;
+use crate::secrets::labels::{self, Labels};
 use crate::secrets::versions::Versions;
 
 /// A secret's internal ID, allocated in creation order. It identifies records on disk, where names must not appear.
@@ -81,7 +81,7 @@ pub struct Secret {
     /// In creation order.
     pub versions: Versions,
     /// Maps each label to its one version. Sorted by label.
-    pub labels: Vec<(StagingLabel, VersionId)>,
+    pub labels: Labels,
     /// The part number of the next version's record.
     pub next_part: u64,
     /// Log index of the last change of any kind, excluding reads. 0 if it predates the change history.
@@ -166,8 +166,9 @@ impl Secret {
         self.deletion.is_some()
     }
 
-    /// Makes the labels and the creation token share one allocation for each version ID.
-    pub fn share_version_ids(&mut self) {
+    /// Makes the labels and the creation token share one allocation for each version ID, and the name that of the ARN.
+    pub fn share_strings(&mut self) {
+        self.name.share_with(&self.arn);
         for at in 0..self.labels.len() {
             if let Some(first) = self.shared_version_id(&self.labels[at].1) {
                 self.labels[at].1 = first;

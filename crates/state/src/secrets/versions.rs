@@ -4,9 +4,9 @@
 //! later decrement the reference count of every version. Those counts are not in the CPU cache, and the misses would
 //! dominate the cost of a put.
 
-use std::mem;
 use std::ops::Index;
 use std::sync::Arc;
+use std::{mem, slice};
 
 use types::VersionId;
 
@@ -16,8 +16,18 @@ use crate::secrets::secret::VersionEntry;
 const BLOCK: usize = 8;
 
 /// A secret's versions in creation order.
+#[derive(Clone)]
+pub struct Versions(Storage);
+
+#[derive(Clone)]
+enum Storage {
+    /// Saves an allocation for a secret whose value has never changed.
+    One(VersionEntry),
+    List(List),
+}
+
 #[derive(Clone, Default)]
-pub struct Versions {
+struct List {
     /// All but the newest versions, shared between copies. A block is never empty. Most secrets have no blocks.
     blocks: Option<Arc<Vec<Arc<[VersionEntry]>>>>,
     /// Always has fewer than [`BLOCK`] entries, and no spare capacity.
@@ -30,12 +40,12 @@ impl Versions {
     }
 
     pub fn is_empty(&self) -> bool {
-        self.blocks().is_empty() && self.newest.is_empty()
+        self.blocks().is_empty() && self.newest().is_empty()
     }
 
     /// Iterates from oldest to newest.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = &VersionEntry> + Clone {
-        self.blocks().iter().flat_map(|block| block.iter()).chain(&self.newest)
+        self.blocks().iter().flat_map(|block| block.iter()).chain(self.newest())
     }
 
     /// Returns the newest version.
@@ -67,6 +77,61 @@ impl Versions {
     }
 
     pub(crate) fn push(&mut self, entry: VersionEntry) {
+        if self.is_empty() {
+            self.0 = Storage::One(entry);
+            return;
+        }
+        match &mut self.0 {
+            Storage::One(first) => self.0 = Storage::List(List { blocks: None, newest: [first.clone(), entry].into() }),
+            Storage::List(list) => list.push(entry),
+        }
+    }
+
+    /// Replaces the version that has the same part number.
+    pub(crate) fn replace(&mut self, entry: VersionEntry) {
+        match &mut self.0 {
+            Storage::One(only) if only.version.part == entry.version.part => *only = entry,
+            Storage::One(_) => {}
+            Storage::List(list) => list.replace(entry),
+        }
+    }
+
+    /// Retains the versions that match `keep`. Unaffected blocks stay shared.
+    pub(crate) fn retain(&mut self, mut keep: impl FnMut(&VersionEntry) -> bool) {
+        match &mut self.0 {
+            Storage::One(only) if keep(only) => {}
+            Storage::One(_) => *self = Self::default(),
+            Storage::List(list) => list.retain(keep),
+        }
+    }
+
+    fn blocks(&self) -> &[Arc<[VersionEntry]>] {
+        match &self.0 {
+            Storage::List(List { blocks: Some(blocks), .. }) => blocks,
+            _ => &[],
+        }
+    }
+
+    fn newest(&self) -> &[VersionEntry] {
+        match &self.0 {
+            Storage::One(only) => slice::from_ref(only),
+            Storage::List(list) => &list.newest,
+        }
+    }
+
+    fn parts(&self) -> impl Iterator<Item = &[VersionEntry]> {
+        self.blocks().iter().map(|block| &**block).chain([self.newest()])
+    }
+}
+
+impl Default for Versions {
+    fn default() -> Self {
+        Self(Storage::List(List::default()))
+    }
+}
+
+impl List {
+    fn push(&mut self, entry: VersionEntry) {
         let mut newest = mem::take(&mut self.newest).into_vec();
         newest.reserve_exact(1);
         newest.push(entry);
@@ -77,8 +142,7 @@ impl Versions {
         }
     }
 
-    /// Replaces the version that has the same part number.
-    pub(crate) fn replace(&mut self, entry: VersionEntry) {
+    fn replace(&mut self, entry: VersionEntry) {
         let part = entry.version.part;
         let is_it = |entry: &VersionEntry| entry.version.part == part;
         if let Some(slot) = self.newest.iter_mut().find(|entry| is_it(entry)) {
@@ -90,8 +154,7 @@ impl Versions {
         }
     }
 
-    /// Retains the versions that match `keep`. Unaffected blocks stay shared.
-    pub(crate) fn retain(&mut self, mut keep: impl FnMut(&VersionEntry) -> bool) {
+    fn retain(&mut self, mut keep: impl FnMut(&VersionEntry) -> bool) {
         let mut blocks = self.blocks.take().map(Arc::unwrap_or_clone).unwrap_or_default();
         blocks.retain_mut(|block| {
             let kept: Vec<_> = block.iter().map(&mut keep).collect();
@@ -102,14 +165,6 @@ impl Versions {
         });
         self.blocks = (!blocks.is_empty()).then(|| Arc::new(blocks));
         self.newest = mem::take(&mut self.newest).into_iter().filter(keep).collect();
-    }
-
-    fn blocks(&self) -> &[Arc<[VersionEntry]>] {
-        self.blocks.as_deref().map_or(&[], Vec::as_slice)
-    }
-
-    fn parts(&self) -> impl Iterator<Item = &[VersionEntry]> {
-        self.blocks().iter().map(|block| &**block).chain([&*self.newest])
     }
 }
 

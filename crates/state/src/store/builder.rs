@@ -77,7 +77,7 @@ impl StateBuilder {
             Record::Secret(mut record) => {
                 require(record.secret.versions.is_empty(), key, "contains inline versions")?;
                 let secret = Arc::make_mut(&mut record.secret);
-                secret.share_version_ids();
+                secret.share_strings();
                 share_details(secret, &mut self.strings);
                 self.indexes.push(secret);
                 self.waiting.push_back(record);

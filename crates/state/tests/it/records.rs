@@ -152,7 +152,7 @@ fn inconsistent_record_is_rejected() {
     assert!(changed(a, &|secret| secret.arn = arn_of_b.clone()).is_err());
     assert!(changed(a, &|secret| secret.labels.reverse()).is_err());
     assert!(changed(a, &|secret| secret.labels[0].1 = token("nowhere")).is_err());
-    assert!(changed(a, &|secret| drop(secret.labels.remove(0))).is_err());
+    assert!(changed(a, &|secret| secret.labels = secret.labels[1..].to_vec().into()).is_err());
     assert!(changed(a, &|secret| secret.next_part = 0).is_err());
     assert!(changed(a, &|secret| secret.created = secret.created.next()).is_err());
 }

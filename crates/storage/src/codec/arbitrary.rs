@@ -610,7 +610,7 @@ fn secret_record() -> impl Strategy<Value = SecretRecord> {
                 last_accessed,
                 rotation,
                 versions: Versions::default(),
-                labels,
+                labels: labels.into(),
                 next_part,
                 changed_at,
                 value_changed_at,

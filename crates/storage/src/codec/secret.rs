@@ -35,7 +35,7 @@ impl InSchema<pb::Secret> for SecretRecord {
             deletion_date_ms: secret.deletion.map(|deletion| deletion.due.as_millis()),
             deleted_ms: requested.to_schema(),
             versions: self.versions.to_schema(),
-            labels: secret.labels.to_schema(),
+            labels: secret.labels.iter().map(InSchema::to_schema).collect(),
             next_part: secret.next_part,
             key_changed_at: secret.key_changed_at,
             facts_changed_at: secret.facts_changed_at,
@@ -68,13 +68,13 @@ impl InSchema<pb::Secret> for SecretRecord {
             last_accessed: form.last_accessed_ms.map(Timestamp::from_millis),
             rotation: InSchema::from_schema(form.rotation, "Secret.rotation")?,
             versions: Versions::default(),
-            labels: InSchema::from_schema(form.labels, "Secret.labels")?,
+            labels: Vec::from_schema(form.labels, "Secret.labels")?.into(),
             next_part: form.next_part,
             changed_at: form.changed_at,
             value_changed_at: form.value_changed_at,
         };
         // Freeing the copies on the thread that allocated them leaves no gaps in the heap.
-        secret.share_version_ids();
+        secret.share_strings();
         Ok(Self { secret: Arc::new(secret), versions: InSchema::from_schema(form.versions, "Secret.versions")? })
     }
 }

@@ -28,7 +28,7 @@ fn secret(uid: u64, text: &str) -> Arc<Secret> {
         last_accessed: None,
         rotation: None,
         versions: Versions::default(),
-        labels: Vec::new(),
+        labels: state::Labels::default(),
         next_part: 0,
         changed_at: 0,
         value_changed_at: 0,

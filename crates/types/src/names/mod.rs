@@ -1,12 +1,15 @@
 //! Validated identifiers of the AWS API: accounts, regions, secret names and ARNs, version IDs, staging labels and
 //! tags.
 
+mod secret_name;
+
 use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
 use arcstr::ArcStr;
 
+pub use self::secret_name::SecretName;
 use crate::limits;
 
 /// An invalid name. `Display` states the rule that it violates.
@@ -116,20 +119,6 @@ text_id!(
     |t| !t.is_empty() && t.len() <= 128
         && t.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-')
 );
-text_id!(
-    /// A case-sensitive secret name: 1 to 512 characters from `A-Za-z0-9/_+=.@-!`.
-    SecretName, SecretName,
-    |t| (1..=limits::SECRET_NAME_CHARS).contains(&t.len())
-        && t.bytes().all(|b| b.is_ascii_alphanumeric() || b"/_+=.@-!".contains(&b))
-);
-
-impl SecretName {
-    /// Parses a name that a caller chose for a new secret. `!` is reserved for names that services assign.
-    pub fn parse_new(text: &str) -> Result<Self, NameError> {
-        if text.contains('!') { Err(NameError::SecretName) } else { Self::parse(text) }
-    }
-}
-
 text_id!(
     /// A secret version ID: the verbatim ClientRequestToken of the request that created the version.
     VersionId, VersionId,
@@ -271,7 +260,7 @@ pub enum StagingLabel {
     /// `AWSPREVIOUS`: the previous current version.
     Previous,
     /// A user-defined label.
-    Custom(Arc<str>),
+    Custom(ArcStr),
 }
 
 impl StagingLabel {
