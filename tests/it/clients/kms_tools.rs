@@ -53,7 +53,7 @@ fn cosign_follows_the_guide_offline() {
             cluster.program("/bin/bash").envs([("PATH", &path), ("HTTPS_PROXY", &proxy), ("HTTP_PROXY", &proxy)]);
         bash.in_directory(directory.path()).args(["-e", "-c", script]).run().unwrap()
     };
-    let recipe = example("deploy/docs/guides/signing.md", "Sign with cosign", "sh").replace("\\\n", " ");
+    let recipe = example("deploy/docs/guides/keys.md", "Sign with cosign", "sh").replace("\\\n", " ");
     let step = |name: &str| recipe.lines().find(|line| line.contains(name)).unwrap();
     let file = directory.path().join("app.tar");
     fs::write(&file, "a release").unwrap();
