@@ -3,11 +3,13 @@
 //! Some steps need another machine, root or a phone. These are skipped, and `overrides.rs` lists them with reasons.
 
 mod grpc;
+mod install;
 mod markdown;
 mod migration;
 mod overrides;
 pub(crate) mod remedies;
 mod shell;
+mod team;
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -19,7 +21,7 @@ use testkit::provision::source_root;
 use testkit::{Cluster, Program, Provision};
 
 use markdown::{Block, Command, blocks};
-use overrides::{EXCLUDED, GUIDE, MIGRATION, Page, README, Skipped};
+use overrides::{EXCLUDED, GUIDE, INSTALL, MIGRATION, Page, README, Skipped, TEAM};
 use shell::CommandResult;
 
 use crate::support::python::install_library;
@@ -31,7 +33,7 @@ const SHOWN_CHARS: usize = 1_500;
 #[test]
 fn readme_examples_run() {
     let cluster = Cluster::start_with_faults(3).unwrap();
-    follow_operator_login(&cluster);
+    team::follow_pages(&cluster);
     let dir = cluster.dir().display();
     // The directories that the README uses for its two clusters.
     let places =
@@ -49,19 +51,20 @@ fn readme_examples_run() {
 #[ignore = "needs `cargo xtask test`"]
 #[test]
 fn operator_guide_examples_run() {
+    install::follow();
     run_pages(GUIDE, str::to_owned);
 }
 
 #[test]
 fn overrides_match_the_pages() {
-    for page in README.iter().chain(GUIDE).chain(MIGRATION) {
+    for page in README.iter().chain(INSTALL).chain(GUIDE).chain(TEAM).chain(MIGRATION) {
         page.commands_to_run(&read_blocks(page.path));
     }
 }
 
 #[test]
 fn every_page_with_commands_is_run_or_excluded() {
-    let run = README.iter().chain(GUIDE).chain(MIGRATION).map(|page| page.path);
+    let run = README.iter().chain(INSTALL).chain(GUIDE).chain(TEAM).chain(MIGRATION).map(|page| page.path);
     let listed = run.chain(EXCLUDED.iter().map(|(path, _)| *path));
     let listed: BTreeSet<PathBuf> = listed.map(PathBuf::from).collect();
     let (mut found, mut pending) = (BTreeSet::new(), vec![PathBuf::from("README.md"), PathBuf::from("deploy/docs")]);
@@ -75,21 +78,6 @@ fn every_page_with_commands_is_run_or_excluded() {
         }
     }
     assert_eq!(found, listed, "list each page that shows commands in overrides.rs");
-}
-
-/// Follows the installation page from root's environment to an operator's login, which has none of root's variables.
-fn follow_operator_login(cluster: &Cluster) {
-    let home = tempfile::tempdir().unwrap();
-    let as_root = format!(". {}/env;", cluster.dir().display());
-    let as_operator = "cp $CONCLAVE_CA ca.pem; nodes=$CONCLAVE_ENDPOINTS; unset ${!CONCLAVE_@} ${!AWS_@}; \
-                       { grep -oP 'password\": *\"\\K[^\"]+' person.json; echo 'correct horse'; } |";
-    follow("deploy/docs/getting-started/install.md", &["5. Create an operator login"], bash(home.path()), |command| {
-        command
-            .replace("conclave access", &format!("{as_root} conclave access"))
-            .replace("--operator", "--operator --output json > person.json")
-            .replace("conclave login", &format!("{as_operator} conclave login"))
-            .replace("node1.example.com:7400,node2.example.com:7400,node3.example.com:7400", "$nodes")
-    });
 }
 
 /// Runs the commands under `headings` in one shell, after rewriting each with `adapt`. All must succeed.
@@ -199,7 +187,7 @@ fn write_example_file(block: &Block, dir: &Path) {
         }
         "json" => drop(serde_json::from_str::<Value>(text).unwrap()),
         // Unlike `console` blocks, `sh` blocks are not run: they need root, Docker or Kubernetes.
-        "console" | "sh" | "text" | "toml" | "yaml" => {}
+        "console" | "hcl" | "ini" | "sh" | "text" | "toml" | "yaml" => {}
         other => panic!("unsupported example language {other:?}"),
     }
 }

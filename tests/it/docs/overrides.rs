@@ -29,6 +29,7 @@ pub(super) const README: &[Page] = &[
     Page {
         left: &[
             Skipped { heading: "Conclave", why: "the test has started a cluster", commands: &["cargo xtask dev"] },
+            Skipped { heading: "Conclave", why: "it would run the tests again", commands: &["cargo xtask test"] },
             Skipped {
                 heading: "Guarantees",
                 why: "it takes minutes; `faults/chaos_run.rs` covers shorter runs",
@@ -61,17 +62,14 @@ pub(super) const README: &[Page] = &[
         )],
         ..Page::new("deploy/docs/guides/agent.md")
     },
-    Page {
-        refused: &[("aws secretsmanager get-secret-value --secret-id app/token", "DecryptionFailure")],
-        ..Page::new("deploy/docs/guides/keys.md")
-    },
     // `clients/kms_tools.rs` runs this page's cosign recipe.
     Page {
+        refused: &[("aws secretsmanager get-secret-value --secret-id app/token", "DecryptionFailure")],
         before: &[(
             "conclave key create --key-spec ECC_NIST_P256 --alias alias/release",
             "seq 10000 > app.tar; echo '{}' > token.json",
         )],
-        ..Page::new("deploy/docs/guides/signing.md")
+        ..Page::new("deploy/docs/guides/keys.md")
     },
     Page {
         left: &[Skipped {
@@ -89,7 +87,6 @@ pub(super) const README: &[Page] = &[
         )],
         ..Page::new("deploy/docs/guides/access-control.md")
     },
-    Page::new("deploy/docs/guides/accounts.md"),
     Page {
         left: &[Skipped {
             heading: "Rotate a database password",
@@ -130,7 +127,7 @@ pub(super) const README: &[Page] = &[
     },
 ];
 
-/// Pages that run, in this order, against the cluster created by the installation page. The offline setup only writes
+/// Pages that run, in this order, against the practice cluster of `reference/nodes.md`. The offline setup only writes
 /// files, so it comes first.
 pub(super) const GUIDE: &[Page] = &[
     Page {
@@ -155,81 +152,16 @@ pub(super) const GUIDE: &[Page] = &[
         ..Page::new("deploy/docs/reference/offline-setup.md")
     },
     Page {
-        left: &[
-            Skipped {
-                heading: "Build from source",
-                why: "the binary is already built and on PATH",
-                commands: &["cargo build --release && PATH=$PWD/target/release:$PATH"],
-            },
-            Skipped {
-                heading: "Install on Debian or Ubuntu",
-                why: "it needs root; `operations/package/mod.rs` installs the package in a separate Debian system",
-                commands: &["sudo apt install ./conclave_*.deb"],
-            },
-            Skipped {
-                heading: "Install on RHEL and its relatives",
-                why: "it needs root; `operations/package/mod.rs` installs the package in a separate system",
-                commands: &["sudo dnf install ./conclave-*.rpm"],
-            },
-            Skipped {
-                heading: "Install on other distributions",
-                why: "they need root and systemd; `operations/package/mod.rs` covers most of them",
-                commands: &[
-                    "groupadd --system --gid 740 conclave",
-                    "useradd --system --uid 740 --gid conclave --home-dir /var/lib/conclave \
-                     --shell /usr/sbin/nologin conclave",
-                    "install -d -m 700 -o conclave -g conclave /etc/conclave /var/lib/conclave",
-                    "install -m 755 conclave /usr/bin/conclave",
-                    "install -m 644 conclave.service /etc/systemd/system/ && systemctl daemon-reload",
-                ],
-            },
-            Skipped {
-                heading: "1. Create the first node",
-                why: "they need root and other machines; `operations/join/` covers them",
-                commands: &[
-                    "conclave init --host node1.example.com --out /media/safe --region eu-central-1 --protect-keyfile systemd",
-                    ". /media/safe/env",
-                ],
-            },
-            Skipped {
-                heading: "2. Create a join token for each further node",
-                why: "they need root and other machines; `operations/join/` covers them",
-                commands: &[
-                    "conclave cluster join-token create --host node2.example.com",
-                    "conclave cluster join-token create --host node3.example.com",
-                ],
-            },
-            Skipped {
-                heading: "3. Join the other nodes",
-                why: "they need root and other machines; `operations/join/` covers them",
-                commands: &["conclave join - --keyfile root.keyfile && rm root.keyfile"],
-            },
-            Skipped {
-                heading: "4. Schedule backups",
-                why: "the cluster is on other machines",
-                commands: &["conclave backup schedule set --to /mnt/backup --full 'cron(0 2 * * ? *)' --every 5m"],
-            },
-            Skipped {
-                heading: "5. Create an operator login",
-                why: "they need the console; `follow_operator_login` runs them on a development cluster",
-                commands: &[
-                    "conclave access add-person olga --operator",
-                    "conclave login --cluster prod --user olga --ca ca.pem \
-                     --endpoints node1.example.com:7400,node2.example.com:7400,node3.example.com:7400",
-                    "conclave cluster status",
-                ],
-            },
-            Skipped {
-                heading: "Practice on one machine",
-                why: "the examples below use these nodes, which exit with the shell",
-                commands: &["kill %1 %2 %3"],
-            },
-        ],
+        left: &[Skipped {
+            heading: "Practice on one machine",
+            why: "the examples below use these nodes, which exit with the shell",
+            commands: &["kill %1 %2 %3"],
+        }],
         before: &[(
             "conclave init --host 127.0.0.1 --out operator --account-id 123456789012 $(place 1)",
             "mkdir one-machine && cd one-machine",
         )],
-        ..Page::new("deploy/docs/getting-started/install.md")
+        ..Page::new("deploy/docs/reference/nodes.md")
     },
     Page {
         left: &[Skipped {
@@ -246,12 +178,16 @@ pub(super) const GUIDE: &[Page] = &[
         ..Page::new("deploy/docs/operations/upgrades.md")
     },
     Page {
-        before: &[(
-            "conclave iam attach-role-policy shop AWSSecretsManagerClientReadOnlyAccess",
-            "conclave access add-service shop --issuer https://localhost:1 --subject shop",
-        )],
+        before: &[
+            ("conclave iam attach-user-policy olga ConclaveAuditor", "conclave iam create-user olga"),
+            (
+                "conclave iam attach-role-policy shop AWSSecretsManagerClientReadOnlyAccess",
+                "conclave access add-service shop --issuer https://localhost:1 --subject shop",
+            ),
+        ],
         ..Page::new("deploy/docs/operations/upgrade-notes.md")
     },
+    Page::new("deploy/docs/reference/older-releases.md"),
     Page {
         left: &[Skipped {
             heading: "Add a node",
@@ -331,6 +267,36 @@ pub(super) const GUIDE: &[Page] = &[
     },
 ];
 
+/// The page that `install.rs` runs.
+pub(super) const INSTALL: &[Page] = &[Page::new("deploy/docs/getting-started/install.md")];
+
+pub(super) const TEAM_PAGE: &str = "deploy/docs/getting-started/team.md";
+
+/// Pages that several users follow, with the shell functions of `team.rs`. The first creates the second's administrator.
+pub(super) const TEAM: &[Page] = &[
+    Page {
+        refused: &[("conclave secret get prod/shop", "not authorized")],
+        before: &[
+            ("conclave access add-person alex --group admins", "start=$PWD; . $cluster/env"),
+            (
+                "conclave login --cluster acme --endpoints node1.example.com:7400 --ca ca.pem --user alex",
+                "switch_to alex; cp $start/ca.pem .",
+            ),
+            (
+                "conclave login --cluster acme --endpoints node1.example.com:7400 --ca ca.pem --user maria",
+                "switch_to maria; cp $start/ca.pem .",
+            ),
+            ("conclave secret diff staging/ prod/ --keys-only", "switch_to alex"),
+        ],
+        ..Page::new(TEAM_PAGE)
+    },
+    Page {
+        refused: &[("conclave secret get prod/order", "not authorized")],
+        before: &[("set -a; . orders-login/env; set +a", "switch_to orders; cp $start/orders.py .")],
+        ..Page::new("deploy/docs/getting-started/service.md")
+    },
+];
+
 /// Pages that also need a Vault server and a source for `import aws`.
 pub(super) const MIGRATION: &[Page] = &[Page::new("deploy/docs/guides/migration.md")];
 
@@ -340,28 +306,20 @@ pub(super) const EXCLUDED: &[(&str, &str)] = &[
         "deploy/docs/getting-started/air-gap.md",
         "it needs a release build; `operations/package/mod.rs` verifies a bundle",
     ),
-    ("deploy/docs/guides/alarms.md", "`aws/cloudwatch.rs` runs the alarms"),
-    ("deploy/docs/guides/usage.md", "the report is an illustration"),
+    ("deploy/docs/guides/alarms.md", "`aws/cloudwatch.rs` runs the alarms, and the usage report is an illustration"),
     ("deploy/docs/reference/grpc.md", "it installs code generators; `grpc.rs` runs its example client"),
     ("deploy/docs/guides/kubernetes.md", "`clients/kubernetes/mod.rs` runs it against Kubernetes"),
     ("deploy/docs/guides/sso.md", "it needs an identity provider and a browser; `sso.cjs` runs the same commands"),
     ("deploy/docs/operations/drills.md", "it needs a spare machine; `operations/drill.rs` runs the same commands"),
-    ("deploy/docs/operations/operator-directory.md", "it needs systemd; `operations/repairs.rs` runs the procedure"),
     ("deploy/docs/operations/audit.md", "its only command also runs from `guides/secrets.md`"),
     ("deploy/docs/operations/backups.md", "`operations/backup.rs` runs its procedures"),
     ("deploy/docs/operations/load-balancer.md", "`operations/load_balancer.rs` runs its setting and configurations"),
-    ("deploy/docs/operations/restore.md", "`operations/restore.rs` runs its procedure"),
-    ("deploy/docs/operations/recover-secret.md", "it needs a backup from the date in its example"),
     (
         "deploy/docs/operations/standby-site.md",
         "its commands need two sites; `operations/standby_site.rs` and `operations/takeover.rs` run them",
     ),
     (
-        "deploy/docs/operations/quorum-loss.md",
-        "its commands need a lost cluster; `operations/quorum_loss.rs` runs them",
-    ),
-    (
         "deploy/docs/operations/recovery.md",
-        "its commands need two histories; `operations/quorum_loss.rs` undoes a fence",
+        "its commands need a lost cluster; `restore.rs`, `quorum_loss.rs` and `repairs.rs` in `operations/` run them",
     ),
 ];

@@ -1,0 +1,68 @@
+//! Runs the pages that set up a team and a service. Each person, service and CI job has a home directory of its own,
+//! and none of root's variables.
+
+use std::fs;
+use std::path::Path;
+
+use jiff::Timestamp;
+use serde_json::json;
+use testkit::Cluster;
+
+use super::overrides::{TEAM, TEAM_PAGE};
+use super::{bash, example, run_pages};
+use crate::support::token_signer::TokenSigner;
+
+/// Shell functions for the steps that the pages describe in words.
+const FUNCTIONS: &str = r#"
+switch_to() {
+    unset ${!CONCLAVE_@} ${!AWS_@} ${!XDG_@} SSL_CERT_FILE NODE_EXTRA_CA_CERTS
+    export HOME=$homes/$1 AWS_EC2_METADATA_DISABLED=true
+    mkdir -p ~ && cd
+}
+add_person() { conclave access add-person "$@" > $homes/invitation && cat $homes/invitation; }
+type_passwords() { sed -n 's/^One-time password: //p' $homes/invitation; echo 'correct horse'; }
+"#;
+
+/// Stands in for GitHub's token endpoint.
+const FAKE_CURL: &str = r#"curl() { [[ $* == *audience=conclave ]] && jq -n '{value: env.ID_TOKEN}'; }"#;
+
+/// The heading of each CI job, and the issuer and subject of its token.
+const JOBS: &[(&str, &str, &str)] = &[
+    ("GitLab", "https://gitlab.example.com", "project_path:acme/shop:ref_type:branch:ref:main"),
+    ("GitHub", "https://token.actions.githubusercontent.com", "repo:acme/shop:ref:refs/tags/v1"),
+];
+
+pub(super) fn follow_pages(cluster: &Cluster) {
+    let dir = tempfile::tempdir().unwrap();
+    let homes = dir.path().display();
+    let signer = TokenSigner::new();
+    fs::write(dir.path().join("jwks"), signer.jwks()).unwrap();
+    let setup = format!("homes={homes}; cluster={}{FUNCTIONS}", cluster.dir().display());
+    run_pages(TEAM, |command| {
+        let command = command
+            .replace("conclave access add-person", "add_person")
+            .replace("conclave login", "type_passwords | conclave login")
+            .replace("node1.example.com:7400", cluster.variable("CONCLAVE_ENDPOINTS").unwrap())
+            // With stored keys, the nodes never contact an issuer.
+            .replace("--issuer", "--jwks $homes/jwks --issuer")
+            .replace("/home/", "$homes/")
+            .replace("scp ", "mkdir $homes/orders && cp ")
+            .replace("orders@app1.example.com:", "$homes/orders");
+        format!("{setup}{command}")
+    });
+
+    for (heading, issuer, subject) in JOBS {
+        let expires = Timestamp::now().as_second() + 3_600;
+        let token = signer.sign(&json!({"iss": issuer, "sub": subject, "aud": "conclave", "exp": expires}));
+        assert_eq!(run_job(heading, &token, &dir.path().join("alex")), "prod-pw\n", "{heading}");
+    }
+}
+
+/// Runs a job's script in `checkout`, and returns the password that its deployment receives.
+fn run_job(heading: &str, token: &str, checkout: &Path) -> String {
+    let job = example(TEAM_PAGE, heading, "yaml").replace("./deploy.sh", "printenv DB_PASSWORD");
+    let (_, script) = job.split_once(": |\n").unwrap();
+    let home = tempfile::tempdir().unwrap();
+    let shell = bash(home.path()).in_directory(checkout).envs([("ID_TOKEN", token)]);
+    shell.args(["-ec", &format!("{FAKE_CURL}\n{script}")]).run().unwrap().success().unwrap()
+}
