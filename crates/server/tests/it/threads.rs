@@ -41,8 +41,7 @@ async fn only_the_documented_operations_stay_on_the_raft_thread() {
         return;
     }
     let manual =
-        std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/docs/concepts/architecture.md"))
-            .unwrap();
+        std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/docs/reference/limits.md")).unwrap();
     let documented = manual.split("\n\n").find(|paragraph| paragraph.starts_with("Only these operations")).unwrap();
     let node = Node::start().await;
     node.iam("CreateUser", &[("UserName", "user")]).await;

@@ -1,5 +1,5 @@
 //! Every feature that connects to a server works with a dead name server, a proxy, a private CA and a self-signed
-//! certificate, as `operations/network.md` promises.
+//! certificate, as `reference/network.md` promises.
 
 mod backends;
 mod features;
