@@ -121,12 +121,12 @@ fn complete(arguments: &str) -> String {
 fn remedies() -> Vec<String> {
     let mut texts = summaries();
     let link = Regex::new(r"\]\(([^)#]*)#?([^)]*)\)").unwrap();
-    for row in page("monitoring.md").lines().filter(|line| line.starts_with("| `Conclave")) {
+    for row in page("alerts.md").lines().filter(|line| line.starts_with("| `Conclave")) {
         texts.push(row.to_owned());
         for (_, [file, anchor]) in link.captures_iter(row).map(|found| found.extract()) {
             // A link to a whole page is background reading.
             if !anchor.is_empty() {
-                texts.push(section(if file.is_empty() { "monitoring.md" } else { file }, anchor));
+                texts.push(section(if file.is_empty() { "alerts.md" } else { file }, anchor));
             }
         }
     }
@@ -141,7 +141,7 @@ fn summaries() -> Vec<String> {
 }
 
 fn page(file: &str) -> String {
-    fs::read_to_string(source_root().join("deploy/docs/operations").join(file)).unwrap()
+    fs::read_to_string(source_root().join("deploy/docs/reference").join(file)).unwrap()
 }
 
 fn section(file: &str, anchor: &str) -> String {

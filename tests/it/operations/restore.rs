@@ -31,7 +31,7 @@ const LARGE: usize = 20;
 const SHORTEST_INTERVAL: Duration = Duration::from_mins(1);
 const NAME: &str = "restore/db";
 /// The manual page whose steps the test runs.
-const GUIDE: &str = "deploy/docs/operations/restore.md";
+const GUIDE: &str = "deploy/docs/operations/recovery.md";
 
 /// User or session credentials.
 struct Credentials {
