@@ -9,6 +9,7 @@ pub(crate) mod health_fixes;
 mod interrupted;
 pub(crate) mod join;
 mod load_balancer;
+mod monitoring_reference;
 mod operator_errors;
 mod outbound;
 mod package;
