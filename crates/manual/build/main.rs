@@ -19,11 +19,14 @@ type Result<T> = std::result::Result<T, Box<dyn Error>>;
 fn main() -> Result<()> {
     let index = read_text(INDEX)?;
     let mut navigation = String::new();
+    let mut targeted_entries = Vec::new();
     let mut pages = page::render(INDEX, &index)?;
     for part in contents::parse(&index) {
         writeln!(navigation, "<div><p>{}</p>", part.title)?;
         for entry in part.entries {
-            writeln!(navigation, r##"<a href="#{}">{}</a>"##, links::anchor(&entry.path, ""), entry.title)?;
+            let id = links::anchor(&entry.path, "");
+            writeln!(navigation, r##"<a href="#{id}">{}</a>"##, entry.title)?;
+            targeted_entries.push(format!("body:has([id='{id}']:target, [id='{id}'] :target) .side [href='#{id}']"));
             pages += &page::render(&entry.path, &read_text(&entry.path)?)?;
         }
         writeln!(navigation, "</div>")?;
@@ -31,7 +34,7 @@ fn main() -> Result<()> {
     let html = format!(
         include_str!("layout.html"),
         version = env!("CARGO_PKG_VERSION"),
-        styles = STYLES,
+        styles = STYLES.replace(".targeted-entry", &targeted_entries.join(",\n")),
         navigation = navigation,
         pages = pages,
     );
