@@ -8,6 +8,19 @@ use crate::HTML;
 
 const RULES: &str = include_str!("../../../deploy/observability/rules.yml");
 const INSTALLED: &str = "file:///usr/share/doc/conclave/manual.html";
+const RELEASED_ANCHORS: &str = include_str!("released-anchors.txt");
+/// The headings that released messages tell the reader to look up.
+const QUOTED_HEADINGS: &[&str] = &[
+    "Certificates",
+    "Change node addresses",
+    "Rebuild a lost operator directory",
+    "Recover from a compromise",
+    "Recover records from an old disk",
+    "Replace a node",
+    "The leader has lost writes",
+    "Two histories",
+    "Verify the trail",
+];
 
 /// Returns the values of an attribute in all tags.
 fn attributes(name: &str) -> Vec<&'static str> {
@@ -33,6 +46,31 @@ fn every_link_has_exactly_one_target() {
     let mut broken = attributes("href");
     broken.retain(|url| *url != "data:," && !url.strip_prefix('#').is_some_and(|anchor| targets.contains(anchor)));
     assert!(broken.is_empty(), "{broken:#?}");
+}
+
+#[test]
+fn released_anchors_still_exist() {
+    let targets = anchors("");
+    let released = RELEASED_ANCHORS.lines().filter(|line| !line.starts_with('#'));
+    let missing: Vec<_> = released.filter(|anchor| !targets.contains(anchor)).collect();
+    assert!(missing.is_empty(), "{missing:#?}");
+}
+
+#[test]
+fn quoted_headings_still_exist() {
+    for heading in QUOTED_HEADINGS {
+        assert!(HTML.contains(&format!(">{heading}</a></h")), "{heading}");
+    }
+}
+
+#[test]
+fn stylesheet_can_mark_every_page_in_the_contents() {
+    assert!(HTML.contains(":target-current") && !HTML.contains(".targeted-entry"));
+    // The first article is the table of contents itself.
+    for article in HTML.split(r#"<article id=""#).skip(2) {
+        let (id, _) = article.split_once('"').unwrap();
+        assert!(HTML.contains(&format!(".side [href='#{id}']")), "{id}");
+    }
 }
 
 #[test]
