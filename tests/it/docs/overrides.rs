@@ -279,11 +279,11 @@ pub(super) const TEAM: &[Page] = &[
         before: &[
             ("conclave access add-person alex --group admins", "start=$PWD; . $cluster/env"),
             (
-                "conclave login --cluster acme --endpoints node1.example.com:7400 --ca ca.pem --user alex",
+                "conclave login --cluster prod --endpoints node1.example.com:7400 --ca ca.pem --user alex",
                 "switch_to alex; cp $start/ca.pem .",
             ),
             (
-                "conclave login --cluster acme --endpoints node1.example.com:7400 --ca ca.pem --user maria",
+                "conclave login --cluster prod --endpoints node1.example.com:7400 --ca ca.pem --user maria",
                 "switch_to maria; cp $start/ca.pem .",
             ),
             ("conclave secret diff staging/ prod/ --keys-only", "switch_to alex"),
