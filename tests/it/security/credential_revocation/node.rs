@@ -105,7 +105,8 @@ impl Node {
                 return status == 200;
             }
         };
-        let rejections = ["InvalidClientTokenId", "InvalidIdentityToken", "AccessDenied"];
+        // A session that a restore has ended is reported as expired, so that SDKs fetch a new one.
+        let rejections = ["InvalidClientTokenId", "ExpiredToken", "InvalidIdentityToken", "AccessDenied"];
         let is_accepted = response.status.is_success();
         assert!(is_accepted || rejections.contains(&response.element("Code").unwrap()), "{}", response.body);
         is_accepted

@@ -81,7 +81,8 @@ mod tests {
 
     #[test]
     fn release_that_does_not_report_a_key_does_not_differ() {
-        let (old, new) = (report("file", &[]), report("default", &[("audit.days", "90"), ("raft.heartbeat_ms", "50")]));
+        let old = report("file", &[]);
+        let new = report("default", &[("audit.days", "90"), ("raft.heartbeat_ms", "50")]);
         assert_eq!(differences(&[(NodeId(1), &old), (NodeId(2), &new)]), []);
     }
 
