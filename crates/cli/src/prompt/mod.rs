@@ -57,11 +57,7 @@ fn raw_line(source: impl BufRead) -> anyhow::Result<Option<Zeroizing<Vec<u8>>>> 
     let mut source = source.take(u64::try_from(with_ending)?);
     let read = source.read_until(b'\n', &mut bytes).context("cannot read a line from stdin")?;
     let content = bytes.strip_suffix(b"\r\n").or_else(|| bytes.strip_suffix(b"\n")).unwrap_or(&bytes);
-    anyhow::ensure!(
-        content.len() <= MAX_LINE_BYTES,
-        "a line on stdin is longer than {MAX_LINE_BYTES} bytes. If it is a passphrase from a release before 0.6.0, \
-         pass only its first {MAX_LINE_BYTES} bytes"
-    );
+    anyhow::ensure!(content.len() <= MAX_LINE_BYTES, "a line on stdin is longer than {MAX_LINE_BYTES} bytes");
     Ok((read > 0).then_some(bytes))
 }
 
