@@ -6,12 +6,11 @@
 //! Each page has a tag under the same key, so a lookup authenticates exactly what it reads. The indexes of 0.5.0 and
 //! earlier have no tags. A lookup checks only that their pages are well formed.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::fs::File;
 use std::io;
 
 use key_service::BulkSha256;
-use sha2::{Digest, Sha256};
 use storage::media::read_exact_at;
 
 use crate::store::index_terms::{self, AnyOf, Kind};
@@ -35,11 +34,13 @@ impl Builder {
     }
 
     pub(crate) fn add<'a>(&mut self, block: usize, messages: impl Iterator<Item = &'a [u8]>) {
-        // Most attributes are the same as in the previous record, so avoid hashing them again.
+        // Hash each term only once. Most are the same as in the previous record, which also saves the lookup.
         let mut last = [None; Kind::MAX + 1];
+        let mut seen = HashSet::new();
         for message in messages {
             index_terms::of_record(message, &mut |kind, value| {
-                if kind.is_in(self.version) && last[kind as usize].replace(value) != Some(value) {
+                let is_repeated = last[kind as usize].replace(value) == Some(value);
+                if !is_repeated && kind.is_in(self.version) && seen.insert((kind as u8, value)) {
                     *self.pairs.entry(hash(&self.key, kind, value)).or_default() |= 1 << (block % 64);
                 }
             });
@@ -163,8 +164,7 @@ fn tag(key: &[u8; KEY_BYTES], number: u64, page: &[u8]) -> [u8; TAG_BYTES] {
 }
 
 fn hash(key: &[u8; KEY_BYTES], kind: Kind, value: &[u8]) -> u64 {
-    let digest: [u8; 32] =
-        Sha256::new().chain_update(key).chain_update([kind as u8]).chain_update(value).finalize().into();
+    let digest = BulkSha256::digest(&[key, &[kind as u8], value]);
     digest.first_chunk().map_or(0, |first| u64::from_le_bytes(*first))
 }
 
