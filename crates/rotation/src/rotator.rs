@@ -65,7 +65,7 @@ impl Failure {
     pub fn timed_out(step: Step, timeout: Duration) -> Self {
         Self::new(format_args!(
             "{} timed out after {timeout:?}; check that the database or service is reachable and not overloaded, or \
-             re-create the rotator with a longer --timeout",
+             update the rotator with a longer --timeout",
             step.name()
         ))
     }

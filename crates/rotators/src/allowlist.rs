@@ -15,7 +15,7 @@ use crate::connection::MAX_ADDRESSES;
 pub(crate) const CLONE_SUFFIX: &str = "_clone";
 
 const HOST_NOT_ALLOWED: &str = "the rotator may not connect to this host: it is not on the rotator's allowlist; \
-     correct \"host\" in the secret, or re-create the rotator with the host in --allow-host or --allow-cidr";
+     correct \"host\" in the secret, or update the rotator with the host in --allow-host or --allow-cidr";
 const FORBIDDEN_ADDRESS: &str = "the rotator may not connect to this host: it has only addresses that are never \
      allowed, such as link-local or cloud metadata addresses; correct \"host\" in the secret";
 
@@ -113,7 +113,7 @@ impl ParsedAllowlist {
         }
         Err(Failure::new(
             "the rotator may not change this user: \"username\" is not on its allowlist; correct the secret, or \
-             re-create the rotator with the user in --allow-user",
+             update the rotator with the user in --allow-user",
         ))
     }
 
@@ -124,7 +124,7 @@ impl ParsedAllowlist {
         }
         Err(Failure::new(
             "the rotator may not use this master secret: \"masterarn\" is not on its allowlist; correct the secret, or \
-             re-create the rotator with the full ARN in --master-secret",
+             update the rotator with the full ARN in --master-secret",
         ))
     }
 }

@@ -23,7 +23,7 @@ pub(crate) const MAX_ADDRESSES: usize = 8;
 
 /// The error for a login that is aborted because it would expose the password.
 pub(crate) const CLEARTEXT_PASSWORD_ERROR: &str = "the database asked for the password in cleartext, which the rotator \
-     sends only over trusted TLS; re-create the rotator with the database's CA in --rotator-ca or with --tls-mode \
+     sends only over trusted TLS; update the rotator with the database's CA in --rotator-ca or with --tls-mode \
      require, and enable TLS on the database if it is off";
 
 /// Maximum bytes received from a database in one session, or in one MySQL packet.

@@ -84,10 +84,10 @@ impl Cause {
                 "enable TLS on the database, or stop requiring it: see \"ssl\" and \"sslmode\" in the secret, and the \
                  rotator's --tls-mode and --rotator-ca"
             }
-            Self::UntrustedCertificate => "re-create the rotator with the database's CA certificate in --rotator-ca",
+            Self::UntrustedCertificate => "update the rotator with the database's CA certificate in --rotator-ca",
             Self::WrongHostName => {
                 "set \"host\" in the secret to a name in the certificate, or reissue the certificate for that host. To \
-                 skip this check, re-create the rotator with --tls-mode verify-ca and remove any stricter \
+                 skip this check, update the rotator with --tls-mode verify-ca and remove any stricter \
                  \"sslmode\" from the secret"
             }
             Self::ExpiredCertificate => "renew the certificate, or correct the node's clock",
@@ -108,9 +108,9 @@ impl Cause {
                  and the cluster's own ports are never allowed)",
             ),
             Self::UntrustedCertificate => {
-                (&self, "re-create the rotator with the server's CA certificate in --rotator-ca")
+                (&self, "update the rotator with the server's CA certificate in --rotator-ca")
             }
-            Self::WrongHostName => (&self, "re-create the rotator with a URL that matches the certificate"),
+            Self::WrongHostName => (&self, "update the rotator with a URL that matches the certificate"),
             Self::ExpiredCertificate => (&self, "renew the certificate, or correct the node's clock"),
             Self::NoTls | Self::Handshake => (&self, "check that the server uses TLS on that port"),
             Self::Refused | Self::TimedOut | Self::Silent | Self::Unreachable => {

@@ -28,7 +28,7 @@ impl Rotator for Bounded {
             let Ok(Ok(_permit)) = timeout(limit, self.permits.acquire()).await else {
                 return Err(Failure::new(format_args!(
                     "the step could not start within {limit:?}: the rotator is busy with other secrets; retry later, \
-                     or re-create the rotator with a higher --at-once"
+                     or update the rotator with a higher --at-once"
                 )));
             };
             let done = timeout(limit, self.inner.invoke(invocation, store)).await;

@@ -38,7 +38,7 @@ use settings::{Settings, common_host};
 
 /// The error for an insecure connection on which the server does not accept a password hash.
 const NEW_PASSWORD_EXPOSED: &str = "cannot set the new password: MySQL needs it in cleartext, which the rotator sends \
-     only over trusted TLS; enable TLS on the database, and re-create the rotator with its CA in --rotator-ca or with \
+     only over trusted TLS; enable TLS on the database, and update the rotator with its CA in --rotator-ca or with \
      --tls-mode require";
 /// The remedy for a master user that lacks a privilege.
 const MASTER_PRIVILEGES: &str = "give the master user CREATE USER, SELECT on mysql.*, the application user's \

@@ -213,7 +213,7 @@ impl<R: Replicated + 'static> Store for SecretStore<R> {
         Box::pin(async move {
             if !self.master_secrets.iter().any(|granted| **granted == *arn) {
                 return Err(Failure::new(
-                    "the rotator may not use this master secret; re-create the rotator with its ARN in --master-secret",
+                    "the rotator may not use this master secret; update the rotator with its ARN in --master-secret",
                 ));
             }
             let published = self.published().await?;

@@ -78,7 +78,7 @@ const fn meaning(code: u16) -> (&'static str, &'static str) {
         3118 | 4151 => ("the account is locked", UNLOCK),
         3159 => (
             "the database requires TLS",
-            "re-create the rotator with the database's CA in --rotator-ca, or with --tls-mode require",
+            "update the rotator with the database's CA in --rotator-ca, or with --tls-mode require",
         ),
         3638 => (
             "the database's password history forbids a password that was used before",
@@ -86,7 +86,7 @@ const fn meaning(code: u16) -> (&'static str, &'static str) {
         ),
         MISSING_CURRENT_PASSWORD => (
             "the database requires the current password in cleartext",
-            "re-create the rotator with the database's CA in --rotator-ca, or with --tls-mode require",
+            "update the rotator with the database's CA in --rotator-ca, or with --tls-mode require",
         ),
         3955 | 4150 => ("the account is blocked after failed logins", UNLOCK),
         _ => ("the database returned an error", "look up the code in its manual"),
