@@ -34,6 +34,11 @@ impl Replica {
         self.inner.handles.publisher.current()
     }
 
+    /// Waits until this node has applied the entry at `index`.
+    pub async fn wait_for_entry(&self, index: u64) {
+        self.inner.handles.publisher.applied_at_least(index).await;
+    }
+
     /// Subscribes to changes of identities, policies and keys on this node, starting with their current state.
     pub fn access_changes(&self) -> AccessChanges {
         self.inner.handles.publisher.access_changes()

@@ -15,6 +15,11 @@ pub(crate) trait Replicated: Send + Sync {
     /// Returns this node's current state, which may be stale.
     fn local_state(&self) -> Arc<Published>;
 
+    /// Waits until this node has applied the entry at `index`. It may return early, as the default implementation does.
+    fn wait_for_entry(&self, _index: u64) -> impl Future<Output = ()> + Send {
+        std::future::ready(())
+    }
+
     /// Returns the cluster's members. The default implementation returns only nodes whose startup is recorded in the
     /// state.
     fn member_ids(&self) -> Vec<NodeId> {
@@ -95,6 +100,10 @@ pub(crate) fn proposer<R: Replicated + Clone + 'static>(replicated: R) -> Box<Pr
 impl Replicated for Replica {
     fn local_state(&self) -> Arc<Published> {
         Self::local_state(self)
+    }
+
+    fn wait_for_entry(&self, index: u64) -> impl Future<Output = ()> + Send {
+        Self::wait_for_entry(self, index)
     }
 
     fn member_ids(&self) -> Vec<NodeId> {

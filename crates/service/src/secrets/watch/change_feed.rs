@@ -5,18 +5,20 @@ use std::time::Duration;
 
 use consensus::Published;
 use state::Secret;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 use types::limits;
 
 use super::Watchers;
 use crate::pipeline::Pipeline;
 use crate::pipeline::replicated::Replicated;
 
-/// Interval between polls of the state. Changes within an interval are marked together.
-const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// Minimum interval between two looks at the state. Changes within an interval are marked together.
+const MIN_INTERVAL: Duration = Duration::from_millis(10);
+/// While nothing changes, how often the task checks whether any watchers remain.
+const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 /// Minimum interval between reauthorizations of all watched secrets after permissions change.
 const REAUTHORIZE_INTERVAL: Duration = Duration::from_secs(2);
-/// If the log advanced by more entries than this between polls, everything is marked without computing a diff. After
+/// If the log advanced by more entries than this between looks, everything is marked without computing a diff. After
 /// such a jump, the state came from another node and shares no structure with the previous state.
 const MAX_DIFF_ENTRIES: u64 = 1_000;
 
@@ -44,7 +46,10 @@ async fn mark_changes<R: Replicated>(pipeline: &Pipeline<R>) {
             watchers.mark_all();
             (has_other_access, decided) = (false, Some(Instant::now()));
         }
-        sleep(POLL_INTERVAL).await;
+        sleep(MIN_INTERVAL).await;
+        if !has_other_access {
+            let _idle = timeout(IDLE_INTERVAL, pipeline.replicated.wait_for_entry(seen.applied_index + 1)).await;
+        }
     }
 }
 
