@@ -6,6 +6,7 @@ mod overload;
 mod phases;
 mod pod;
 mod site;
+mod steady;
 mod traffic;
 
 use std::fmt::Display;
@@ -34,13 +35,16 @@ pub(crate) struct FleetArgs {
     /// Phases to run. `start` always runs [default: all].
     #[arg(long, value_delimiter = ',')]
     phases: Vec<Phase>,
-    /// Duration of the overload, in seconds.
+    /// Duration of the steady load and of the overload, in seconds.
     #[arg(long, default_value_t = 20, value_parser = count(4, 60))]
     seconds: usize,
+    /// Reads per second of the steady load.
+    #[arg(long, default_value_t = 200, value_parser = count(1, 100_000))]
+    rate: usize,
     /// Rate of the overload, as a multiple of the measured capacity.
     #[arg(long, default_value_t = 3, value_parser = count(1, 20))]
     factor: usize,
-    /// Number of secrets that a client reads at once under load. Smaller bursts cost the generator more.
+    /// Number of secrets that a client reads at once in the overload. Smaller bursts cost the generator more.
     #[arg(long, default_value_t = FAMILY_SIZE, value_parser = count(1, FAMILY_SIZE as u64))]
     burst: usize,
     /// Number of spinning threads that compete with the nodes for their CPU.
@@ -66,6 +70,7 @@ pub(crate) struct FleetArgs {
 enum Phase {
     Start,
     Idle,
+    Steady,
     RestartOne,
     RestartAll,
     Overload,
@@ -125,6 +130,7 @@ async fn measure(args: &FleetArgs, product: Product, binary: &Path, clients: usi
         is_complete &= report_failure(match phase {
             Phase::Start => Box::pin(fleet.start()).await,
             Phase::Idle => fleet.idle().await,
+            Phase::Steady => steady::run(&fleet, args).await,
             Phase::RestartOne => Box::pin(fleet.restart_leader()).await,
             Phase::RestartAll => Box::pin(fleet.restart(0..systems::NODES)).await,
             Phase::Overload => Box::pin(overload::run(&fleet, args)).await,

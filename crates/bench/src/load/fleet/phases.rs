@@ -8,7 +8,7 @@ use anyhow::Result;
 use parking_lot::Mutex;
 use testkit::load_balancer::LoadBalancer;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::affinity::Cpus;
 use super::pod::{DEADLINE, Pod, PodStatus, within};
@@ -20,8 +20,10 @@ use crate::statistics::upper_median;
 
 /// How long to wait for all clients to watch.
 const WATCHING_TIMEOUT: Duration = Duration::from_secs(45);
-/// One period of a watch's progress messages.
-const IDLE_TIME: Duration = Duration::from_secs(10);
+/// How long the nodes get to copy, meter and archive the audit records of a burst of requests.
+const SETTLE_TIME: Duration = Duration::from_secs(10);
+/// One period of the nodes' pings, and three of a watch's progress messages.
+const IDLE_TIME: Duration = Duration::from_secs(30);
 const BASELINE_TIME: Duration = Duration::from_secs(2);
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Usage up to this multiple of the baseline counts as the baseline, because the nodes' logs and caches have grown.
@@ -69,6 +71,7 @@ impl Fleet {
         let site = Arc::new(site);
         let unstarted = (0..clients).map(|number| Pod::new(&site, number)).collect::<Result<Vec<_>>>()?;
         let pods = unstarted.iter().map(|pod| pod.status.clone()).collect();
+        sleep(SETTLE_TIME).await;
         let baseline_cpu = cpu_share(&system, BASELINE_TIME).await?;
         let baseline = Footprint::of(&system)?;
         Ok(Self { site, pods, unstarted, running: JoinSet::new(), system, cpus, baseline, baseline_cpu })
@@ -91,7 +94,7 @@ impl Fleet {
     }
 
     pub(super) async fn idle(&self) -> Result<()> {
-        self.wait_for_watches().await;
+        self.settle().await;
         let cpu = cpu_share(&self.system, IDLE_TIME).await?;
         let now = Footprint::of(&self.system)?;
         let clients = self.pods.len() as f64;
@@ -166,6 +169,14 @@ impl Fleet {
         let began = Instant::now();
         while began.elapsed() < WATCHING_TIMEOUT && self.pods.iter().any(|pod| pod.lock().watching_since.is_none()) {
             sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Waits until every client watches, and the nodes have finished the work that this caused.
+    pub(super) async fn settle(&self) {
+        self.wait_for_watches().await;
+        if let Some(last) = self.pods.iter().filter_map(|pod| pod.lock().watching_since).max() {
+            sleep_until(last + SETTLE_TIME).await;
         }
     }
 
