@@ -23,6 +23,8 @@ const SECRET: &str = "recorded";
 const READERS: usize = 8;
 /// The number of times that the serving node is killed.
 const CRASHES: usize = 5;
+/// The number of further crashes that a test may need before one interrupts a batch of records.
+const MAX_EXTRA_CRASHES: usize = 20;
 /// The number of reads served before each crash.
 const READS: usize = 150;
 /// The number of sequential reads made under strace.
@@ -223,30 +225,44 @@ async fn two_machine_records_survive_node_crash() {
     let create = requests::create_secret(SECRET, &Uuid::new_v4().to_string(), "value");
     cluster.secrets(leader).unwrap().create_secret(create).await.unwrap();
     let served = ServedRequests::default();
-    for crash in 1..=scaled(CRASHES) {
+    // A crash right after a batch was written leaves nothing to the witnesses, so continue until one does.
+    for crash in 1..=MAX_EXTRA_CRASHES + scaled(CRASHES) {
         if crash % 2 == 0 {
             make_leader(&cluster, victim).await.unwrap();
         }
         kill_during_reads(&cluster, victim, &served).await.unwrap();
+        if crash >= scaled(CRASHES) {
+            let served = served.lock().unwrap().clone();
+            let witnessed = count_witnessed(&cluster, leader, victim, &served).await.unwrap();
+            if witnessed > 0 {
+                println!("{} reads are recorded, {witnessed} of them only by a witness", served.len());
+                return;
+            }
+        }
     }
+    panic!("no read was recorded through a witness");
+}
 
-    let served = served.lock().unwrap().clone();
-    let witnessed = until_async("the witnesses' records", WAIT_TIMEOUT, async || {
-        let (mut own, mut witnessed) = (BTreeSet::new(), BTreeSet::new());
+/// Waits until `node` finds a record of every read that `victim` served. Returns how many only a witness recorded.
+async fn count_witnessed(cluster: &Cluster, node: u64, victim: u64, served: &BTreeSet<String>) -> Result<usize> {
+    until_async("the witnesses' records", WAIT_TIMEOUT, async || {
+        let mut own = BTreeSet::new();
+        let mut witnessed = BTreeSet::new();
         let take = |event: &Value| {
             let is_own = event["additionalEventData"]["node"] == victim;
             assert!(is_own || event["errorCode"] == "OutcomeUnknown", "{event}");
-            assert!(event["resources"][0]["ARN"].as_str().unwrap().contains(SECRET), "{event}");
-            if is_own { &mut own } else { &mut witnessed }.insert(event["requestID"].as_str().unwrap().to_owned());
+            let id = event["requestID"].as_str().unwrap();
+            // A read that was rejected during an election never reached the secret.
+            if served.contains(id) {
+                assert!(event["resources"][0]["ARN"].as_str().is_some_and(|arn| arn.contains(SECRET)), "{event}");
+                if is_own { &mut own } else { &mut witnessed }.insert(id.to_owned());
+            }
         };
-        each_event(&cluster, leader, ("EventName", "GetSecretValue"), take).await?;
-        let unwritten = &served - &own;
+        each_event(cluster, node, ("EventName", "GetSecretValue"), take).await?;
+        let unwritten = served - &own;
         Ok(unwritten.is_subset(&witnessed).then_some(unwritten.len()))
     })
     .await
-    .unwrap();
-    assert!(witnessed > 0, "no read was recorded through a witness");
-    println!("{} reads are recorded, {witnessed} of them only by a witness", served.len());
 }
 
 /// Kills a node while clients read from it, then restarts it.
