@@ -1,6 +1,6 @@
 //! Runs each of the console's policy templates through the task that its title names, with the commands' defaults.
 
-#[path = "../../../crates/console/src/policy_editor/examples.rs"]
+#[path = "../../../crates/node/console/src/policy_editor/examples.rs"]
 mod examples;
 
 use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};

@@ -20,7 +20,7 @@ use tonic::transport::Channel;
 use self::naive::Model;
 use crate::support::frontends::with_aws_field_names;
 
-#[path = "../../../crates/service/src/tests/secrets/model_based/model.rs"]
+#[path = "../../../crates/node/service/src/tests/secrets/model_based/model.rs"]
 #[allow(dead_code, reason = "only the operations that race are used here")]
 mod naive;
 

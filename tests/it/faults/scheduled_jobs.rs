@@ -121,7 +121,7 @@ const JOBS: &[(&str, Schedule)] = &[
 fn every_background_task_has_a_row() {
     let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("../crates");
     let mut spawned = BTreeSet::new();
-    for name in ["audit", "consensus", "server", "service"] {
+    for name in ["features/audit", "replication/consensus", "node/server", "node/service"] {
         find_tasks(&crates.join(name).join("src"), &mut spawned);
     }
     let listed: BTreeSet<String> = JOBS.iter().map(|(name, _)| (*name).to_owned()).collect();

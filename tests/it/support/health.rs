@@ -61,7 +61,7 @@ pub(crate) struct Finding {
 impl Finding {
     /// Returns the printed command that matches `template`, in which `{}` stands for any text.
     ///
-    /// `source` names the file in `crates/health/src/checks` that prints the command. Both arguments must be literals,
+    /// `source` names the file in `crates/features/health/src/checks` that prints the command. Both arguments must be literals,
     /// because the coverage test reads them.
     #[track_caller]
     pub(crate) fn printed(&self, source: &str, template: &str) -> Printed {

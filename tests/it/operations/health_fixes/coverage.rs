@@ -52,7 +52,7 @@ pub(crate) fn printed_commands() -> Vec<String> {
 
 /// Returns the stem of each check's file, and its code on one line, without tests and comments.
 fn checks() -> impl Iterator<Item = (String, String)> {
-    sources(&source_root().join("crates/health/src/checks")).into_iter().map(|(file, text)| {
+    sources(&source_root().join("crates/features/health/src/checks")).into_iter().map(|(file, text)| {
         let lines = text.split("\nmod tests {").next().unwrap().lines().filter(|it| !it.trim_start().starts_with("//"));
         (file, lines.map(|line| line.trim_start().trim_end_matches('\\')).collect())
     })

@@ -1,0 +1,872 @@
+//! Node configuration: a TOML file that is read and validated once at startup.
+
+mod console;
+mod environment;
+pub(crate) mod inherit;
+mod material;
+mod monitoring;
+pub(crate) mod shared;
+mod size;
+mod uniform;
+
+use std::collections::BTreeMap;
+use std::io::{self, Write};
+use std::net::SocketAddr;
+use std::num::NonZeroU32;
+use std::ops::RangeInclusive;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use audit::{RetentionLimits, TrailOptions};
+use consensus::{DataDirError, Member, is_incomplete_dir};
+use key_service::TermBounds;
+use key_service::pkcs11::Token;
+use net::{TrustedProxies, pki};
+use rotators::ChildCommand as RotatorHelper;
+use serde::{Deserialize, Deserializer, Serialize, de};
+use service::{Destinations, Rate, RelaxedReads, RotationSettings, ServiceLimits};
+use state::{KeyScope, SettingKey};
+use storage::log::LogOptions;
+use toml::Table;
+use types::limits::JOIN_HOSTS;
+use types::report::Usage;
+use types::rotation::ROTATOR_HELPER;
+use types::{ClusterId, NodeId, Region, Timestamp};
+
+use self::environment::{apply_override, is_override, utf8_variables};
+pub(crate) use self::material::Material;
+
+/// The longest allowed election timeout.
+const MAX_ELECTION_TIMEOUT: Duration = Duration::from_secs(300);
+/// The allowed log segment sizes. Every entry must fit in one segment.
+const SEGMENT_BYTES: RangeInclusive<u64> = 1 << 20..=1 << 30;
+const SEGMENT_UNIT_BYTES: u64 = 1 << 10;
+
+/// Rotation limits: retries per step, retry delay, concurrent rotations and rotations started per second.
+const ROTATION_RETRIES: usize = 10;
+const MAX_RETRY_DELAY_S: u64 = 24 * 60 * 60;
+const CONCURRENT_ROTATIONS: RangeInclusive<usize> = 1..=1_024;
+const ROTATIONS_PER_SECOND: RangeInclusive<u32> = 1..=100;
+
+/// The default segment size divides the retained Raft log into at most this many files, up to the size that follows.
+const USUAL_SEGMENTS: u64 = 72;
+const MAX_DEFAULT_SEGMENT_BYTES: u64 = 64 << 20;
+/// The audit log's segment size, and the log size above which older records are compressed.
+const AUDIT_SEGMENT_BYTES: u64 = 8 << 20;
+const AUDIT_LOG_BYTES: u64 = 16 << 20;
+/// The lowest limit on the size of the audit archive.
+const MIN_AUDIT_BYTES: u64 = 64 << 20;
+/// The allowed audit retention, in days.
+const AUDIT_DAYS: RangeInclusive<u32> = 1..=3_650;
+/// The allowed syslog message size limits. RFC 5425 requires every server to accept the lower bound.
+const SYSLOG_MESSAGE_BYTES: RangeInclusive<usize> = 2_048..=16 << 20;
+
+/// The allowed lifetimes of automatically renewed certificates, and the shortest lifetime that is useful outside tests.
+const CERTIFICATE_LIFETIME_S: RangeInclusive<u64> = 10..=825 * 24 * 60 * 60;
+const SHORT_LIFETIME: Duration = Duration::from_hours(24);
+
+/// The allowed maximum age of a barrier key term, in days.
+const TERM_DAYS: RangeInclusive<u32> = 1..=3_650;
+const TERM_RECORDS: RangeInclusive<u64> = 1 << 28..=1 << 48;
+/// The file in the data directory that records a rejected PKCS#11 PIN.
+const REFUSED_PIN_NOTE: &str = "refused-pin";
+/// The environment variable in which systemd passes the unit's credentials directory.
+const CREDENTIALS_VARIABLE: &str = "CREDENTIALS_DIRECTORY";
+
+/// The configuration of one node.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Config {
+    pub node: Node,
+    pub cluster: Cluster,
+    pub(crate) client: Client,
+    pub(crate) peer: Peer,
+    pub(crate) keys: Keys,
+    #[serde(default)]
+    pub(crate) tls: Tls,
+    #[serde(default)]
+    pub(crate) raft: Raft,
+    #[serde(default)]
+    pub(crate) storage: Storage,
+    #[serde(default)]
+    pub(crate) audit: Audit,
+    #[serde(default)]
+    pub(crate) limits: Limits,
+    #[serde(default)]
+    pub(crate) reads: Reads,
+    #[serde(default)]
+    pub(crate) rotation: Rotation,
+    #[serde(default)]
+    pub(crate) oidc: Oidc,
+    #[serde(default)]
+    pub(crate) metrics: Metrics,
+    pub(crate) console: Option<console::Console>,
+    #[serde(default)]
+    pub(crate) notify: monitoring::Notify,
+    #[serde(default)]
+    pub(crate) usage: monitoring::Usage,
+    #[serde(default)]
+    pub(crate) log: Log,
+    /// The keys of this file and the environment that could also be stored in the cluster.
+    #[serde(skip)]
+    pub(crate) shared: Vec<(SettingKey, toml::Value)>,
+    /// The [`KeyScope::Uniform`] keys that this file or the environment sets.
+    #[serde(skip)]
+    pub(crate) uniform: Vec<&'static str>,
+}
+
+/// The `[node]` section.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Node {
+    /// Must never be reused within a cluster.
+    #[serde(deserialize_with = "node_id")]
+    pub id: NodeId,
+    /// Holds the log, the state and the keyring. Must be private to the server's user.
+    pub data_dir: PathBuf,
+    /// The maximum number of threads that serve requests.
+    #[serde(default = "one_per_core")]
+    pub(crate) worker_threads: usize,
+}
+
+/// The `[cluster]` section.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Cluster {
+    #[serde(deserialize_with = "cluster_id")]
+    pub id: ClusterId,
+    /// The regions to serve unless they are set in the cluster. The first is the default.
+    #[serde(deserialize_with = "regions")]
+    pub(crate) regions: Vec<Region>,
+    /// The bootstrap file that `operator init` wrote for the first node. If the file exists, the node bootstraps the
+    /// cluster and then deletes the file.
+    #[serde(default)]
+    pub(crate) bootstrap_file: Option<PathBuf>,
+}
+
+/// The client port.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Client {
+    pub(crate) listen: SocketAddr,
+    /// The `host:port` that clients connect to.
+    pub(crate) advertise: String,
+    /// This node's aliases in a server certificate that the cluster issues. If unset, the current names are kept.
+    pub(crate) hosts: Option<Vec<String>>,
+    pub(crate) certificate: PathBuf,
+    pub(crate) key: PathBuf,
+    /// The CA that verifies client certificates.
+    pub(crate) client_ca: PathBuf,
+    /// The load balancers that send a PROXY protocol header, to this port and to the console's. The listeners share this
+    /// list, and the cluster's setting replaces it unless the file has the key.
+    #[serde(default, deserialize_with = "trusted_proxies")]
+    pub(crate) trusted_proxies: TrustedProxies,
+}
+
+impl Client {
+    /// Returns this node's own names for the next server certificate, given those in the current one.
+    pub(crate) fn certificate_hosts(&self, current: &[String]) -> Vec<String> {
+        let advertised = host_and_port(&self.advertise).map(|(host, _)| host);
+        pki::distinct_hosts(self.hosts.as_deref().unwrap_or(current).iter().chain(&advertised).map(String::as_str))
+    }
+
+    fn check(&self) -> anyhow::Result<()> {
+        let hosts = self.hosts.as_deref().unwrap_or_default();
+        anyhow::ensure!(hosts.len() < JOIN_HOSTS, "[client] hosts: must have fewer than {JOIN_HOSTS} entries");
+        pki::check_hosts(hosts).map_err(|error| anyhow::anyhow!("[client] hosts: {error}"))
+    }
+}
+
+/// The peer port.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Peer {
+    pub(crate) listen: SocketAddr,
+    /// The `host:port` that peers connect to.
+    pub(crate) advertise: String,
+    pub(crate) certificate: PathBuf,
+    pub(crate) key: PathBuf,
+    /// The CA that verifies node certificates.
+    pub(crate) node_ca: PathBuf,
+    /// Overrides the addresses in the cluster membership when this node dials a peer.
+    #[serde(default, deserialize_with = "dial")]
+    pub(crate) dial: BTreeMap<NodeId, String>,
+}
+
+/// The node's keyring and the providers that unseal it.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Keys {
+    /// The file with the encrypted barrier key terms.
+    pub(crate) keyring: PathBuf,
+    /// The keyfile that unwraps the root key.
+    #[serde(default)]
+    pub(crate) keyfile: Option<PathBuf>,
+    /// The name of the systemd credential that contains the keyfile.
+    #[serde(default)]
+    pub(crate) keyfile_credential: Option<String>,
+    /// The PKCS#11 token that unwraps the root key.
+    #[serde(default)]
+    pub(crate) pkcs11: Option<Token>,
+    /// Whether the node requests the barrier key terms from its peers if no local provider can unseal it. Also enables
+    /// serving such requests from peers.
+    #[serde(default)]
+    pub(crate) peer_unseal: bool,
+    /// Rotates the barrier key after this many days.
+    #[serde(default = "barrier_term_days", deserialize_with = "term_days")]
+    pub(crate) barrier_term_days: u32,
+    /// Rotates the barrier key after it has encrypted this many records.
+    #[serde(default = "barrier_term_records", deserialize_with = "term_records")]
+    pub(crate) barrier_term_records: u64,
+    /// Whether to remove old barrier key terms from the keyring once every member reports that it no longer needs them.
+    #[serde(default)]
+    pub(crate) retire_barrier_terms: bool,
+    /// How many hours the newest barrier key term must have been active before older terms are retired. Sessions
+    /// created before the newest term become invalid at that point.
+    #[serde(default = "barrier_term_grace_hours")]
+    pub(crate) barrier_term_grace_hours: u16,
+    /// The systemd credentials directory, taken from the environment.
+    #[serde(skip)]
+    pub(crate) credentials_dir: Option<PathBuf>,
+}
+
+impl Keys {
+    fn check(&self) -> anyhow::Result<()> {
+        anyhow::ensure!(
+            self.keyfile.is_none() || self.keyfile_credential.is_none(),
+            "[keys]: set keyfile or keyfile_credential, not both"
+        );
+        Ok(self.pkcs11.as_ref().map_or(Ok(()), Token::check)?)
+    }
+}
+
+impl Keys {
+    /// Returns the age and record count at which the barrier key is rotated.
+    pub(crate) fn term_bounds(&self) -> TermBounds {
+        let age = Duration::from_hours(24 * u64::from(self.barrier_term_days));
+        TermBounds { age, records: self.barrier_term_records }
+    }
+
+    /// Returns how old the newest barrier key term must be before older ones are retired, or `None` to keep them.
+    pub(crate) fn term_grace(&self, is_retiring: bool) -> Option<Duration> {
+        is_retiring.then(|| Duration::from_hours(u64::from(self.barrier_term_grace_hours)))
+    }
+}
+
+/// Defaults to the maximum session duration.
+fn barrier_term_grace_hours() -> u16 {
+    36
+}
+
+fn barrier_term_days() -> u32 {
+    u32::try_from(TermBounds::default().age.as_secs() / (24 * 60 * 60)).unwrap_or(u32::MAX)
+}
+
+fn barrier_term_records() -> u64 {
+    TermBounds::default().records
+}
+
+fn term_days<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u32, D::Error> {
+    let days = u32::deserialize(deserializer)?;
+    if TERM_DAYS.contains(&days) {
+        Ok(days)
+    } else {
+        Err(de::Error::custom("the maximum age of a barrier key term must be 1 to 3650 days"))
+    }
+}
+
+fn term_records<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
+    let records = u64::deserialize(deserializer)?;
+    // Each restart can overcount by a few million records, hence the high minimum.
+    if TERM_RECORDS.contains(&records) {
+        Ok(records)
+    } else {
+        Err(de::Error::custom(
+            "the record limit of a barrier key term must be 2^28 to 2^48 (268435456 to \
+            281474976710656)",
+        ))
+    }
+}
+
+/// Settings for automatic certificate renewal.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct Tls {
+    /// The lifetime of a renewed certificate, in seconds.
+    certificate_lifetime_s: u64,
+}
+
+impl Default for Tls {
+    fn default() -> Self {
+        Self { certificate_lifetime_s: 90 * 24 * 60 * 60 }
+    }
+}
+
+impl Tls {
+    pub(crate) fn certificate_lifetime(&self) -> Duration {
+        Duration::from_secs(self.certificate_lifetime_s)
+    }
+
+    /// Returns a warning if the lifetime is so short that certificates could expire during brief downtime.
+    pub(crate) fn short_lifetime_warning(&self) -> Option<String> {
+        let seconds = self.certificate_lifetime_s;
+        let is_short = self.certificate_lifetime() < SHORT_LIFETIME;
+        is_short.then(|| {
+            format!("[tls] certificate_lifetime_s = {seconds} is less than a day, which is suitable only for tests")
+        })
+    }
+
+    fn check(&self) -> anyhow::Result<()> {
+        anyhow::ensure!(
+            CERTIFICATE_LIFETIME_S.contains(&self.certificate_lifetime_s),
+            "[tls] certificate_lifetime_s: must be 10 seconds to 825 days"
+        );
+        Ok(())
+    }
+}
+
+/// The Raft heartbeat interval and election timeouts.
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Raft {
+    heartbeat_ms: Option<u64>,
+    election_min_ms: Option<u64>,
+    election_max_ms: Option<u64>,
+}
+
+impl Raft {
+    /// Returns the Raft timing. If the heartbeat interval is above the default, unset election timeouts scale with it.
+    pub(crate) fn timing(&self) -> consensus::Timing {
+        let or = |ms: Option<u64>, default: Duration| ms.map_or(default, Duration::from_millis);
+        let usual = consensus::Timing::default();
+        let heartbeat = or(self.heartbeat_ms, usual.heartbeat);
+        // A shorter heartbeat interval does not shorten the election timeout.
+        let default = consensus::Timing::from_heartbeat(heartbeat.max(usual.heartbeat));
+        // An explicit maximum was presumably chosen to go with the default minimum, so keep that minimum as long as it
+        // exceeds the heartbeat interval.
+        let is_beside_usual = self.election_max_ms.is_some() && heartbeat < usual.election_min;
+        let shortest = if is_beside_usual { usual.election_min } else { default.election_min };
+        consensus::Timing {
+            heartbeat,
+            election_min: or(self.election_min_ms, shortest),
+            election_max: or(self.election_max_ms, default.election_max),
+        }
+    }
+}
+
+/// Raft log retention and checkpoint frequency.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct Storage {
+    /// The size of a log segment. There are always at least two: the active one and the next.
+    #[serde(deserialize_with = "size::bytes")]
+    log_segment_bytes: Option<u64>,
+    /// Takes a checkpoint after at most this many bytes of log.
+    #[serde(deserialize_with = "size::bytes")]
+    checkpoint_log_bytes: u64,
+    /// Takes a checkpoint after this many seconds, if anything has changed. The default grows with the state.
+    checkpoint_age_s: Option<u64>,
+    /// The number of log entries kept from before a checkpoint, so that briefly disconnected nodes can catch up.
+    kept_log_entries: u64,
+    /// The size limit for the entries kept from before a checkpoint.
+    #[serde(deserialize_with = "size::bytes")]
+    kept_log_bytes: u64,
+}
+
+impl Default for Storage {
+    fn default() -> Self {
+        let retention = consensus::Retention::default();
+        Self {
+            log_segment_bytes: None,
+            checkpoint_log_bytes: retention.log_bytes,
+            checkpoint_age_s: None,
+            kept_log_entries: retention.retained_entries,
+            kept_log_bytes: retention.retained_bytes,
+        }
+    }
+}
+
+impl Storage {
+    /// Every segment holds a file descriptor, so the default size grows with the log that is retained.
+    fn segment_bytes(&self) -> u64 {
+        let share = self.checkpoint_log_bytes.saturating_add(self.kept_log_bytes) / USUAL_SEGMENTS;
+        let default = share.next_power_of_two().clamp(LogOptions::default().segment_bytes, MAX_DEFAULT_SEGMENT_BYTES);
+        self.log_segment_bytes.unwrap_or(default)
+    }
+
+    pub(crate) fn tuning(&self) -> consensus::Tuning {
+        consensus::Tuning {
+            log: LogOptions { segment_bytes: self.segment_bytes(), ..LogOptions::default() },
+            retention: consensus::Retention {
+                log_bytes: self.checkpoint_log_bytes,
+                age: self.checkpoint_age_s.map(Duration::from_secs),
+                retained_entries: self.kept_log_entries,
+                retained_bytes: self.kept_log_bytes,
+            },
+        }
+    }
+
+    fn check(&self) -> anyhow::Result<()> {
+        let bytes = self.segment_bytes();
+        anyhow::ensure!(
+            SEGMENT_BYTES.contains(&bytes) && bytes.is_multiple_of(SEGMENT_UNIT_BYTES),
+            "[storage] log_segment_bytes: must be 1 MiB to 1 GiB, in whole KiB"
+        );
+        anyhow::ensure!(self.checkpoint_log_bytes > 0, "[storage] checkpoint_log_bytes: must be at least 1");
+        anyhow::ensure!(self.checkpoint_age_s != Some(0), "[storage] checkpoint_age_s: must be at least 1");
+        Ok(())
+    }
+}
+
+/// The node's audit trail, which cannot be disabled.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct Audit {
+    /// The retention period.
+    days: u32,
+    /// The archive size above which the oldest records are deleted early.
+    #[serde(deserialize_with = "size::bytes")]
+    max_bytes: u64,
+    /// Where a read's intent record must be stored before the value is returned.
+    pub(crate) durable: Durable,
+    /// Additional sinks for this node's audit records.
+    pub(crate) file: Option<AuditFile>,
+    pub(crate) syslog: Option<SyslogServer>,
+    pub(crate) https: Option<HttpsCollector>,
+}
+
+/// An audit sink that appends to a file.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct AuditFile {
+    pub(crate) path: PathBuf,
+}
+
+/// An audit sink that sends to a syslog server over TLS.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct SyslogServer {
+    /// `host:port`
+    address: String,
+    /// The CA bundle that verifies the server, or `None` for the system trust store.
+    #[serde(default)]
+    pub(crate) ca: Option<Material>,
+    /// The client certificate and its private key, in PEM.
+    pub(crate) certificate: Option<Material>,
+    pub(crate) key: Option<Material>,
+    /// The longest message that the server accepts. Larger records are shortened.
+    #[serde(default = "syslog_message_bytes", deserialize_with = "size::bytes")]
+    pub(crate) max_message_bytes: usize,
+    /// Set to `false` for a server or proxy that does not shut down its side of the connection cleanly.
+    #[serde(default = "enabled")]
+    pub(crate) confirm_by_close: bool,
+}
+
+/// Matches rsyslog's default limit.
+const fn syslog_message_bytes() -> usize {
+    8_096
+}
+
+const fn enabled() -> bool {
+    true
+}
+
+impl SyslogServer {
+    fn check(&self) -> anyhow::Result<()> {
+        anyhow::ensure!(
+            self.certificate.is_some() == self.key.is_some(),
+            "[audit.syslog]: set both certificate and key, or neither"
+        );
+        anyhow::ensure!(
+            SYSLOG_MESSAGE_BYTES.contains(&self.max_message_bytes),
+            "[audit.syslog] max_message_bytes: must be 2048 to 16777216"
+        );
+        self.endpoint().map(drop)
+    }
+
+    pub(crate) fn endpoint(&self) -> anyhow::Result<(String, u16)> {
+        host_and_port(&self.address).ok_or_else(|| anyhow::anyhow!("[audit.syslog] address must be host:port"))
+    }
+}
+
+/// Splits `host:port`, and removes the brackets of an IPv6 address.
+pub(crate) fn host_and_port(address: &str) -> Option<(String, u16)> {
+    let (host, port) = address.rsplit_once(':')?;
+    let host = host.trim_start_matches('[').trim_end_matches(']');
+    (!host.is_empty()).then(|| host.to_owned()).zip(port.parse().ok())
+}
+
+/// An audit sink that sends to an HTTPS collector.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct HttpsCollector {
+    pub(crate) url: String,
+    /// The CA bundle that verifies the collector, or `None` for the system trust store.
+    #[serde(default)]
+    pub(crate) ca: Option<Material>,
+    /// A private file that contains the value of the `Authorization` header.
+    #[serde(default)]
+    pub(crate) authorization_file: Option<Material>,
+}
+
+/// Where a read's intent record must be stored before the response is sent.
+#[derive(Clone, Copy, Debug, Deserialize, Serialize, PartialEq, Eq)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Durable {
+    /// On this node's disk.
+    Disk,
+    /// In memory on this node and one other member, falling back to disk.
+    TwoMachines,
+}
+
+impl Default for Audit {
+    fn default() -> Self {
+        Self {
+            days: types::limits::AUDIT_DEFAULT_DAYS,
+            max_bytes: types::limits::AUDIT_DEFAULT_BYTES,
+            durable: Durable::Disk,
+            file: None,
+            syslog: None,
+            https: None,
+        }
+    }
+}
+
+impl Audit {
+    pub(crate) const fn retention(&self) -> RetentionLimits {
+        RetentionLimits { days: self.days, archive_bytes: self.max_bytes }
+    }
+
+    /// Returns the trail options. Audit log segments are never larger than Raft log segments.
+    pub(crate) fn options(&self, storage: &Storage) -> TrailOptions {
+        TrailOptions {
+            segment_bytes: storage.segment_bytes().min(AUDIT_SEGMENT_BYTES),
+            log_bytes: AUDIT_LOG_BYTES.min(storage.checkpoint_log_bytes.max(storage.segment_bytes().saturating_mul(2))),
+            archive_bytes: self.max_bytes,
+            days: self.days,
+            region: String::new(),
+            now: || Timestamp::ZERO,
+            retention_now: None,
+            supervisor: tasks::Supervisor::default(),
+        }
+    }
+
+    fn check(&self) -> anyhow::Result<()> {
+        anyhow::ensure!(AUDIT_DAYS.contains(&self.days), "[audit] days: must be 1 to 3650");
+        anyhow::ensure!(self.max_bytes >= MIN_AUDIT_BYTES, "[audit] max_bytes: must be at least {MIN_AUDIT_BYTES}");
+        let is_https = |https: &HttpsCollector| https.url.starts_with("https://");
+        anyhow::ensure!(self.https.as_ref().is_none_or(is_https), "[audit.https] url must start with https://");
+        self.syslog.as_ref().map_or(Ok(()), SyslogServer::check)
+    }
+}
+
+/// Per-client rate limits on this node. Under contention, principals get equal shares regardless of these settings.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct Limits {
+    /// Per principal. 0 means unlimited.
+    requests_per_second: u32,
+    /// The burst allowed above `requests_per_second`.
+    request_burst: NonZeroU32,
+    /// Failed authentications per credential and source address. 0 means unlimited.
+    failures_per_second: u32,
+    /// The burst allowed above `failures_per_second`.
+    failure_burst: NonZeroU32,
+}
+
+impl Default for Limits {
+    fn default() -> Self {
+        let burst = |tokens| NonZeroU32::new(tokens).unwrap_or(NonZeroU32::MIN);
+        Self { requests_per_second: 0, request_burst: burst(1_000), failures_per_second: 10, failure_burst: burst(100) }
+    }
+}
+
+impl Limits {
+    pub(crate) fn service(&self) -> ServiceLimits {
+        let rate = |per_second, burst| NonZeroU32::new(per_second).map(|per_second| Rate { per_second, burst });
+        ServiceLimits {
+            requests: rate(self.requests_per_second, self.request_burst),
+            failures: rate(self.failures_per_second, self.failure_burst),
+        }
+    }
+}
+
+/// Enables stale reads and lease reads of secrets on this node. Both are off by default.
+#[derive(Debug, Default, Deserialize, Serialize)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct Reads {
+    /// Whether clients may request `lease` consistency.
+    lease: bool,
+    /// The maximum staleness that a `stale` read may request. 0 disables stale reads.
+    stale_max_age_ms: u64,
+}
+
+impl Reads {
+    pub(crate) fn relaxed(&self) -> RelaxedReads {
+        let stale_max_age = Some(Duration::from_millis(self.stale_max_age_ms)).filter(|age| !age.is_zero());
+        RelaxedReads { lease: self.lease, stale_max_age }
+    }
+}
+
+/// Secret rotation settings, used while this node is the leader.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct Rotation {
+    /// The delay before each retry of a failed step, in seconds.
+    retry_after_s: Vec<u64>,
+    /// The maximum number of concurrent rotations.
+    at_once: usize,
+    /// The maximum number of rotations started per second.
+    per_second: u32,
+    /// Whether a built-in rotator without a host allowlist may connect to this machine. Also allows a rotator without a
+    /// user allowlist to change any user's password.
+    pub(crate) allow_loopback: bool,
+    /// Allowlists for calls to functions and services. Without them, only the cluster itself, link-local addresses and
+    /// cloud metadata endpoints are blocked.
+    allow_networks: Option<Vec<String>>,
+    allow_hosts: Option<Vec<String>>,
+}
+
+impl Default for Rotation {
+    fn default() -> Self {
+        let RotationSettings { retry_after, at_once, per_second, allow_loopback, .. } = RotationSettings::default();
+        let retry_after_s = retry_after.iter().map(Duration::as_secs).collect();
+        Self { retry_after_s, at_once, per_second, allow_loopback, allow_networks: None, allow_hosts: None }
+    }
+}
+
+impl Rotation {
+    /// Returns the rotation settings. `ports` lists this node's ports that do not appear in the cluster membership.
+    ///
+    /// # Errors
+    /// Fails if an allowlist entry is not a valid network or host.
+    pub(crate) fn settings(&self, ports: Vec<u16>) -> anyhow::Result<RotationSettings> {
+        let destinations = self.destinations()?;
+        let retry_after = self.retry_after_s.iter().map(|seconds| Duration::from_secs(*seconds)).collect();
+        let Self { at_once, per_second, allow_loopback, .. } = *self;
+        let helper = Some(RotatorHelper::current_exe(ROTATOR_HELPER));
+        Ok(RotationSettings { retry_after, at_once, per_second, allow_loopback, helper, destinations, ports })
+    }
+
+    fn destinations(&self) -> anyhow::Result<Destinations> {
+        let listed = Destinations::parse(self.allow_networks.as_deref(), self.allow_hosts.as_deref());
+        listed.map_err(|reason| anyhow::anyhow!("[rotation]: {reason}"))
+    }
+
+    fn check(&self) -> anyhow::Result<()> {
+        anyhow::ensure!(
+            self.retry_after_s.len() <= ROTATION_RETRIES,
+            "[rotation] retry_after_s: at most 10 retries are allowed"
+        );
+        anyhow::ensure!(
+            self.retry_after_s.iter().all(|seconds| (1..=MAX_RETRY_DELAY_S).contains(seconds)),
+            "[rotation] retry_after_s: each delay must be 1 second to 1 day"
+        );
+        anyhow::ensure!(CONCURRENT_ROTATIONS.contains(&self.at_once), "[rotation] at_once: must be 1 to 1024");
+        anyhow::ensure!(ROTATIONS_PER_SECOND.contains(&self.per_second), "[rotation] per_second: must be 1 to 100");
+        self.destinations().map(drop)
+    }
+}
+
+/// Allowlists for fetching the keys of identity providers. Without them, only this machine and the cluster are blocked.
+#[derive(Debug, Default, Deserialize, Serialize)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct Oidc {
+    allow_networks: Option<Vec<String>>,
+    allow_hosts: Option<Vec<String>>,
+}
+
+impl Oidc {
+    pub(crate) fn key_sources(&self) -> anyhow::Result<Destinations> {
+        let sources = Destinations::parse(self.allow_networks.as_deref(), self.allow_hosts.as_deref());
+        sources.map_err(|reason| anyhow::anyhow!("[oidc]: {reason}"))
+    }
+}
+
+/// The Prometheus metrics endpoint.
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct Metrics {
+    /// A dedicated metrics address, or `None` to serve metrics on the client port.
+    pub(crate) listen: Option<SocketAddr>,
+}
+
+/// Logging to stderr.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct Log {
+    /// Directives such as `info,consensus=debug`.
+    pub(crate) filter: String,
+    pub(crate) format: LogFormat,
+}
+
+impl Default for Log {
+    fn default() -> Self {
+        Self { filter: "info,openraft=error".to_owned(), format: LogFormat::Text }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum LogFormat {
+    Text,
+    Json,
+}
+
+impl Config {
+    /// Reads the file at `path` and applies environment overrides.
+    ///
+    /// # Errors
+    /// Returns [`Usage`] with the name of the invalid file, key or variable.
+    pub fn load(path: &Path) -> anyhow::Result<Self> {
+        // An interrupted restore leaves no configuration file, so check for an incomplete directory first. A bare file
+        // name has an empty parent.
+        let dir = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
+        if is_incomplete_dir(dir).unwrap_or(false) {
+            return Err(DataDirError::Incomplete(dir.to_owned()).into());
+        }
+        let text = files::read_text(path).map_err(|error| Usage(format!("{error:#}")))?;
+        let environment = utf8_variables(std::env::vars_os())?;
+        Self::parse_file(path, &text, &environment).map_err(Into::into)
+    }
+
+    /// Returns the addresses that the node advertises.
+    pub(crate) fn member(&self) -> Member {
+        Member { peer_address: self.peer.advertise.clone(), client_address: self.client.advertise.clone() }
+    }
+
+    /// Parses the text of the file at `path`. An error names the file, and the variables that contribute to it.
+    fn parse_file(path: &Path, text: &str, environment: &[(String, String)]) -> Result<Self, Usage> {
+        let parse_without = |omitted: Option<&str>| {
+            let variables = environment.iter().filter(|(name, _)| Some(name.as_str()) != omitted);
+            Self::parse(text, variables.cloned()).map_err(|error| format!("{error:#}"))
+        };
+        parse_without(None).map_err(|error| {
+            let overrides = environment.iter().map(|(name, _)| name.as_str()).filter(|name| is_override(name));
+            let causes: Vec<_> =
+                overrides.filter(|name| parse_without(Some(name)).err().as_ref() != Some(&error)).collect();
+            if causes.is_empty() {
+                Usage(format!("{}: {error}", path.display()))
+            } else {
+                Usage(format!("{}, as overridden by {}: {error}", path.display(), causes.join(" and ")))
+            }
+        })
+    }
+
+    fn parse(text: &str, environment: impl Iterator<Item = (String, String)>) -> anyhow::Result<Self> {
+        // TOML forbids a lone carriage return, so treat it as a line ending written by an old editor.
+        let mut table: Table = files::parse_toml(&text.replace("\r\n", "\n").replace('\r', "\n"))?;
+        let mut credentials_dir = None;
+        for (name, value) in environment {
+            if name == CREDENTIALS_VARIABLE {
+                credentials_dir = Some(PathBuf::from(value));
+                continue;
+            }
+            apply_override(&mut table, &name, value)?;
+        }
+        anyhow::ensure!(
+            !table.is_empty(),
+            "the file has no settings; generate one with `conclave operator issue-node`"
+        );
+        let shared = SettingKey::ALL.iter().filter_map(|key| Some((*key, shared::lookup(&table, key.name)?.clone())));
+        let shared = shared.collect();
+        let uniform = KeyScope::UNIFORM.iter().copied().filter(|name| shared::lookup(&table, name).is_some()).collect();
+        let mut config: Self = table.try_into().map_err(|error| one_line(&error))?;
+        (config.shared, config.uniform) = (shared, uniform);
+        config.keys.credentials_dir = credentials_dir;
+        if let Some(token) = &mut config.keys.pkcs11 {
+            token.refused_pin_note = Some(config.node.data_dir.join(REFUSED_PIN_NOTE));
+        }
+        config.keys.check()?;
+        let timing = config.raft.timing();
+        anyhow::ensure!(
+            timing.heartbeat < timing.election_min && timing.election_min < timing.election_max,
+            "[raft]: the settings must satisfy heartbeat_ms < election_min_ms < election_max_ms"
+        );
+        anyhow::ensure!(
+            timing.election_max <= MAX_ELECTION_TIMEOUT,
+            "[raft]: the election timeout would be up to {} s, but at most {} s is allowed",
+            timing.election_max.as_secs(),
+            MAX_ELECTION_TIMEOUT.as_secs()
+        );
+        config.client.check()?;
+        config.tls.check()?;
+        config.storage.check()?;
+        shared::check(&config.audit, &config.rotation, &config.oidc, &config.notify, &config.usage)?;
+        config.console.iter().try_for_each(console::Console::check)?;
+        anyhow::ensure!(config.node.worker_threads > 0, "[node] worker_threads: must be at least 1");
+        Ok(config)
+    }
+}
+
+/// The parser puts the key's name on a second line.
+fn one_line(error: &toml::de::Error) -> anyhow::Error {
+    anyhow::anyhow!(error.to_string().trim_end().replace('\n', " "))
+}
+
+fn one_per_core() -> usize {
+    std::thread::available_parallelism().map_or(1, usize::from)
+}
+
+fn node_id<'de, D: Deserializer<'de>>(deserializer: D) -> Result<NodeId, D::Error> {
+    match u64::deserialize(deserializer)? {
+        0 => Err(de::Error::custom("node IDs start at 1")),
+        id => Ok(NodeId(id)),
+    }
+}
+
+fn cluster_id<'de, D: Deserializer<'de>>(deserializer: D) -> Result<ClusterId, D::Error> {
+    String::deserialize(deserializer)?.parse().map_err(|_| de::Error::custom("the cluster ID must be a UUID"))
+}
+
+fn regions<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Region>, D::Error> {
+    let names = Vec::<String>::deserialize(deserializer)?;
+    if names.is_empty() {
+        return Err(de::Error::custom("at least one region is required"));
+    }
+    names.iter().map(|name| Region::parse(name).map_err(de::Error::custom)).collect()
+}
+
+fn trusted_proxies<'de, D: Deserializer<'de>>(deserializer: D) -> Result<TrustedProxies, D::Error> {
+    TrustedProxies::parse(&Vec::<String>::deserialize(deserializer)?).map_err(de::Error::custom)
+}
+
+fn dial<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<NodeId, String>, D::Error> {
+    let by_text = BTreeMap::<String, String>::deserialize(deserializer)?;
+    let mut by_id = BTreeMap::new();
+    for (text, address) in by_text {
+        let id = text.parse().map_err(|_| de::Error::custom(format!("[peer.dial] {text}: not a node ID")))?;
+        if by_id.insert(NodeId(id), address).is_some() {
+            return Err(de::Error::custom(format!("[peer.dial] {text}: duplicate node ID")));
+        }
+    }
+    Ok(by_id)
+}
+
+/// Reads a certificate file referenced by the configuration. Warnings go to stderr, because `--check` does not set up
+/// logging.
+pub(crate) fn read_certificates(path: &Path) -> anyhow::Result<String> {
+    files::read_certificates(path, |warning| {
+        // A closed stderr must not prevent startup.
+        let _closed = writeln!(io::stderr(), "warning: {warning}");
+    })
+}
+
+/// Returns the example configuration with the given data directory.
+#[cfg(test)]
+pub(crate) fn example_in(data_dir: &Path) -> Config {
+    let data_dir = data_dir.display().to_string();
+    let keyring = format!("{data_dir}/keyring");
+    let variables = [("CONCLAVE_NODE_DATA_DIR", data_dir), ("CONCLAVE_KEYS_KEYRING", keyring)];
+    let variables = variables.into_iter().map(|(name, value)| (name.to_owned(), value));
+    Config::parse(include_str!("../../../../../deploy/conclave.toml"), variables).expect("the example parses")
+}
+
+/// Parses the example with more sections appended.
+#[cfg(test)]
+pub(crate) fn example_with(sections: &str) -> anyhow::Result<Config> {
+    Config::parse(&format!("{}\n{sections}", include_str!("../../../../../deploy/conclave.toml")), std::iter::empty())
+}
+
+#[cfg(test)]
+mod tests;

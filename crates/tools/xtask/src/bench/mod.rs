@@ -1,0 +1,125 @@
+//! `cargo xtask bench`: builds and runs the benchmarks in `crates/tools/bench`. No result fails a run, and no test asserts a
+//! duration.
+
+mod binaries;
+mod options;
+mod rivals;
+
+use std::ffi::OsString;
+use std::fs;
+
+use anyhow::Result;
+use clap::Args;
+
+use crate::debug_build;
+use crate::provision::sources;
+use crate::step::{Step, print_status, target};
+use crate::test::nextest;
+use options::Options;
+
+/// The environment variable that tells a benchmark where the server is.
+const SERVER: &str = "CONCLAVE_BIN";
+const HELP: [&str; 3] = ["--help", "-h", "help"];
+const BUILD_HELP: &str = "every benchmark also accepts --profile NAME (default: release), --debug (the dev profile), \
+    --conclave BINARY (a prebuilt server) and --prebuilt DIRECTORY (the directory of a prebuilt bench binary)";
+
+#[derive(Debug, Args)]
+#[command(disable_help_flag = true)]
+pub(crate) struct BenchArgs {
+    /// Benchmark name and options
+    ///
+    /// Without a name, compares Conclave with etcd and Vault. `cargo xtask bench --help` lists its options, and
+    /// `--quick` gives a first estimate. A leading name selects another benchmark.
+    ///
+    /// Faults: `failover` (leader loss), `network` (a degraded network) and `fleet` (thousands of clients during a
+    /// simultaneous start, restarts and overload).
+    ///
+    /// Resource usage: `budget` (the effect of the most expensive requests on other clients, and the memory that
+    /// unauthenticated clients can consume), `growth` (CPU time per operation with ten times the data), `stored`
+    /// (memory and disk space used by policies and deleted secrets), `watch` (the cost of watches), `backup` (the cost
+    /// of backups) and `scale` (many secrets).
+    ///
+    /// Worst cases: `routes` (the longest CPU time without a yield, and the peak allocation, of every route).
+    ///
+    /// Audit: `aged` (every operation that touches the audit trail, on an old cluster) and `audit-cost` (the standard
+    /// load, against a build without the audit trail).
+    ///
+    /// Reads: `sessions` (with a session token), `monitoring` (with metrics and alarms), `policies` (by a user with
+    /// policies) and `crypto` (with a customer managed key, plus raw encryption speed).
+    ///
+    /// `--profile NAME` selects the Cargo profile, and `--debug` is short for `--profile dev`. `--conclave BINARY` uses
+    /// a prebuilt server, and `--prebuilt DIRECTORY` uses the `bench` binary in that directory.
+    #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+    options: Vec<OsString>,
+}
+
+/// Runs the selected benchmark.
+pub(crate) fn run(args: &BenchArgs) -> Result<()> {
+    let options = Options::parse(&args.options)?;
+    let name = options.rest.first().and_then(|name| name.to_str()).unwrap_or_default();
+    if name == "routes" {
+        return routes(&options);
+    }
+    let (subcommand, leading) = subcommand_of(name);
+    let arguments = &options.rest[usize::from(leading.is_some())..];
+    let step = Step::new("bench", binaries::bench(&options)?)
+        .args([subcommand])
+        .args(leading.unwrap_or_default())
+        .args(arguments);
+    if options.has(&HELP) {
+        step.run()?;
+        return print_status(BUILD_HELP);
+    }
+    prepare(name, step, &options)?.run()
+}
+
+/// Runs the worst-case tests one at a time, and shows their reports.
+fn routes(options: &Options) -> Result<()> {
+    if options.has(&HELP) {
+        return print_status(BUILD_HELP);
+    }
+    Step::new("bench routes", nextest::find(&target()?)?)
+        .args(["nextest", "run", "--locked", "--cargo-profile", &options.profile])
+        .args(debug_build::test_targets(&["server", "service"].map(String::from))?)
+        .args(["--run-ignored=all", "--no-capture", "worst_case_"])
+        .env(SERVER, binaries::server(options)?)
+        .run()
+}
+
+/// Returns the subcommand that runs the benchmark `name`, and the arguments that replace the name. `None` means that
+/// the load generator interprets the first argument itself.
+fn subcommand_of(name: &str) -> (&str, Option<&'static [&'static str]>) {
+    match name {
+        "aged" | "backup" | "budget" | "failover" | "growth" | "network" | "stored" | "watch" => (name, Some(&[])),
+        "audit-cost" => ("load", Some(&[rivals::WITHOUT_ETCD, rivals::WITHOUT_VAULT])),
+        "crypto" => ("reads", Some(&["--of", "keys"])),
+        "policies" => ("reads", Some(&["--of", "policies"])),
+        _ => ("load", None),
+    }
+}
+
+/// Builds or installs what the benchmark `name` needs, and passes it to `step`.
+fn prepare(name: &str, mut step: Step, options: &Options) -> Result<Step> {
+    match name {
+        "audit-cost" => {
+            step = step.args([OsString::from("--against"), binaries::server_without_audit(options)?.into()])
+        }
+        "crypto" => Step::new("bench crypto", binaries::example(options, "key-service", "committed_rate")?).run()?,
+        "fleet" => step = step.args(rivals::provide_etcd(options)?),
+        // This benchmark does not measure the disk, so any temporary directory will do.
+        "network" => {
+            sources::NETWORK_TOOLS.install(&target()?)?;
+            return Ok(step.env(SERVER, binaries::server(options)?));
+        }
+        _ if name.is_empty() || name.starts_with('-') => step = step.args(rivals::provide(options)?),
+        _ => {}
+    }
+    on_disk(step.env(SERVER, binaries::server(options)?))
+}
+
+/// Puts the step's files into the target directory, because the system's temporary directory may be in memory.
+fn on_disk(step: Step) -> Result<Step> {
+    let files = target()?.join("bench");
+    fs::create_dir_all(&files)?;
+    Ok(step.env("TMPDIR", files))
+}

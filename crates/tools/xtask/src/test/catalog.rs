@@ -1,0 +1,101 @@
+//! Lists the tests that need a cluster or a tool, which are marked `#[ignore]`.
+//!
+//! The names are read from the source, because the tools that a filter selects must be known before the build starts.
+
+use std::fs;
+use std::path::Path;
+
+use anyhow::Result;
+
+use crate::source_tree::source_files;
+use crate::step::root;
+
+/// The package with the tests that start `conclave` processes.
+const CLUSTER_TESTS: &str = "tests";
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Test {
+    pub(super) package: String,
+    /// The path of the function within its test binary.
+    pub(super) name: String,
+}
+
+impl Test {
+    /// Returns whether the test runs the `conclave` binary. Those of `server` use it to create a node's files.
+    pub(super) fn needs_binary(&self) -> bool {
+        [CLUSTER_TESTS, "server"].contains(&self.package.as_str())
+    }
+
+    /// A pattern is a prefix of the name, in which one `*` stands for any text. It applies to the cluster tests unless
+    /// it starts with `PACKAGE/`.
+    pub(super) fn matches(&self, pattern: &str) -> bool {
+        let (package, pattern) = pattern.split_once('/').unwrap_or((CLUSTER_TESTS, pattern));
+        let (prefix, infix) = pattern.split_once('*').unwrap_or((pattern, ""));
+        self.package == package && self.name.strip_prefix(prefix).is_some_and(|rest| rest.contains(infix))
+    }
+}
+
+/// Returns the ignored tests in the integration test directories of all packages.
+pub(super) fn ignored_tests() -> Result<Vec<Test>> {
+    let mut tests = Vec::new();
+    for file in source_files()? {
+        let Some((package, modules)) = locate(&file) else { continue };
+        for function in ignored_functions(&fs::read_to_string(root().join(&file))?) {
+            tests.push(Test { package: package.to_owned(), name: [&modules[..], &[function]].concat().join("::") });
+        }
+    }
+    Ok(tests)
+}
+
+/// Returns the package and the module path of a file, if it belongs to an integration test.
+fn locate(file: &Path) -> Option<(&str, Vec<&str>)> {
+    let parts: Vec<&str> = file.to_str()?.strip_suffix(".rs")?.split('/').collect();
+    let (package, in_tests) = match parts.as_slice() {
+        ["tests", rest @ ..] if rest.first() == Some(&"it") => (CLUSTER_TESTS, rest),
+        ["crates", package, "tests", rest @ ..] => (*package, rest),
+        ["crates", _group, package, "tests", rest @ ..] if *package != "src" => (*package, rest),
+        _ => return None,
+    };
+    let modules = match in_tests {
+        [_binary] => &[][..],
+        ["it", modules @ ..] | modules => modules,
+    };
+    Some((package, modules.iter().copied().filter(|module| !["main", "mod"].contains(module)).collect()))
+}
+
+/// Returns the top-level functions that have an `#[ignore]` attribute.
+fn ignored_functions(source: &str) -> impl Iterator<Item = &str> {
+    source.split("\n#[ignore").skip(1).filter_map(|rest| Some(rest.split_once("fn ")?.1.split_once('(')?.0))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn module_path_follows_the_file() {
+        let locate =
+            |file| locate(Path::new(file)).map(|(package, modules)| format!("{package}/{}", modules.join("::")));
+        assert_eq!(locate("tests/it/aws/model/mod.rs").unwrap(), "tests/aws::model");
+        assert_eq!(locate("crates/features/rotators/tests/it/mysql.rs").unwrap(), "rotators/mysql");
+        assert_eq!(locate("crates/security/key-service/tests/softhsm.rs").unwrap(), "key-service/");
+        assert_eq!(locate("crates/security/key-service/tests/hardware/mod.rs").unwrap(), "key-service/hardware");
+        assert_eq!(locate("crates/client/tests/it/readme.rs").unwrap(), "client/readme");
+        assert_eq!(locate("crates/replication/state/src/lib.rs"), None);
+        assert_eq!(locate("crates/client/src/tests/mod.rs"), None);
+    }
+
+    #[test]
+    fn catalog_has_every_ignored_test() {
+        // This test needs no cluster or tool. It is ignored only so that its reason is printed.
+        let notice = Path::new("crates/conclave/src/workspace_tests.rs");
+        for file in
+            source_files().unwrap().iter().filter(|file| file.extension() == Some("rs".as_ref()) && *file != notice)
+        {
+            let source = fs::read_to_string(root().join(file)).unwrap();
+            let attributes = source.lines().filter(|line| line.trim_start().starts_with("#[ignore")).count();
+            let listed = locate(file).map_or(0, |_| ignored_functions(&source).count());
+            assert_eq!(listed, attributes, "{file:?}: only top-level integration tests can be ignored");
+        }
+    }
+}
