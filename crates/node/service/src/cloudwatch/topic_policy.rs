@@ -13,9 +13,9 @@ use types::{AccountId, ApiError, Steps, Timestamp};
 
 use super::new_id;
 use super::validate::invalid;
-use crate::iam::principals::missing_principal;
 use crate::pipeline::RequestContext;
 use crate::pipeline::authorize::authorize_alarm;
+use crate::pipeline::authorize::principals::missing_principal;
 
 /// Source: the quotas of Amazon SNS.
 const POLICY_BYTES: usize = 30 << 10;

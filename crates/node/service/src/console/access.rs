@@ -17,10 +17,10 @@ use crate::pipeline::authorize::{
 };
 use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::resource_id::secret_target;
+use crate::pipeline::secret_keys::key_uses;
 use crate::pipeline::validate::Constraints;
 use crate::pipeline::{Read, RequestContext};
 use crate::secrets::backup_targets::no_policy;
-use crate::secrets::key_uses;
 use crate::secrets::targets::CurrentValue;
 use crate::secrets::validate::malformed;
 

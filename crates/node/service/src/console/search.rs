@@ -22,12 +22,13 @@ use crate::pipeline::authorize::discovery::accessible_secrets;
 use crate::pipeline::authorize::{Authorized, Object, Target};
 use crate::pipeline::budget::budget_exceeded;
 use crate::pipeline::macros::use_case;
+use crate::pipeline::secret_keys::key_of;
 use crate::pipeline::validate::Constraints;
 use crate::pipeline::{Read, RequestContext};
 use crate::rotation::rotate_secret::describe as describe_rotation;
 use crate::secrets::expiring::is_expiring;
 use crate::secrets::usage::{has_dependents, last_read};
-use crate::secrets::{key_of, key_of_current, name_bounds};
+use crate::secrets::{key_of_current, name_bounds};
 
 const WORDS: usize = 8;
 const TAGS: usize = 10;

@@ -21,7 +21,6 @@ mod mfa_devices;
 mod oidc_providers;
 mod pagination;
 pub(crate) mod policy_lint;
-pub(crate) mod principals;
 pub(crate) mod qr_code;
 mod revoke_sessions;
 mod roles;

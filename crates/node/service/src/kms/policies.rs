@@ -6,7 +6,7 @@ use types::{AccountId, ApiError, ErrorCode, Namespace};
 use super::messages::{GetKeyPolicyInput, GetKeyPolicyOutput, PutKeyPolicyInput};
 use super::validate::{self as shape, GetKeyPolicyRequest, ParsedPolicy, PutKeyPolicyRequest};
 use super::{change, refusal_of};
-use crate::iam::principals::missing_principal;
+use crate::pipeline::authorize::principals::missing_principal;
 use crate::pipeline::authorize::{Authorized, locks_out_of_key};
 use crate::pipeline::macros::use_case;
 use crate::pipeline::resource_id::find;

@@ -22,6 +22,7 @@ pub(crate) mod precondition;
 pub(crate) mod replicated;
 pub(crate) mod request_id;
 pub(crate) mod resource_id;
+pub(crate) mod secret_keys;
 mod simple_write;
 pub(crate) mod throttle;
 mod use_case;

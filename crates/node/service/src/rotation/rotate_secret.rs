@@ -12,8 +12,8 @@ use super::runtime::RotationState;
 use super::validate::{self, CancelRotateSecretRequest, RotateSecretRequest};
 use crate::pipeline::authorize::{Action, Authorized, Target};
 use crate::pipeline::macros::use_case;
+use crate::pipeline::secret_keys::key_of;
 use crate::pipeline::{Plan, RequestContext, Write};
-use crate::secrets::default_key::key_of;
 use crate::secrets::encryption::{authorize_delegated_use, may_encrypt};
 use crate::secrets::messages::{CancelRotateSecretInput, RotateSecretInput};
 

@@ -1,7 +1,5 @@
 //! Resolves the KMS key of a secret, including the default key, and formats key names for responses.
 
-use std::sync::Arc;
-
 use key_service::KeyMaterial;
 use state::{
     Command, CreateKey, EncryptionKey, KeyKind, KeyManager, KeyState, KmsKeyId, Secret, State, SymmetricKey, Version,
@@ -12,6 +10,7 @@ use crate::pipeline::RequestContext;
 use crate::pipeline::authorize::Action;
 use crate::pipeline::encryption::{SealingKeys, cannot_encrypt};
 use crate::pipeline::resource_id::{DEFAULT_ALIAS, KeyName, KeyTarget, key_arn, wrong_usage};
+use crate::pipeline::secret_keys::{customer_key, default_key};
 
 /// Prefix that AWS puts before the KMS error message.
 const INVALID_KEY: &str = "The operation failed because of an invalid KMS key: ";
@@ -132,26 +131,6 @@ pub(super) fn kms_key_id(key: &EncryptionKey, given: Option<&str>, namespace: &N
     let arn = key_arn(namespace, key.id);
     let given = given.filter(|given| *given != arn).map(Into::into);
     (key.manager == KeyManager::Customer).then(|| KmsKeyId { arn: arn.into(), given })
-}
-
-/// Returns the key of a secret or replica, regardless of its key state. Returns `None` if it does not exist.
-pub(crate) fn key_of<'a>(secret: &Secret, state: &'a State) -> Option<&'a Arc<EncryptionKey>> {
-    match &secret.kms_key_id {
-        None => default_key(&secret.namespace, state),
-        Some(key) => customer_key(key, state),
-    }
-}
-
-fn default_key<'a>(namespace: &Namespace, state: &'a State) -> Option<&'a Arc<EncryptionKey>> {
-    let named = state.key_of_alias(namespace, &AliasName::parse(DEFAULT_ALIAS).ok()?);
-    // The first account has a default key from cluster initialization, which serves all regions.
-    let first = || state.encryption_key(&state.cluster()?.default_key).filter(|key| key.is_visible_in(namespace));
-    named.or_else(first)
-}
-
-/// Resolves a secret's `KmsKeyId` to its key.
-pub(super) fn customer_key<'a>(key: &KmsKeyId, state: &'a State) -> Option<&'a Arc<EncryptionKey>> {
-    state.encryption_key(&key.id()?)
 }
 
 /// Returns the display name of the key that decrypts a version in this region, for use in listings. The name remains

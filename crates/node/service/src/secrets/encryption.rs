@@ -5,20 +5,17 @@
 //! rotation is therefore checked instead, against both the secret and its key ([`authorize_delegated_use`]). A
 //! user-supplied rotation function makes requests with its own credentials, like any other client.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use state::{EncryptionKey, KeyVersion, SealedValue, Secret, State, SymmetricKey, Version, VersionWrap};
 use types::{ApiError, ErrorCode, KeyId, SecretArn, StagingLabel, VersionId};
 
 use super::backup_targets::SavedSecret;
-use super::default_key::{customer_key, key_of};
 use crate::pipeline::RequestContext;
 use crate::pipeline::authorize::{Action, Authorized, Target, authorize, may_use_key};
 use crate::pipeline::encryption::{SealingKeys, SecretValue, VersionRef, WrappedDataKey, cannot_decrypt};
+use crate::pipeline::secret_keys::{VALIDATION, context, customer_key, key_of};
 
-/// The version ID in the encryption context of a request that only tests access to a key.
-const VALIDATION: &str = "RequestToValidateKeyAccess";
 const KEY_DESTROYED: &str = "The encryption key for that value was destroyed and cannot be recovered from a backup.";
 
 /// Encrypts a new version's value, provided that the caller may generate data keys under the secret's key. Access to
@@ -96,40 +93,6 @@ pub(crate) fn authorize_delegated_use<T: Target>(
             Some(key) => may_use_key(ctx, Action::Decrypt, key, || context(&secret.arn, VALIDATION)),
             None => Ok(()),
         },
-    }
-}
-
-/// A KMS action that Secrets Manager performs on behalf of a caller.
-pub(crate) struct KeyUse<'a> {
-    pub(crate) action: Action,
-    pub(crate) key: &'a EncryptionKey,
-    /// The encryption context.
-    pub(crate) context: BTreeMap<String, String>,
-}
-
-/// Returns the KMS actions that `action` on a secret's current value always requires. Used by tools that simulate
-/// authorization decisions.
-pub(crate) fn key_uses<'a>(action: Action, secret: &Secret, state: &'a State) -> Vec<KeyUse<'a>> {
-    let own = key_of(secret, state);
-    let of = |action, key: &'a Arc<EncryptionKey>, arn: &SecretArn, version: &str| KeyUse {
-        action,
-        key,
-        context: context(arn, version),
-    };
-    let current = secret.version_with_label(&StagingLabel::Current).and_then(|current| secret.version(current));
-    let decrypt = || match current.and_then(|entry| Some((&entry.version, state.used_wrap(secret, &entry.version)?))) {
-        Some((version, wrap)) => {
-            let keys = own.filter(|_| wrap.is_borrowed).into_iter().chain(state.encryption_key(&wrap.by.key));
-            keys.map(|key| of(Action::Decrypt, key, state.sealed_under(secret, version), version.id.as_str())).collect()
-        }
-        None => Vec::from_iter(own.map(|key| of(Action::Decrypt, key, &secret.arn, VALIDATION))),
-    };
-    let encrypt = own.map(|key| of(Action::GenerateDataKey, key, &secret.arn, VALIDATION));
-    match action {
-        Action::GetSecretValue => decrypt(),
-        Action::PutSecretValue => Vec::from_iter(encrypt),
-        Action::RotateSecret => decrypt().into_iter().chain(encrypt).collect(),
-        _ => Vec::new(),
     }
 }
 
@@ -234,10 +197,4 @@ pub(super) fn may_use_own_key(
         Some(key) if key.is_enabled() => may_decrypt(key.id, arn, version, ctx),
         key => Err(cannot_decrypt(key.map(Arc::as_ref))),
     }
-}
-
-/// Returns the encryption context to which AWS binds a version's data key. Key policies can test it.
-fn context(arn: &SecretArn, version: &str) -> BTreeMap<String, String> {
-    let pair = |key: &str, value: &str| (key.to_owned(), value.to_owned());
-    BTreeMap::from([pair("SecretARN", arn.as_str()), pair("SecretVersionId", version)])
 }

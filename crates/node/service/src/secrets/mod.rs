@@ -31,12 +31,9 @@ pub(crate) mod watch;
 pub(crate) use batch_get::BatchGetSecretValue;
 pub(crate) use create::CreateSecret;
 pub(crate) use date_index::DateOrders;
-pub(crate) use default_key::key_of;
 pub(crate) use delete::DeleteSecret;
 pub(crate) use describe::{DescribeSecret, describe};
-pub(crate) use encryption::{
-    KeyUse, authorize_delegated_use, decrypt_backup_value, key_of_current, key_uses, keys_unchanged_since,
-};
+pub(crate) use encryption::{authorize_delegated_use, decrypt_backup_value, key_of_current, keys_unchanged_since};
 pub(crate) use get::{GetSecretValue, value_of};
 pub(crate) use list::{ListSecrets, name_bounds};
 pub(crate) use put::{PutSecretValue, plan_value};

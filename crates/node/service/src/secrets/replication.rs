@@ -11,7 +11,7 @@ use state::{
 };
 use types::{AliasName, ApiError, ErrorCode, Namespace, Region, SecretArn, SecretName, VersionId, limits};
 
-use super::default_key::{SecretKmsKey, create_default_key, customer_key, given_alias, key_of, kms_key_id};
+use super::default_key::{SecretKmsKey, create_default_key, given_alias, kms_key_id};
 use super::encryption::{
     authorize_key_assignment, may_decrypt, may_encrypt, may_use_own_key, newest_key_version, rewrap_version,
 };
@@ -29,6 +29,7 @@ use crate::pipeline::authorize::{Authorized, may_overwrite};
 use crate::pipeline::encryption::{Vault, WrappedDataKey, cannot_decrypt};
 use crate::pipeline::macros::use_case;
 use crate::pipeline::resource_id::DEFAULT_ALIAS;
+use crate::pipeline::secret_keys::{customer_key, key_of};
 use crate::pipeline::{Plan, Read, RequestContext, Write};
 
 const TOO_MANY_WRAPS: &str =

@@ -14,7 +14,7 @@ use super::validate::{
     self, DeleteResourcePolicyRequest, GetResourcePolicyRequest, ListResourcePoliciesRequest, PutResourcePolicyRequest,
     ValidateResourcePolicyRequest,
 };
-use crate::iam::principals::missing_principal;
+use crate::pipeline::authorize::principals::missing_principal;
 use crate::pipeline::authorize::{Action, Authorized, authorize, locks_out};
 use crate::pipeline::macros::use_case;
 use crate::pipeline::{Plan, Read, RequestContext, Write};

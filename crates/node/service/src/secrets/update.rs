@@ -5,7 +5,7 @@ use std::sync::Arc;
 use state::{Applied, Command, EncryptionKey, Secret, SymmetricKey, Version, VersionWrap, VersionWraps};
 use types::ApiError;
 
-use super::default_key::{SecretKmsKey, given_alias, key_of, kms_key_id, sealing_keys};
+use super::default_key::{SecretKmsKey, given_alias, kms_key_id, sealing_keys};
 use super::encryption::{authorize_key_assignment, may_decrypt, newest_key_version, rewrap_version, seal};
 use super::messages::{UpdateSecretInput, UpdateSecretOutput};
 use super::put::with_quota_hint;
@@ -14,6 +14,7 @@ use super::validate::{self, UpdateSecretRequest};
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::encryption::{VersionRef, cannot_decrypt};
 use crate::pipeline::macros::use_case;
+use crate::pipeline::secret_keys::key_of;
 use crate::pipeline::{Plan, RequestContext, Write, not_on_a_replica};
 
 use_case! {

@@ -12,6 +12,7 @@ use super::messages::{
 };
 use crate::iam::validate::access_keys::{ID, ID_CHARS};
 use crate::iam::validate::{ARN_CHARS, DOCUMENT, has_only_name_chars, is_arn, tags};
+use crate::pipeline::authorize::web_identity::SessionAttributes;
 use crate::pipeline::validate::{Constraints, Pattern};
 use crate::secrets::messages::TagInput;
 
@@ -111,15 +112,6 @@ impl WebIdentityRequest {
             )),
         }
     }
-}
-
-/// The attributes that a web identity token sets on its session.
-#[derive(Debug)]
-pub(crate) struct SessionAttributes {
-    pub(crate) name: Option<SessionName>,
-    pub(crate) source_identity: Option<Arc<str>>,
-    pub(crate) tags: Vec<Tag>,
-    pub(crate) transitive: Vec<Arc<str>>,
 }
 
 impl SessionAttributes {

@@ -13,13 +13,14 @@ use crate::pipeline::audit::OpenRecord;
 use crate::pipeline::authenticate::session::access_key_id::generate_session_key_id;
 use crate::pipeline::authenticate::session::{Federation, Purpose, open_payload, seal_payload};
 use crate::pipeline::authorize::Action;
-use crate::pipeline::authorize::web_identity::may_assume_with_web_identity;
+use crate::pipeline::authorize::claim_keys::{Claim, invalid};
+use crate::pipeline::authorize::web_identity::{WebIdentity, may_assume_with_web_identity};
 use crate::pipeline::caller::Caller;
 use crate::pipeline::replicated::Replicated;
 use crate::pipeline::{Pipeline, deadline, no_quorum};
 use crate::sts::web_identity::code_flow::{CodeFlow, describe_refusal, reject_distributed_claims};
-use crate::sts::web_identity::jwt::{Token, TokenClaims, invalid};
-use crate::sts::web_identity::{Claim, IdentityProviders, STEPS_PER_TOKEN_BYTE, WaiterSlot, WebIdentity};
+use crate::sts::web_identity::jwt::{Token, TokenClaims};
+use crate::sts::web_identity::{IdentityProviders, STEPS_PER_TOKEN_BYTE, WaiterSlot};
 
 const CALLBACK_URL_BYTES: usize = 512;
 const CONTEXT_BYTES: usize = 1_536;
@@ -193,7 +194,8 @@ impl<R: Replicated> Pipeline<R> {
             provider,
             audience: &federation.audience,
             session: &session,
-            claims,
+            claims: &claims.keys,
+            attributes,
             is_role_authorized: false,
         };
         let roles = self.admitted_roles(caller, state, identity, record).await?;

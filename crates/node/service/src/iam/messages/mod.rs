@@ -2,7 +2,6 @@
 //! names.
 
 mod certificates;
-mod explain;
 mod mfa_devices;
 mod oidc_providers;
 mod outputs;
@@ -12,7 +11,8 @@ pub use api::mfa_devices::*;
 pub use api::oidc_providers::*;
 pub use api::sessions::{RevokeRoleSessionsInput, RevokeSubjectSessionsInput, RevokeUserSessionsInput};
 pub use certificates::*;
-pub use explain::*;
 pub use mfa_devices::*;
 pub use oidc_providers::*;
 pub use outputs::*;
+
+pub use crate::pipeline::authorize::explanation::*;

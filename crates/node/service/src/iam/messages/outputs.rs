@@ -6,6 +6,8 @@ use std::sync::Arc;
 use api::{Entries, Output, ToValue, Value, Writer, omit_if_empty, responses};
 use types::{AccessKeyId, GroupName, Plaintext, PolicyName, RoleName, Tag, Timestamp, UniqueId, UserName};
 
+use super::Position;
+
 /// A user. Listings omit the permissions boundary and tags.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UserDescription {
@@ -268,14 +270,6 @@ pub struct ListEntitiesForPolicyOutput {
     pub marker: Option<String>,
 }
 
-/// A position in a policy document. Lines and columns start at 1.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Position {
-    pub line: usize,
-    /// Counted in characters.
-    pub column: usize,
-}
-
 /// A statement that contributed to a simulated decision.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MatchedStatement {
@@ -503,10 +497,6 @@ responses! {
         "AttachedPolicies": page.attached_policies,
         aws "IsTruncated": page.marker.is_some(),
         "Marker": page.marker,
-    }
-    Position: |position| {
-        "Line": position.line,
-        "Column": position.column,
     }
     MatchedStatement: |statement| {
         "SourcePolicyId": statement.source_policy_id,

@@ -15,7 +15,7 @@ use super::{
     key_via_secrets, layers, named, resource_layer, subject,
 };
 use crate::pipeline::RequestContext;
-use crate::secrets::KeyUse;
+use crate::pipeline::secret_keys::KeyUse;
 
 const PARSE_STEPS_PER_BYTE: u64 = 64;
 const AS_ROOT: &str = "account root user";

@@ -11,13 +11,13 @@ use policy::{Context, Explanation, Layer, Layers, Outcome, Scope};
 use state::KeyManager;
 use types::{ApiError, ErrorCode};
 
+use super::explanation::{ExplainDecisionOutput, ExplainedStatement, Position};
 use super::{
     Action, Granted, Object, SecretObject, bypasses_policies, condition_keys, cross_account, is_granted,
     key_via_secrets, layers, must_be_allowed, named, resource_layer, subject,
 };
-use crate::iam::messages::{ExplainDecisionOutput, ExplainedStatement, Position};
 use crate::pipeline::RequestContext;
-use crate::secrets::{KeyUse, key_uses};
+use crate::pipeline::secret_keys::{KeyUse, key_uses};
 
 /// Explains the decision that the principal of `ctx` would get. `given` holds the request's condition keys, which
 /// override the defaults. `caller` is the context of the caller who requested the explanation.

@@ -18,11 +18,14 @@
 
 pub(crate) mod access_analysis;
 pub(crate) mod capability;
+pub(crate) mod claim_keys;
 mod condition_keys;
 mod cross_account;
 pub(crate) mod discovery;
 pub(crate) mod explain;
+pub(crate) mod explanation;
 pub(crate) mod object;
+pub(crate) mod principals;
 mod second_factor;
 pub(crate) mod sessions;
 mod topics;

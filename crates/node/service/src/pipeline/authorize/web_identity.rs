@@ -4,15 +4,36 @@ use std::sync::Arc;
 
 use policy::{Context, Layers, Named, Policy, ResourceLayer, Rule, Subject, SubjectKind};
 use state::{OidcProvider, Role, State};
-use types::{AccountId, ApiError, Steps, Timestamp};
+use types::{AccountId, ApiError, SessionName, Steps, Tag, Timestamp};
 
+use super::claim_keys::{Claim, ClaimKeys};
 use super::explain::to_explain_output;
+use super::explanation::ExplainDecisionOutput;
 use super::sessions::RoleObject;
 use super::{Action, Conditions, Decision};
-use crate::iam::messages::ExplainDecisionOutput;
 use crate::pipeline::RequestContext;
 use crate::pipeline::caller::Caller;
-use crate::sts::web_identity::{Claim, WebIdentity};
+
+/// The caller of AssumeRoleWithWebIdentity, as the trust policy sees it.
+pub(crate) struct WebIdentity<'a> {
+    pub(crate) provider: &'a OidcProvider,
+    /// The client ID that the token's audience matched.
+    pub(crate) audience: &'a str,
+    pub(crate) session: &'a SessionName,
+    pub(crate) claims: &'a ClaimKeys,
+    pub(crate) attributes: &'a SessionAttributes,
+    /// True if the token's `roles` claim lists the role.
+    pub(crate) is_role_authorized: bool,
+}
+
+/// The attributes that a web identity token sets on its session.
+#[derive(Debug)]
+pub(crate) struct SessionAttributes {
+    pub(crate) name: Option<SessionName>,
+    pub(crate) source_identity: Option<Arc<str>>,
+    pub(crate) tags: Vec<Tag>,
+    pub(crate) transitive: Vec<Arc<str>>,
+}
 
 /// Evaluates a role's trust policy for a verified token, and stores the decision in `trace`.
 ///
@@ -28,7 +49,7 @@ pub(crate) fn may_assume_with_web_identity(
     trace: &mut Option<Decision>,
 ) -> Result<(), Action> {
     let (trust, arn) = (role.trust.parsed(), role.arn());
-    let attributes = &identity.claims.session.attributes;
+    let attributes = identity.attributes;
     let mut context = Context::with_capacity(16);
     let mut keys = Conditions::new(&mut context);
     set_provider_and_role_keys(&mut keys, now, identity.provider, Some(role));
@@ -112,14 +133,14 @@ fn add_claims<'v>(context: &mut Context<'v>, trust: &'v Policy, identity: &WebId
     let longer: Vec<&str> = others.filter(|other| claim_name(other, issuer).is_some()).collect();
     for key in trust.context_keys() {
         let Some(name) = claim_name(key, issuer) else { continue };
-        match claims.keys.get(name) {
+        match claims.get(name) {
             None => {}
             Some(Claim::Ambiguous) => context.set_ambiguous(key),
             Some(_) if longer.iter().any(|other| claim_name(key, other).is_some()) => context.set_ambiguous(key),
             Some(_) if name.eq_ignore_ascii_case("aud") => {
                 // AWS puts the authorized party into `aud`. In either claim, only the provider's client IDs are
                 // considered.
-                let party = match claims.keys.get("azp") {
+                let party = match claims.get("azp") {
                     Some(Claim::Values(parties)) => parties.first().map(String::as_str),
                     Some(Claim::Ambiguous) | None => None,
                 };

@@ -21,13 +21,13 @@ use types::{ApiError, ErrorCode, Plaintext, Timestamp, limits};
 use zeroize::Zeroizing;
 
 use super::RESERVED_ISSUER;
-use super::claim_keys::parse_payload;
 use super::jwks::Algorithm;
 use super::jwks_cache::{
     Discovery, IdentityProviders, ProviderClient, WaiterSlot, describe_fetch_error, get_request, trust,
 };
-use super::jwt::{Token, VerifiedIdentity, echoed, invalid};
+use super::jwt::{Token, VerifiedIdentity, echoed};
 use super::user_info::UserInfo;
+use crate::pipeline::authorize::claim_keys::{invalid, parse_payload};
 
 /// How long a failed discovery is cached. Anyone can start a sign-in, which must not flood a provider that is down.
 const DISCOVERY_RETRY: Duration = Duration::from_secs(5);

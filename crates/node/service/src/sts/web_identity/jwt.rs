@@ -8,9 +8,9 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use types::{ApiError, ErrorCode, Timestamp};
 
-use super::claim_keys::{ClaimKeys, parse_payload};
 use super::jwks::{Algorithm, Keys};
 use super::session_claims::SessionClaims;
+use crate::pipeline::authorize::claim_keys::{ClaimKeys, invalid, parse_payload};
 
 /// Allowed clock skew between a provider and this node.
 const LEEWAY_SECS: f64 = 60.0;
@@ -199,10 +199,6 @@ impl<'t> Token<'t> {
 #[expect(clippy::cast_precision_loss, reason = "JWT dates are floats")]
 fn seconds(at: Timestamp) -> f64 {
     (at.as_millis() / 1_000) as f64
-}
-
-pub(crate) fn invalid(text: impl Into<std::borrow::Cow<'static, str>>) -> ApiError {
-    ApiError::new(ErrorCode::InvalidIdentityToken, text)
 }
 
 /// Builds the error for an issuer that is not registered in the account.

@@ -6,7 +6,6 @@
 //! issued if a provider verifies the token and the role trusts that same provider. As a result, no cluster can
 //! impersonate another, and a cluster that is down or serves the wrong keys does not affect the others.
 
-mod claim_keys;
 pub(crate) mod code_flow;
 mod jwks;
 mod jwks_cache;
@@ -31,7 +30,7 @@ use std::sync::Arc;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use state::{OidcProvider, State};
-use types::{AccountId, ApiError, ErrorCode, Principal, Reason, SessionName};
+use types::{AccountId, ApiError, ErrorCode, Principal, Reason};
 
 use super::credentials::{Inherited, IssueContext, IssuedSession, SessionParams, issue_session};
 use super::messages::{AssumeRoleWithWebIdentityInput, AssumeRoleWithWebIdentityOutput};
@@ -41,34 +40,23 @@ use crate::pipeline::audit::{OpenRecord, RecordableInput};
 use crate::pipeline::authenticate::must_be_bound;
 use crate::pipeline::authenticate::session::{Federation, Holder};
 use crate::pipeline::authorize::Action;
-use crate::pipeline::authorize::web_identity::may_assume_with_web_identity;
+use crate::pipeline::authorize::web_identity::{WebIdentity, may_assume_with_web_identity};
 use crate::pipeline::caller::{Caller, ServiceResponse};
 use crate::pipeline::egress::Destinations;
 use crate::pipeline::replicated::Replicated;
 use crate::pipeline::{Pipeline, deadline};
 use crate::service::Service;
 
-pub(crate) use claim_keys::Claim;
+use crate::pipeline::authorize::claim_keys::invalid;
 pub(crate) use jwks::Keys;
 pub(crate) use jwks_cache::{IdentityProviders, WaiterSlot};
-use jwt::{Token, TokenClaims, VerifiedIdentity, invalid, no_provider};
+use jwt::{Token, VerifiedIdentity, no_provider};
 
 /// Steps charged per byte of a verified token, for parsing and flattening its claims.
 pub(crate) const STEPS_PER_TOKEN_BYTE: u64 = 200;
 
 const RESERVED_ISSUER: &str = "The identity provider's condition keys would collide with built-in keys. Register it \
                                under a fully qualified host name, with --token-issuer.";
-
-/// The caller of AssumeRoleWithWebIdentity, as the trust policy sees it.
-pub(crate) struct WebIdentity<'a> {
-    pub(crate) provider: &'a OidcProvider,
-    /// The client ID that the token's audience matched.
-    pub(crate) audience: &'a str,
-    pub(crate) session: &'a SessionName,
-    pub(crate) claims: &'a TokenClaims,
-    /// True if the token's `roles` claim lists the role.
-    pub(crate) is_role_authorized: bool,
-}
 
 impl<R: Replicated> Pipeline<R> {
     /// Handles AssumeRoleWithWebIdentity, whose caller is unauthenticated: the token in the request is the credential.
@@ -198,7 +186,14 @@ impl<R: Replicated> Pipeline<R> {
             audience: audience.as_str().into(),
         };
         record.federation = Some(federation.clone());
-        let identity = WebIdentity { provider, audience: &audience, session: &session, claims, is_role_authorized };
+        let identity = WebIdentity {
+            provider,
+            audience: &audience,
+            session: &session,
+            claims: &claims.keys,
+            attributes,
+            is_role_authorized,
+        };
         may_assume_with_web_identity(caller, now, state, role, &identity, &record.work.steps, &mut record.decision)
             .map_err(not_authorized)?;
 

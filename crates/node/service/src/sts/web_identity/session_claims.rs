@@ -7,9 +7,10 @@ use std::sync::Arc;
 use serde_json::{Map, Value};
 use types::ApiError;
 
-use super::jwt::{echoed, invalid};
+use super::jwt::echoed;
+use crate::pipeline::authorize::claim_keys::invalid;
+use crate::pipeline::authorize::web_identity::SessionAttributes;
 use crate::secrets::messages::TagInput;
-use crate::sts::validate::SessionAttributes;
 
 const NAMESPACE: &str = "https://aws.amazon.com/";
 /// The prefix of a tag in the flattened format, used by issuers that do not support nested claims.

@@ -17,8 +17,9 @@ use types::{ApiError, ErrorCode, Plaintext, limits};
 use zeroize::Zeroizing;
 
 use super::jwks_cache::{IdentityProviders, ProviderClient, WaiterSlot, describe_fetch_error, get_request};
-use super::jwt::{VerifiedIdentity, invalid};
+use super::jwt::VerifiedIdentity;
 use super::stopwatch::Stopwatch;
+use crate::pipeline::authorize::claim_keys::invalid;
 
 /// The minimum interval between log messages about the same server.
 const FAILURE_LOG_INTERVAL: Duration = Duration::from_mins(1);

@@ -4,9 +4,9 @@
 use serde_json::{Map, Value};
 use types::ApiError;
 
-use super::claim_keys::{ClaimKeys, parse_payload};
-use super::jwt::{Token, TokenClaims, echoed, invalid};
+use super::jwt::{Token, TokenClaims, echoed};
 use super::session_claims::SessionClaims;
+use crate::pipeline::authorize::claim_keys::{ClaimKeys, invalid, parse_payload};
 
 /// Claims that describe the authentication rather than the person, and so count only in the ID token.
 const TOKEN_ONLY: [&str; 7] = ["acr", "amr", "auth_time", "azp", "iat", "nbf", "oaud"];

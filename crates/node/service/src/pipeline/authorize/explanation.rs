@@ -2,7 +2,13 @@
 
 use api::responses;
 
-use super::Position;
+/// A position in a policy document. Lines and columns start at 1.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Position {
+    pub line: usize,
+    /// Counted in characters.
+    pub column: usize,
+}
 
 /// A statement in an applicable policy.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,6 +49,10 @@ pub struct ExplainDecisionOutput {
 }
 
 responses! {
+    Position: |position| {
+        "Line": position.line,
+        "Column": position.column,
+    }
     ExplainedStatement: |statement| {
         "Layer": statement.layer,
         "Policy": statement.policy,

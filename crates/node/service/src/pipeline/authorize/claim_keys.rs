@@ -12,9 +12,7 @@ use std::fmt;
 
 use serde::de::{self, Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Number, Value};
-use types::ApiError;
-
-use super::jwt::invalid;
+use types::{ApiError, ErrorCode};
 
 /// Maximum number of distinct claim names in a token, nested ones included.
 const MAX_CLAIMS: usize = 1_024;
@@ -36,7 +34,7 @@ pub(crate) enum Claim {
 pub(crate) struct ClaimKeys {
     entries: BTreeMap<String, Entry>,
     /// True if some claims could not be fetched, which makes every absent claim ambiguous.
-    pub(super) is_incomplete: bool,
+    pub(crate) is_incomplete: bool,
 }
 
 struct Entry {
@@ -51,7 +49,7 @@ impl ClaimKeys {
     ///
     /// # Errors
     /// InvalidIdentityToken if they exceed a limit.
-    pub(super) fn new(claims: &Map<String, Value>) -> Result<Self, ApiError> {
+    pub(crate) fn new(claims: &Map<String, Value>) -> Result<Self, ApiError> {
         let mut keys = Self { entries: BTreeMap::new(), is_incomplete: false };
         keys.add_object(&mut Vec::new(), claims, 0)?;
         // Distributed claims (OpenID Connect Core, 5.6.2) have a value that is not in the token. Entra ID sends
@@ -144,7 +142,7 @@ fn decimal(number: &Number) -> Option<String> {
 /// # Errors
 /// InvalidIdentityToken if an object has duplicate keys. RFC 7519 allows rejecting such tokens, and parsers disagree on
 /// which value wins.
-pub(super) fn parse_payload(payload: &[u8]) -> Result<Map<String, Value>, ApiError> {
+pub(crate) fn parse_payload(payload: &[u8]) -> Result<Map<String, Value>, ApiError> {
     match serde_json::from_slice(payload) {
         Ok(Unique(Value::Object(claims))) => Ok(claims),
         _ => Err(invalid("The token's payload must be a JSON object without duplicate claim names.")),
@@ -210,4 +208,8 @@ impl<'de> Visitor<'de> for UniqueVisitor {
         }
         Ok(Value::Object(fields))
     }
+}
+
+pub(crate) fn invalid(text: impl Into<std::borrow::Cow<'static, str>>) -> ApiError {
+    ApiError::new(ErrorCode::InvalidIdentityToken, text)
 }
