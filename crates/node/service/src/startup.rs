@@ -15,7 +15,6 @@ use crate::cloudwatch::Monitor;
 use crate::console::{ConsoleEndpoint, Hashing, Load, Searches};
 use crate::iam::SimulationMemory;
 use crate::kms::Signer;
-use crate::offload::Offload;
 use crate::pipeline::Pipeline;
 use crate::pipeline::audit::Recorder;
 use crate::pipeline::consistency::RelaxedReads;
@@ -26,6 +25,7 @@ use crate::rotation::runtime::RotationState;
 use crate::secrets::DateOrders;
 use crate::secrets::watch::Watchers;
 use crate::service::Service;
+use crate::service::offload::Offload;
 use crate::sts::web_identity::IdentityProviders;
 
 impl Service {

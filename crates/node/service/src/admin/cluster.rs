@@ -8,11 +8,11 @@ use futures_util::future::join_all;
 use types::{ApiError, ClusterId, ErrorCode, Namespace, NodeId, Principal};
 
 use super::backups::BackupStatus;
-use super::use_case::Administration;
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::validate::Constraints;
 use crate::service::Service;
+use crate::service::administration::{Administration, ClusterWide};
 
 /// Maximum length of a `host:port` address.
 const ADDRESS_CHARS: usize = 300;
@@ -184,10 +184,6 @@ const fn role_name(role: Role) -> &'static str {
     }
 }
 
-/// A cluster-wide request without parameters.
-#[derive(Debug)]
-pub(crate) struct ClusterWide;
-
 #[derive(Debug)]
 pub(crate) struct AddNodeRequest {
     id: NodeId,
@@ -204,7 +200,7 @@ pub(crate) struct TransferLeaderRequest {
     to: Option<NodeId>,
 }
 
-no_resource!(ClusterWide, AddNodeRequest, RemoveNodeRequest, TransferLeaderRequest);
+no_resource!(AddNodeRequest, RemoveNodeRequest, TransferLeaderRequest);
 
 use_case! {
     /// Returns the status of every member. Reveals nothing about secrets.

@@ -21,15 +21,14 @@ use types::{
     ApiError, ErrorCode, KeyId, Namespace, Principal, ProposalId, SecretArn, StagingLabel, Timestamp, VersionId, limits,
 };
 
-use super::cluster::ClusterWide;
 use super::seal::{KEYRING_CHANGE_TIMEOUT, propose_until_known};
-use super::use_case::Administration;
 use crate::pipeline::Pipeline;
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::{no_resource, use_case};
 use crate::rotation::function_of;
 use crate::rotation::rotators::try_function;
 use crate::service::Service;
+use crate::service::administration::{Administration, ClusterWide};
 
 /// Maximum number of due deletions listed per kind.
 const MAX_LISTED_DELETIONS: usize = 100;

@@ -23,15 +23,14 @@ use types::{ApiError, ErrorCode, Namespace, NodeId, Plaintext, Principal, Propos
 use zeroize::Zeroizing;
 
 use super::backups::{RetainedBackupFields, kept_backups};
-use super::cluster::ClusterWide;
 use super::keyring_delivery::{PendingMember, compact_members, wait_for_members};
-use super::use_case::Administration;
-use crate::kms::policy_reset::PresentedCredentials;
+use crate::admin::key_policy_reset::PresentedCredentials;
 use crate::pipeline::authorize::{Authorized, Object, Target};
 use crate::pipeline::caller::{Caller, ServiceResponse};
 use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::{RequestContext, not_proposed};
 use crate::service::Service;
+use crate::service::administration::{Administration, ClusterWide};
 
 /// Timeout for applying a keyring change, long enough to span leader changes.
 pub(crate) const KEYRING_CHANGE_TIMEOUT: Duration = Duration::from_secs(45);

@@ -13,12 +13,12 @@ use tasks::Ticker;
 use types::{ApiError, ErrorCode, Namespace, Principal, Timestamp, limits};
 
 use super::restore::propose;
-use super::use_case::Administration;
 use crate::pipeline::Pipeline;
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::replicated::Replicated;
 use crate::service::Service;
+use crate::service::administration::Administration;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Delay after a failed automatic repair.

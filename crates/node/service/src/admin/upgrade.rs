@@ -8,12 +8,11 @@ use consensus::{UpgradeError, UpgradeStatus};
 use state::Level;
 use types::{ApiError, ErrorCode, Namespace, NodeId, Principal};
 
-use super::cluster::ClusterWide;
-use super::use_case::Administration;
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::not_proposed;
 use crate::service::Service;
+use crate::service::administration::{Administration, ClusterWide};
 
 /// The cluster version, and the versions that each member supports.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -6,10 +6,10 @@ use api::cluster::SetVotersInput;
 use types::{ApiError, Namespace, NodeId, Principal};
 
 use super::cluster::{VotersOutput, membership_error};
-use super::use_case::Administration;
 use crate::pipeline::authorize::{Action, Authorized};
 use crate::pipeline::macros::{no_resource, use_case};
 use crate::service::Service;
+use crate::service::administration::Administration;
 
 /// Maximum number of voters in a request.
 const MAX_VOTERS: usize = 32;

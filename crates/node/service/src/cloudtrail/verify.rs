@@ -10,11 +10,10 @@ use consensus::Replica;
 use futures_util::future::join_all;
 use types::{ApiError, ErrorCode, Namespace, NodeId, Principal, TrailChain, VerifyProgress, VerifyStep};
 
-use crate::admin::cluster::ClusterWide;
-use crate::admin::use_case::Administration;
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::{no_resource, use_case};
 use crate::service::Service;
+use crate::service::administration::{Administration, ClusterWide};
 
 /// First word of an anchor line.
 const ANCHOR: &str = "conclave-anchor-1";

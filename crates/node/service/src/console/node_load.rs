@@ -8,11 +8,11 @@ use api::responses;
 use parking_lot::Mutex;
 use types::{ApiError, Namespace, NodeId, Principal, Timestamp};
 
-use crate::admin::use_case::Administration;
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::validate::Constraints;
 use crate::service::Service;
+use crate::service::administration::Administration;
 
 /// Number of samples retained (one day's worth), and maximum number in a response.
 const RETAINED_SAMPLES: usize = 24 * 60 * 6;

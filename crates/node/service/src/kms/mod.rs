@@ -13,8 +13,7 @@ mod mac;
 pub(crate) mod maintenance;
 pub(crate) mod messages;
 mod pagination;
-mod policies;
-pub(crate) mod policy_reset;
+pub(crate) mod policies;
 mod rotation;
 pub(crate) mod shredding;
 mod signer;
@@ -44,7 +43,6 @@ pub(crate) use lifecycle::{
 pub(crate) use list::{ListKeyPolicies, ListKeyRotations, ListKeys, ListResourceTags};
 pub(crate) use mac::{GenerateMac, VerifyMac};
 pub(crate) use policies::{GetKeyPolicy, PutKeyPolicy};
-pub(crate) use policy_reset::ResetKeyPolicy;
 pub(crate) use rotation::{DisableKeyRotation, EnableKeyRotation, GetKeyRotationStatus, RotateKeyOnDemand};
 pub(crate) use signer::Signer;
 pub(crate) use signing::{GetPublicKey, Sign, Verify};
@@ -152,7 +150,7 @@ fn stop_if_dry_run(dry_run: bool) -> Result<(), ApiError> {
     if dry_run { Err(ErrorCode::DryRunOperation.into()) } else { Ok(()) }
 }
 
-fn limit(message: &'static str) -> ApiError {
+pub(crate) fn limit(message: &'static str) -> ApiError {
     ApiError::new(ErrorCode::LimitExceeded, message)
 }
 
@@ -178,7 +176,7 @@ fn material_id(key: KeyId, number: u32) -> String {
     id
 }
 
-fn arn_of(key: KeyId, namespace: &Namespace) -> String {
+pub(crate) fn arn_of(key: KeyId, namespace: &Namespace) -> String {
     key_arn(namespace, key)
 }
 

@@ -80,7 +80,7 @@ impl Read for GetKeyPolicy {
 
 /// Returns the policy for a key created without one. It grants access to the account, which can then delegate to its
 /// principals.
-pub(super) fn default_policy(account: AccountId) -> String {
+pub(crate) fn default_policy(account: AccountId) -> String {
     format!(
         r#"{{
   "Version" : "2012-10-17",

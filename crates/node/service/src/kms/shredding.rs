@@ -12,11 +12,11 @@ use consensus::{Holdings, Replica};
 use types::{ApiError, ErrorCode, KeyId, NodeId, Principal, Timestamp};
 
 use super::validate::key_in_any_account;
-use crate::admin::use_case::Administration;
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::caller::{Caller, ServiceResponse};
 use crate::pipeline::macros::{no_resource, use_case};
 use crate::service::Service;
+use crate::service::administration::Administration;
 
 /// Where a key's material may still be on disk.
 #[derive(Clone, Debug, PartialEq, Eq)]

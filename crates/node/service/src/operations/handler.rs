@@ -5,12 +5,12 @@ use api::{Input, Output, RequestInput, Writer};
 use futures_util::future::BoxFuture;
 use types::{ApiError, ErrorCode};
 
-use crate::admin::use_case::Administration;
 use crate::iam::OnAbsent;
 use crate::pipeline::caller::{Caller, ServiceResponse};
 use crate::pipeline::precondition::Precondition;
 use crate::pipeline::{Call, Read, UseCase, Write};
 use crate::service::Service;
+use crate::service::administration::Administration;
 
 /// A type-erased request. After it has run, the same object serves as the response, which saves an allocation.
 pub(super) trait Handler: Output {

@@ -17,6 +17,7 @@ use crate::admin::certificates::{DropAuthority, ListCertificates, SetAuthority, 
 use crate::admin::cluster::{AddNode, CheckpointCluster, DescribeCluster, DigestCluster, RemoveNode, TransferLeader};
 use crate::admin::health::CheckHealth;
 use crate::admin::join::use_cases::{CreateJoinToken, ListJoinTokens, RevokeJoinToken};
+use crate::admin::key_policy_reset::ResetKeyPolicy;
 use crate::admin::quotas::{ListQuotas, SetQuota};
 use crate::admin::restore::{DescribeHold, ResumeCluster, TryRotations};
 use crate::admin::seal::{ChangeKeyring, SealCluster, VerifyProviders, already_unsealed};
@@ -69,8 +70,8 @@ use crate::kms::{
     DisableKeyRotation, EnableKey, EnableKeyRotation, Encrypt, GenerateDataKey, GenerateDataKeyWithoutPlaintext,
     GenerateMac, GenerateRandom, GetKeyPolicy, GetKeyRotationStatus, GetPublicKey, ListAliases, ListGrants,
     ListKeyPolicies, ListKeyRotations, ListKeys, ListResourceTags, ListRetirableGrants, PutKeyPolicy, ReEncrypt,
-    ResetKeyPolicy, RetireGrant, RevokeGrant, RotateKeyOnDemand, ScheduleKeyDeletion, Sign, TagKey, UntagKey,
-    UpdateAlias, UpdateKeyDescription, Verify, VerifyMac,
+    RetireGrant, RevokeGrant, RotateKeyOnDemand, ScheduleKeyDeletion, Sign, TagKey, UntagKey, UpdateAlias,
+    UpdateKeyDescription, Verify, VerifyMac,
 };
 use crate::pipeline::UseCase;
 use crate::pipeline::authorize::Action;

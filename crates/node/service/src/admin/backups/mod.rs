@@ -41,8 +41,6 @@ pub use self::destination::open_destination_offline;
 pub use self::recover_secret::RecoverSecretOutput;
 pub(crate) use self::schedule::needs_older_terms;
 use self::schedule::{Times, is_overdue};
-use super::cluster::ClusterWide;
-use super::use_case::{Administration, not_in_cluster};
 use crate::pipeline::audit::{OpenRecord, administration};
 use crate::pipeline::authorize::{Action, Authorized, authorize};
 use crate::pipeline::caller::Caller;
@@ -52,6 +50,8 @@ use crate::pipeline::resource_id::SecretTarget;
 use crate::pipeline::{Plan, Read, RequestContext, UseCase, Write, deadline};
 use crate::rotation::rotators::may_read;
 use crate::service::Service;
+use crate::service::administration::ClusterWide;
+use crate::service::administration::{Administration, not_in_cluster};
 
 /// Allowed backup intervals.
 const EVERY_SECONDS: std::ops::RangeInclusive<u64> = 60..=30 * 24 * 60 * 60;

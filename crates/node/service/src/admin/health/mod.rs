@@ -18,11 +18,10 @@ use state::{BuiltInPolicy, PolicyRef};
 use types::{ApiError, ErrorCode, NodeId, Principal, Timestamp};
 
 use super::backups;
-use super::cluster::ClusterWide;
-use super::use_case::{Administration, not_in_cluster};
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::use_case;
 use crate::service::Service;
+use crate::service::administration::{Administration, ClusterWide, not_in_cluster};
 
 /// The result of the health checks.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -27,7 +27,6 @@ use types::{ApiError, ErrorCode, KeyId, NodeId, Principal, Timestamp, limits};
 
 use super::token::{JoinProof, hash};
 use super::use_cases::{describe, invalid, status};
-use crate::UseCases;
 use crate::admin::client_cas;
 use crate::pipeline::audit::{administration_by, of_cluster};
 use crate::pipeline::authorize::Action;
@@ -63,7 +62,7 @@ struct Request<'a> {
 
 impl Service {
     async fn handle_join_call(&self, JoinCall { source, binding, request }: JoinCall) -> Result<Reply, ApiError> {
-        let region = self.regions().first().cloned().ok_or(ErrorCode::ServiceUnavailable)?;
+        let region = self.pipeline.regions().first().cloned().ok_or(ErrorCode::ServiceUnavailable)?;
         let caller = Caller {
             credential: Credential::Nothing,
             peer: Some(source.ip()),
@@ -274,7 +273,7 @@ impl Service {
             server_certificate: server.map_err(cannot_issue)?,
             node_ca: trusted_authorities(state, AuthorityRole::Node),
             client_ca: client_ca_bundle(state, &self.replica().voter_ids())?,
-            regions: self.regions().iter().map(|region| region.as_str().to_owned()).collect(),
+            regions: self.pipeline.regions().iter().map(|region| region.as_str().to_owned()).collect(),
         })
     }
 }

@@ -10,13 +10,13 @@ use state::{Applied, AuthorityRole, Command, CreateJoin, Join, Refusal, RevokeJo
 use types::{ApiError, ClusterId, ErrorCode, Namespace, NodeId, Plaintext, Timestamp, limits};
 
 use super::token::{JoinToken, MAX_ADDRESSES, SECRET_BYTES, hash};
-use crate::admin::cluster::ClusterWide;
 use crate::admin::settings::shared_hosts;
 use crate::pipeline::audit::administration;
 use crate::pipeline::authenticate::session::Derived;
 use crate::pipeline::authorize::{Action, Authorized, authorize_any};
 use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::{Plan, Read, RequestContext, UseCase, Write};
+use crate::service::administration::ClusterWide;
 
 /// The highest node ID that a caller may ask the cluster to skip, so that IDs cannot be exhausted.
 const MAX_ISSUED_ID: u64 = 1 << 53;

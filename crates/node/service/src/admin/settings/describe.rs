@@ -10,11 +10,10 @@ use types::{ApiError, NodeId, Principal};
 use super::compare::{Difference, differences};
 use super::values::regions_as_toml;
 use super::{SettingSource, SettingValues, display_setting, reductions};
-use crate::admin::cluster::ClusterWide;
-use crate::admin::use_case::Administration;
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::use_case;
 use crate::service::Service;
+use crate::service::administration::{Administration, ClusterWide};
 
 #[derive(Debug)]
 pub(crate) struct SettingsOverview {

@@ -8,7 +8,6 @@ use types::{ApiError, ErrorCode, SecretId, SecretName};
 use super::BackupSearchResult;
 use super::protection::Protection;
 use super::writes::{Destination, Recovery};
-use crate::admin::cluster::ClusterWide;
 use crate::pipeline::RequestContext;
 use crate::pipeline::authorize::{Action, Decision, also_allowed, authorize, recorded_resource};
 use crate::pipeline::resource_id::SecretTarget;
@@ -16,6 +15,7 @@ use crate::rotation::rotators::may_read;
 use crate::secrets::backup_targets::SavedSecret;
 use crate::secrets::decrypt_backup_value;
 use crate::secrets::targets::CurrentValue;
+use crate::service::administration::ClusterWide;
 
 pub(crate) struct RecoverRequest {
     pub(crate) secret: SecretTarget,

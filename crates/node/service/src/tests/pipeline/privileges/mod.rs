@@ -15,7 +15,6 @@ use state::{BuiltInPolicy, IdentityChange, PolicyRef};
 use types::{ApiError, ErrorCode};
 
 use crate::admin::accounts::CreateAccount;
-use crate::admin::cluster::ClusterWide;
 use crate::admin::seal::ChangeKeyring;
 use crate::cloudwatch::GetUsageReport;
 use crate::pipeline::UseCase;
@@ -24,6 +23,7 @@ use crate::pipeline::caller::Caller;
 use crate::pipeline::replicated::Replicated;
 use crate::secrets::CreateSecret;
 use crate::secrets::messages::CreateSecretInput;
+use crate::service::administration::ClusterWide;
 use crate::tests::support::principals::People;
 use crate::tests::support::world::{caller, home, signed, text, token};
 

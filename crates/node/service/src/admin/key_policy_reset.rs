@@ -13,15 +13,15 @@ use consensus::Proposal;
 use state::{ChangeKey, Command, EncryptionKey, KeyChange, Refusal};
 use types::{ApiError, ErrorCode, KeyId, Namespace, Plaintext, Principal, ProposalId};
 
-use super::arn_of;
-use super::policies::default_policy;
-use super::validate::key_in_any_account;
 use crate::admin::seal::{self, KEYRING_CHANGE_TIMEOUT, Providers, UnsealCredential, propose_until_known};
-use crate::admin::use_case::Administration;
+use crate::kms::arn_of;
+use crate::kms::policies::default_policy;
+use crate::kms::validate::key_in_any_account;
 use crate::pipeline::authorize::{Authorized, Object, Target};
 use crate::pipeline::macros::use_case;
 use crate::pipeline::{RequestContext, no_quorum};
 use crate::service::Service;
+use crate::service::administration::Administration;
 
 /// The credentials with which a caller shows that it holds an unseal provider.
 #[derive(Default)]
@@ -128,7 +128,7 @@ impl Administration for ResetKeyPolicy {
             }
             Err(Refusal::Api(error)) => Err(error),
             Err(Refusal::Key(state::KeyRefusal::PolicyTooLong)) => {
-                Err(super::limit("The default key policy exceeds the quota on the size of key policies."))
+                Err(crate::kms::limit("The default key policy exceeds the quota on the size of key policies."))
             }
             Err(Refusal::Conflict | Refusal::Forgotten) => {
                 Err(invalid(format!("The reset of key {id} conflicted with a concurrent change. Retry it.")))

@@ -1,5 +1,8 @@
 //! The service handle that API frontends call.
 
+pub(crate) mod administration;
+pub(crate) mod offload;
+
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -10,10 +13,10 @@ use consensus::Replica;
 use net::ClientIdentity;
 use types::{NodeId, limits};
 
-use crate::offload::Offload;
 use crate::pipeline::Pipeline;
 use crate::pipeline::egress::{Destinations, EgressPolicy};
 use crate::pipeline::intake::Intake;
+use crate::service::offload::Offload;
 
 /// This node's clock, for times that are not replicated: signature dates and timestamps in synthesized responses.
 pub use consensus::Clock;

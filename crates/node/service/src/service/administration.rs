@@ -8,10 +8,10 @@ use std::time::{Duration, Instant};
 
 use types::{ApiError, ErrorCode, NodeId, Principal};
 
-use super::cluster::ClusterWide;
 use crate::pipeline::audit::{OpenRecord, RecordableInput, administration_by};
 use crate::pipeline::authorize::{Action, Authorized, authorize_any, authorize_operation};
 use crate::pipeline::caller::{Caller, ServiceResponse};
+use crate::pipeline::macros::no_resource;
 use crate::pipeline::throttle::InFlightGuard;
 use crate::pipeline::{RequestContext, UseCase, deadline};
 use crate::service::Service;
@@ -53,6 +53,12 @@ pub(crate) trait Administration: UseCase {
         Self::perform(request, service, principal)
     }
 }
+
+/// A cluster-wide request without parameters.
+#[derive(Debug)]
+pub(crate) struct ClusterWide;
+
+no_resource!(ClusterWide);
 
 /// An authenticated operator, whose request counts as in flight until `_turn` is dropped.
 struct Admitted<'a> {
