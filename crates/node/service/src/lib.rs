@@ -6,19 +6,19 @@
 //! Authentication, authorization and data access all use the same state snapshot, and a write is evaluated again after
 //! a `Conflict`. Secret values are encrypted before they are proposed.
 //!
+//! Each line uses only those below it:
+//!
 //! ```text
-//! operations   the table of operations; the only module that frontends call
-//! pipeline     throttle, authenticate, validate, authorize, execute, audit
-//! secrets      Secrets Manager, and watches
-//! rotation     rotation operations, rotators and the leader's rotation engine
-//! kms          KMS keys
-//! iam          users, groups, roles and policies
-//! sts          temporary credentials
-//! cloudtrail   audit trail search and verification
-//! cloudwatch   metrics, alarms, SNS topics and usage
-//! console      sign-in and the queries behind the web console
-//! admin        membership, upgrades, seal, certificates, accounts, quotas, backups and restore
 //! startup      builds the `Service` and registers each feature's runtime state
+//! operations   the table of operations; the only module that frontends call
+//! admin        membership, upgrades, seal, certificates, accounts, quotas, backups and restore
+//! sign_in      passwords, links and single sign-on for people
+//! cloudwatch   metrics, alarms, SNS topics and usage; with cloudtrail: audit trail search and verification
+//! kms          KMS keys
+//! iam          users, groups, roles and policies; with sts: temporary credentials
+//! secrets      Secrets Manager, searches and watches; with rotation: rotators and the leader's rotation engine
+//! service      the handle that frontends hold, offloading, and the path of requests that act on nodes
+//! pipeline     throttle, authenticate, validate, authorize, execute, audit
 //! ```
 //!
 //! Each feature module contains its use cases, its input validation (`validate`), its input and output types
@@ -33,7 +33,6 @@ mod admin;
 pub mod api;
 mod cloudtrail;
 mod cloudwatch;
-mod console;
 mod iam;
 mod kms;
 mod operations;
@@ -41,6 +40,7 @@ mod pipeline;
 mod rotation;
 mod secrets;
 mod service;
+mod sign_in;
 mod startup;
 mod sts;
 #[cfg(test)]
@@ -63,6 +63,7 @@ pub use admin::health::HealthOutput;
 pub use admin::join::token::{JoinProof, JoinToken};
 pub use admin::key_policy_reset::PresentedCredentials;
 pub use admin::keyring_delivery::PendingMember;
+pub use admin::node_load::LoadSample;
 pub use admin::quotas::{ListQuotasOutput, QuotaValue, SetQuotaOutput};
 pub use admin::restore::{DueDeletion, FailedTrial, HoldOutput, TryRotationsOutput};
 pub use admin::seal::{
@@ -77,10 +78,8 @@ pub use audit::{READ_SEARCHES, caller_attribute_key, caller_name, is_read_of};
 pub use cloudtrail::verify::{NodeTrail, TrailAnchorsOutput, VerifyTrailOutput};
 pub use cloudwatch::{MailServer, MailTls, Monitoring, MonitoringSettings, NotifySettings};
 pub use consensus::Role;
-pub use console::{ConsoleEndpoint, LoadSample, Permission, Permissions, SessionTimeouts, SignIn, Visitor};
-pub use console::{EnvironmentQuery, UserSearch};
-pub use console::{SsoCallback, SsoGrant, SsoProvider, SsoRedirect, SsoRequest, SsoRole};
 pub use iam::policy_lint::{FindingKind, PolicyFinding, PolicyKind, policy_findings};
+pub use iam::user_search::UserSearch;
 pub use key_service::ProviderKind;
 pub use kms::shredding::{KeyLifecycle, KeyRemains, ShredStatus};
 pub use operations::{Request, UseCases, action_of};
@@ -98,7 +97,10 @@ pub use pipeline::request_id::new_request_id;
 pub use pipeline::throttle::{Rate, ServiceLimits};
 pub use rotation::RotationSettings;
 pub use rotation::runtime::RotationCounts;
+pub use secrets::environments::EnvironmentQuery;
 pub use secrets::watch::{WatchStream, WatchUsage};
 pub use service::{Clock, Service};
+pub use sign_in::{ConsoleEndpoint, Permission, Permissions, SessionTimeouts, SignIn, Visitor};
+pub use sign_in::{SsoCallback, SsoGrant, SsoProvider, SsoRedirect, SsoRequest, SsoRole};
 #[cfg(any(test, fuzzing))]
 pub use sts::fuzz;

@@ -8,12 +8,13 @@ use key_service::Barrier;
 use types::Region;
 
 use crate::admin::backups::BackupState;
+use crate::admin::node_load::Load;
 use crate::admin::seal::{KeyCustody, Providers};
 use crate::admin::settings::SettingsValidator;
 use crate::admin::standbys::StandbyProgress;
 use crate::cloudwatch::Monitor;
-use crate::console::{ConsoleEndpoint, Hashing, Load, Searches};
 use crate::iam::SimulationMemory;
+use crate::iam::passwords::Hashing;
 use crate::kms::Signer;
 use crate::pipeline::Pipeline;
 use crate::pipeline::audit::Recorder;
@@ -23,9 +24,11 @@ use crate::pipeline::replicated::Replicated;
 use crate::pipeline::throttle::ServiceLimits;
 use crate::rotation::runtime::RotationState;
 use crate::secrets::DateOrders;
+use crate::secrets::search::Searches;
 use crate::secrets::watch::Watchers;
 use crate::service::Service;
 use crate::service::offload::Offload;
+use crate::sign_in::ConsoleEndpoint;
 use crate::sts::web_identity::IdentityProviders;
 
 impl Service {

@@ -20,6 +20,7 @@ pub(crate) mod messages;
 mod mfa_devices;
 mod oidc_providers;
 mod pagination;
+pub(crate) mod passwords;
 pub(crate) mod policy_lint;
 pub(crate) mod qr_code;
 mod revoke_sessions;
@@ -28,6 +29,7 @@ mod simulate;
 mod stubs;
 mod tags;
 mod targets;
+pub(crate) mod user_search;
 mod users;
 pub(crate) mod validate;
 
@@ -75,6 +77,7 @@ pub(crate) use oidc_providers::{
     UpdateOpenIDConnectProviderKeys, UpdateOpenIDConnectProviderSignIn, UpdateOpenIDConnectProviderThumbprint,
     UpdateOpenIDConnectProviderTokenReview,
 };
+pub(crate) use passwords::{DeleteLoginProfile, GetLoginProfile};
 pub(crate) use revoke_sessions::{RevokeRoleSessions, RevokeSubjectSessions, RevokeUserSessions};
 pub(crate) use roles::{
     CreateRole, DeleteRole, GetRole, ListRoles, UpdateAssumeRolePolicy, UpdateRole, UpdateRoleDescription,

@@ -1,5 +1,6 @@
 //! The interface between the API frontends and the service, and the table that maps each operation to its use case.
 
+mod enrolment;
 mod handler;
 mod table;
 

@@ -18,6 +18,7 @@ use crate::admin::cluster::{AddNode, CheckpointCluster, DescribeCluster, DigestC
 use crate::admin::health::CheckHealth;
 use crate::admin::join::use_cases::{CreateJoinToken, ListJoinTokens, RevokeJoinToken};
 use crate::admin::key_policy_reset::ResetKeyPolicy;
+use crate::admin::node_load::DescribeNodeLoad;
 use crate::admin::quotas::{ListQuotas, SetQuota};
 use crate::admin::restore::{DescribeHold, ResumeCluster, TryRotations};
 use crate::admin::seal::{ChangeKeyring, SealCluster, VerifyProviders, already_unsealed};
@@ -39,20 +40,16 @@ use crate::cloudwatch::{
     PutMetricFilter, SetAlarmState, SetSubscriptionAttributes, SetTopicAttributes, TagAlarm, TagTopic,
     TestMetricFilter, Unsubscribe, UntagAlarm, UntagTopic,
 };
-use crate::console::{
-    CreateConsoleLink, DeleteLoginProfile, DescribeNodeLoad, DescribeSecretHistory, ExplainOwnAccess, GetLoginProfile,
-    ListAllowedPrincipals, PreviewSchedule, SearchSecrets,
-};
 use crate::iam::{
     AddClientIDToOpenIDConnectProvider, AddUserToGroup, AttachGroupPolicy, AttachRolePolicy, AttachUserPolicy,
     BindCertificate, CreateAccessKey, CreateGroup, CreateOpenIDConnectProvider, CreatePolicy, CreatePolicyVersion,
     CreateRole, CreateUser, CreateVirtualMFADevice, DeactivateMFADevice, DeleteAccessKey, DeleteGroup,
-    DeleteGroupPolicy, DeleteOpenIDConnectProvider, DeletePolicy, DeletePolicyVersion, DeleteRole,
+    DeleteGroupPolicy, DeleteLoginProfile, DeleteOpenIDConnectProvider, DeletePolicy, DeletePolicyVersion, DeleteRole,
     DeleteRolePermissionsBoundary, DeleteRolePolicy, DeleteUser, DeleteUserPermissionsBoundary, DeleteUserPolicy,
     DeleteVirtualMFADevice, DetachGroupPolicy, DetachRolePolicy, DetachUserPolicy, EnableMFADevice, ExplainDecision,
     GetAccessKeyLastUsed, GetAccountSummary, GetContextKeysForCustomPolicy, GetContextKeysForPrincipalPolicy, GetGroup,
-    GetGroupPolicy, GetOpenIDConnectProvider, GetPolicy, GetPolicyVersion, GetRole, GetRolePolicy, GetUser,
-    GetUserPolicy, ListAccessGrants, ListAccessKeys, ListAttachedGroupPolicies, ListAttachedRolePolicies,
+    GetGroupPolicy, GetLoginProfile, GetOpenIDConnectProvider, GetPolicy, GetPolicyVersion, GetRole, GetRolePolicy,
+    GetUser, GetUserPolicy, ListAccessGrants, ListAccessKeys, ListAttachedGroupPolicies, ListAttachedRolePolicies,
     ListAttachedUserPolicies, ListCertificateBindings, ListEntitiesForPolicy, ListGroupPolicies, ListGroups,
     ListGroupsForUser, ListMFADeviceTags, ListMFADevices, ListOpenIDConnectProviderTags, ListOpenIDConnectProviders,
     ListPathAccess, ListPolicies, ListPolicyTags, ListPolicyVersions, ListRolePolicies, ListRoleTags, ListRoles,
@@ -81,11 +78,13 @@ use crate::rotation::rotate_secret::{CancelRotateSecret, RotateSecret};
 use crate::rotation::rotators::{DeleteRotator, ListRotators};
 use crate::secrets::{
     AssociateCrossAccountReplica, BatchGetSecretValue, CreateSecret, DeleteResourcePolicy, DeleteSecret,
-    DescribeSecret, DisassociateCrossAccountReplica, GetRandomPassword, GetResourcePolicy, GetSecretValue,
-    ListResourcePolicies, ListSecretVersionIds, ListSecrets, PutResourcePolicy, PutSecretValue,
-    RemoveRegionsFromReplication, ReplicateSecretToRegions, RestoreSecret, StopReplicationToReplica, TagResource,
-    UntagResource, UpdateSecret, UpdateSecretVersionStage, ValidateResourcePolicy,
+    DescribeSecret, DescribeSecretHistory, DisassociateCrossAccountReplica, ExplainOwnAccess, GetRandomPassword,
+    GetResourcePolicy, GetSecretValue, ListAllowedPrincipals, ListResourcePolicies, ListSecretVersionIds, ListSecrets,
+    PreviewSchedule, PutResourcePolicy, PutSecretValue, RemoveRegionsFromReplication, ReplicateSecretToRegions,
+    RestoreSecret, SearchSecrets, StopReplicationToReplica, TagResource, UntagResource, UpdateSecret,
+    UpdateSecretVersionStage, ValidateResourcePolicy,
 };
+use crate::sign_in::CreateConsoleLink;
 use crate::sts::messages::AssumeRoleWithWebIdentityInput;
 use crate::sts::operations::{AssumeRole, GetAccessKeyInfo, GetCallerIdentity, GetSessionToken};
 

@@ -1,5 +1,6 @@
 //! Secrets Manager operations. Checks run in AWS's order: existence, then scheduled deletion, then everything else.
 
+pub(crate) mod access;
 pub(crate) mod backup_targets;
 mod batch_get;
 mod create;
@@ -8,9 +9,13 @@ pub(crate) mod default_key;
 mod delete;
 pub(crate) mod describe;
 pub(crate) mod encryption;
+pub(crate) mod environments;
 pub(crate) mod expiring;
+pub(crate) mod fields;
 mod filter;
+mod folder;
 mod get;
+mod history;
 mod list;
 pub(crate) mod messages;
 mod next_token;
@@ -19,6 +24,7 @@ pub(crate) mod random_password;
 mod replication;
 mod resource_policies;
 mod restore;
+pub(crate) mod search;
 mod tags;
 pub(crate) mod targets;
 mod update;
@@ -28,6 +34,7 @@ mod version_stage;
 mod versions;
 pub(crate) mod watch;
 
+pub(crate) use access::{ExplainOwnAccess, ListAllowedPrincipals};
 pub(crate) use batch_get::BatchGetSecretValue;
 pub(crate) use create::CreateSecret;
 pub(crate) use date_index::DateOrders;
@@ -35,6 +42,7 @@ pub(crate) use delete::DeleteSecret;
 pub(crate) use describe::{DescribeSecret, describe};
 pub(crate) use encryption::{authorize_delegated_use, decrypt_backup_value, key_of_current, keys_unchanged_since};
 pub(crate) use get::{GetSecretValue, value_of};
+pub(crate) use history::{DescribeSecretHistory, PreviewSchedule};
 pub(crate) use list::{ListSecrets, name_bounds};
 pub(crate) use put::{PutSecretValue, plan_value};
 pub(crate) use random_password::{GetRandomPassword, random_password};
@@ -46,6 +54,7 @@ pub(crate) use resource_policies::{
     DeleteResourcePolicy, GetResourcePolicy, ListResourcePolicies, PutResourcePolicy, ValidateResourcePolicy,
 };
 pub(crate) use restore::RestoreSecret;
+pub(crate) use search::SearchSecrets;
 pub(crate) use tags::{TagResource, UntagResource};
 pub(crate) use update::UpdateSecret;
 pub(crate) use version_stage::UpdateSecretVersionStage;

@@ -2,7 +2,7 @@
 
 mod admin;
 mod cloudwatch;
-mod console;
+mod sign_in;
 // The golden numbers are those of a debug build, and only Linux counts written bytes.
 #[cfg(all(debug_assertions, target_os = "linux"))]
 mod cost;

@@ -12,7 +12,6 @@ use super::document::{AccessLevel, GrantDocument, stored_text};
 use super::identity::{GRANT_POLICIES, Identity, authorize_on};
 use super::path::SecretPath;
 use super::reach::{Holder, Reach, STEPS_PER_ANALYSIS, Scope, actions, existing};
-use crate::console::access::{ConditionBudget, may_simulate, policy_principals};
 use crate::iam::pagination::{Listing, page_from};
 use crate::iam::validate::{Entity, IdentityRequest, Page, take_page};
 use crate::pipeline::authorize::access_analysis::cross_account_conditions;
@@ -20,6 +19,7 @@ use crate::pipeline::authorize::{Action, Authorized, must_be_allowed};
 use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::validate::Constraints;
 use crate::pipeline::{Read, RequestContext};
+use crate::secrets::access::{ConditionBudget, may_simulate, policy_principals};
 
 /// Cost of parsing one byte of a policy.
 const STEPS_PER_BYTE: u64 = 32;

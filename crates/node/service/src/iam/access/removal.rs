@@ -11,13 +11,12 @@ use types::{AccessKeyId, ApiError, ErrorCode, Timestamp, UniqueId};
 
 use super::identity::{Identity, IdentityName, Kind};
 use super::steps::{self, Procedure, Steps, step};
-use crate::console::DeleteLoginProfile;
 use crate::iam::describe::{name_and_arn, version_id};
 use crate::iam::{
-    DeactivateMFADevice, DeleteAccessKey, DeleteGroup, DeleteGroupPolicy, DeletePolicy, DeletePolicyVersion,
-    DeleteRole, DeleteRolePolicy, DeleteUser, DeleteUserPolicy, DeleteVirtualMFADevice, DetachGroupPolicy,
-    DetachRolePolicy, DetachUserPolicy, RemoveUserFromGroup, RevokeRoleSessions, RevokeUserSessions, UnbindCertificate,
-    UpdateAssumeRolePolicy,
+    DeactivateMFADevice, DeleteAccessKey, DeleteGroup, DeleteGroupPolicy, DeleteLoginProfile, DeletePolicy,
+    DeletePolicyVersion, DeleteRole, DeleteRolePolicy, DeleteUser, DeleteUserPolicy, DeleteVirtualMFADevice,
+    DetachGroupPolicy, DetachRolePolicy, DetachUserPolicy, RemoveUserFromGroup, RevokeRoleSessions, RevokeUserSessions,
+    UnbindCertificate, UpdateAssumeRolePolicy,
 };
 use crate::pipeline::authorize::Action;
 use crate::pipeline::caller::{Caller, ServiceResponse};

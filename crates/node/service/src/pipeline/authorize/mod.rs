@@ -17,6 +17,7 @@
 //!   secrets or their policies have changed.
 
 pub(crate) mod access_analysis;
+pub(crate) mod any_caller;
 pub(crate) mod capability;
 pub(crate) mod claim_keys;
 mod condition_keys;

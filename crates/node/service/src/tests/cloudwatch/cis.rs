@@ -15,8 +15,8 @@ use crate::kms::messages::{DisableKeyInput, ScheduleKeyDeletionInput};
 use crate::kms::{DisableKey, ScheduleKeyDeletion};
 use crate::sts::messages::AssumeRoleInput;
 use crate::sts::operations::AssumeRole;
-use crate::tests::console::sign_in::{PASSWORD, TIMES, access_key, password, people, set_password, sign_in};
-use crate::tests::console::step_up::enable_mfa;
+use crate::tests::sign_in::session::{PASSWORD, TIMES, access_key, password, people, set_password, sign_in};
+use crate::tests::sign_in::step_up::enable_mfa;
 use crate::tests::support::principals::{People, USER_SECRET};
 use crate::tests::support::world::text;
 

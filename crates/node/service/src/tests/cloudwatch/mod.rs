@@ -1,5 +1,6 @@
 //! Tests of metric retention and of the audit trail as a log group.
 
+mod alarm_creation;
 mod budgets;
 mod cis;
 mod counting;

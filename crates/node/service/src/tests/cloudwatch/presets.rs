@@ -31,8 +31,8 @@ use crate::secrets::{
     BatchGetSecretValue, DescribeSecret, GetSecretValue, PutResourcePolicy, RemoveRegionsFromReplication, TagResource,
     UpdateSecret,
 };
-use crate::tests::console::sign_in::{TIMES, password};
 use crate::tests::secrets::usage::replicate;
+use crate::tests::sign_in::session::{TIMES, password};
 use crate::tests::support::principals::{People, USER_KEY, USER_SECRET, command, put};
 use crate::tests::support::rotation::RotationFixture;
 use crate::tests::support::world::{

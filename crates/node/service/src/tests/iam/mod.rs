@@ -4,5 +4,6 @@ mod access;
 mod access_keys;
 mod certificates;
 mod explain;
+mod policy_edits;
 mod second_factor;
 mod stubs;

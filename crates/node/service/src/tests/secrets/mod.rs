@@ -1,5 +1,6 @@
 //! Tests of the Secrets Manager operations.
 
+mod accessible_search;
 mod batch_get;
 pub(crate) mod key_permissions;
 mod last_accessed;
@@ -7,10 +8,12 @@ mod lifecycle;
 mod list;
 mod list_budget;
 mod model_based;
+pub(crate) mod queries;
 mod quotas;
 mod random_requests;
 mod replication;
 mod resource_policies;
+mod search;
 mod update;
 pub(crate) mod usage;
 mod versions;

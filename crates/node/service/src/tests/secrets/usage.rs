@@ -12,17 +12,14 @@ use state::{
 };
 use types::{Namespace, NodeId, SecretArn, VersionId};
 
-use crate::console::SearchSecrets;
 use crate::pipeline::Pipeline;
 use crate::pipeline::replicated::Replicated;
 use crate::rotation::runtime::RotationState;
 use crate::rotation::secret_store::SecretStore;
-use crate::secrets::DescribeSecret;
-use crate::secrets::messages::DescribeSecretInput;
 use crate::secrets::messages::{
-    DeleteSecretInput, GetSecretValueInput, ReplicaRegionInput, ReplicateSecretToRegionsInput,
+    DeleteSecretInput, DescribeSecretInput, GetSecretValueInput, ReplicaRegionInput, ReplicateSecretToRegionsInput,
 };
-use crate::secrets::{DeleteSecret, GetSecretValue, ReplicateSecretToRegions};
+use crate::secrets::{DeleteSecret, DescribeSecret, GetSecretValue, ReplicateSecretToRegions, SearchSecrets};
 use crate::tests::support::principals::People;
 use crate::tests::support::world::{Cluster, ROOT_URI, World, caller, certificate, day, home, region, text, token};
 

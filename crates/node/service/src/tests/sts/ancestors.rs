@@ -11,7 +11,7 @@ use crate::secrets::CreateSecret;
 use crate::secrets::messages::CreateSecretInput;
 use crate::sts::messages::{AssumeRoleInput, Credentials, GetCallerIdentityInput};
 use crate::sts::operations::{AssumeRole, GetCallerIdentity};
-use crate::tests::console::sign_in::{code, people};
+use crate::tests::sign_in::session::{code, people};
 use crate::tests::support::principals::{People, USER_KEY, id, put};
 use crate::tests::support::world::text;
 

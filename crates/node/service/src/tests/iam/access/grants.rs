@@ -13,7 +13,7 @@ use super::{create_group, grant, grant_input, granted, revoke};
 use crate::iam::ListPathAccess;
 use crate::secrets::UpdateSecret;
 use crate::secrets::messages::UpdateSecretInput;
-use crate::tests::console::sign_in::code;
+use crate::tests::sign_in::session::code;
 use crate::tests::support::principals::{People, denied};
 use crate::tests::support::world::{account, text, token};
 

@@ -8,7 +8,7 @@ use super::{create_group, grant};
 use crate::iam::BindCertificate;
 use crate::iam::messages::BindCertificateInput;
 use crate::pipeline::caller::Caller;
-use crate::tests::console::sign_in::code;
+use crate::tests::sign_in::session::code;
 use crate::tests::sts::ancestors::{assume, create_role, is_valid, try_assume};
 use crate::tests::support::principals::{People, USER_KEY, USER_SECRET, denied, put};
 use crate::tests::support::world::{Replication, account, caller, seal_named_key, signed, text};

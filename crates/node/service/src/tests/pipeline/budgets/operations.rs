@@ -33,7 +33,7 @@ use crate::pipeline::caller::Caller;
 use crate::pipeline::{Call, DynRead, DynWrite, Read, UseCase, Write};
 use crate::secrets::PutSecretValue;
 use crate::secrets::messages::PutSecretValueInput;
-use crate::tests::console::queries::queries;
+use crate::tests::secrets::queries::queries;
 use crate::tests::support::principals::{People, command, put};
 use crate::tests::support::world::{World, bytes, home, text, token};
 

@@ -11,13 +11,14 @@ use tokio::task::unconstrained;
 use types::{ErrorCode, Plaintext, Principal, Steps};
 
 use crate::admin::backups::BackupState;
-use crate::console::{Hashing, SearchSecrets, Searches};
+use crate::iam::passwords::Hashing;
 use crate::pipeline::Call;
 use crate::pipeline::authorize::Action;
 use crate::pipeline::budget::{RequestBudget, budget_exceeded};
 use crate::pipeline::caller::{Caller, Credential};
 use crate::secrets::messages::{CreateSecretInput, DeleteResourcePolicyInput};
-use crate::secrets::{CreateSecret, DeleteResourcePolicy};
+use crate::secrets::search::Searches;
+use crate::secrets::{CreateSecret, DeleteResourcePolicy, SearchSecrets};
 use crate::tests::support::principals::People;
 use crate::tests::support::world::{World, account, bytes, caller, text, token};
 use crate::{SessionTimeouts, SignIn};

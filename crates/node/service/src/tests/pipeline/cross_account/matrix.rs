@@ -14,8 +14,8 @@ use types::{ApiError, Plaintext};
 
 use super::TenantResources;
 use crate::iam::messages::*;
-use crate::kms::messages;
-use crate::kms::messages::*;
+use crate::kms as k;
+use crate::kms::messages::{self, *};
 use crate::pipeline::UseCase;
 use crate::pipeline::caller::Caller;
 use crate::secrets::messages::{
@@ -29,7 +29,7 @@ use crate::secrets::messages::{
 };
 use crate::sts::messages::{AssumeRoleInput, GetAccessKeyInfoInput};
 use crate::tests::support::world::{World, token};
-use crate::{cloudwatch as m, console as c, iam as i, kms as k, secrets as s};
+use crate::{cloudwatch as m, iam as i, secrets as s};
 
 /// Operations that cannot refer to another account's resources, or that no tenant may call.
 pub(crate) const NAMELESS: &[&str] = &[
@@ -394,11 +394,11 @@ matrix! {
     write crate::sts::operations::AssumeRole: AssumeRoleInput { role_arn: ROLE_ARN, role_session_name: INLINE };
     read crate::sts::operations::GetAccessKeyInfo: GetAccessKeyInfoInput { access_key_id: ACCESS_KEY };
 
-    read c::GetLoginProfile: GetLoginProfileInput { user_name: USER } made;
-    write c::DeleteLoginProfile: DeleteLoginProfileInput { user_name: USER };
-    read c::DescribeSecretHistory: DescribeSecretHistoryInput { secret_id: SECRET } made;
-    read c::ListAllowedPrincipals: ListAllowedPrincipalsInput { secret_id: SECRET } made;
-    read c::ExplainOwnAccess: ExplainOwnAccessInput { secret_id: SECRET, action_names: SECRET_ACTIONS };
+    read i::GetLoginProfile: GetLoginProfileInput { user_name: USER } made;
+    write i::DeleteLoginProfile: DeleteLoginProfileInput { user_name: USER };
+    read s::DescribeSecretHistory: DescribeSecretHistoryInput { secret_id: SECRET } made;
+    read s::ListAllowedPrincipals: ListAllowedPrincipalsInput { secret_id: SECRET } made;
+    read s::ExplainOwnAccess: ExplainOwnAccessInput { secret_id: SECRET, action_names: SECRET_ACTIONS };
 
     write m::SetAlarmState: SetAlarmStateInput { alarm_name: ALARM, state_value: |_| "OK".to_owned(), state_reason: INLINE };
     write m::EnableAlarmActions: EnableAlarmActionsInput { alarm_names: ALARMS };

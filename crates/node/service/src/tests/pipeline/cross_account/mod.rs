@@ -623,7 +623,7 @@ async fn accessible_search_stays_in_own_account() {
     let all = r#""Effect":"Allow","Action":"secretsmanager:DescribeSecret","Resource":"*""#;
     let anna = tenants.user(tenant, "anna", all).await;
     let input = api::console::SearchSecretsInput { accessible_only: Some(true), ..Default::default() };
-    let found = tenants.read::<crate::console::SearchSecrets>(&anna, input).await.unwrap();
+    let found = tenants.read::<crate::secrets::SearchSecrets>(&anna, input).await.unwrap();
     assert_eq!(found.secrets.iter().map(|row| row.secret.name.as_str()).collect::<Vec<_>>(), ["own"]);
 }
 

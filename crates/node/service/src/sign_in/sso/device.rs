@@ -17,8 +17,6 @@ use types::{AccountId, ApiError, ErrorCode, Plaintext, Timestamp, limits};
 
 use super::grant::{Grant, admit_in_role, rejected};
 use super::user_code::UserCode;
-use crate::console::password_session::lifetime;
-use crate::console::sign_in::{ConsoleEndpoint, account_of};
 use crate::iam::validate::generate_secret_access_key;
 use crate::pipeline::audit::{OpenRecord, RecordableInput};
 use crate::pipeline::authenticate::session::{Claims, Purpose, Session, open_payload, seal_payload, seal_with_origin};
@@ -26,6 +24,8 @@ use crate::pipeline::authorize::Action;
 use crate::pipeline::caller::{Caller, ServiceResponse};
 use crate::pipeline::replicated::Replicated;
 use crate::pipeline::{Pipeline, RequestContext, deadline, no_quorum};
+use crate::sign_in::password_session::lifetime;
+use crate::sign_in::session::{ConsoleEndpoint, account_of};
 use crate::sts::messages::{AssumedRoleUser, Credentials};
 use crate::sts::operations::assumed_role_user;
 use crate::sts::web_identity::code_flow::encode_form;

@@ -11,7 +11,7 @@ use api::sessions::SignInInput;
 use state::Level;
 use types::{ApiError, ErrorCode, Plaintext, limits};
 
-use super::sign_in::{ConsoleEndpoint, admit, note_mfa_prompt};
+use super::session::{ConsoleEndpoint, admit, note_mfa_prompt};
 use crate::iam::validate::generate_secret_access_key;
 use crate::pipeline::Pipeline;
 use crate::pipeline::audit::OpenRecord;

@@ -5,10 +5,11 @@ use api::secrets::GetSecretValueInput;
 use api::{Output, Value, Writer};
 use types::{ApiError, ErrorCode, IdentityKind};
 
-use super::sign_in::code;
 use crate::UserSearch;
-use crate::console::{FieldsQuery, ListSecretFields, SearchUsers};
+use crate::iam::user_search::SearchUsers;
 use crate::pipeline::{Call, DynRead};
+use crate::secrets::fields::{FieldsQuery, ListSecretFields};
+use crate::tests::sign_in::session::code;
 use crate::tests::support::principals::{People, id};
 use crate::tests::support::world::text;
 

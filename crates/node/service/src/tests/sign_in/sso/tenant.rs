@@ -14,7 +14,7 @@ use crate::iam::messages::RevokeSubjectSessionsInput;
 use crate::pipeline::caller::Caller;
 use crate::pipeline::egress::EgressPolicy;
 use crate::sts::web_identity::{IdentityProviders, WaiterSlot};
-use crate::tests::console::sign_in::code;
+use crate::tests::sign_in::session::code;
 use crate::tests::support::principals::id;
 use crate::tests::support::world::{caller, signed, text};
 

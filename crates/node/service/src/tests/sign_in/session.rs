@@ -10,10 +10,11 @@ use api::login_profiles::{
 };
 use types::{ApiError, ErrorCode, Plaintext, limits};
 
-use crate::console::{ConsoleEndpoint, CreateConsoleLink, DeleteLoginProfile, GetLoginProfile, SearchSecrets};
 use crate::iam::messages::DeleteUserInput;
-use crate::iam::{DeleteUser, RevokeUserSessions};
+use crate::iam::{DeleteLoginProfile, DeleteUser, GetLoginProfile, RevokeUserSessions};
 use crate::pipeline::caller::{Caller, Credential};
+use crate::secrets::SearchSecrets;
+use crate::sign_in::{ConsoleEndpoint, CreateConsoleLink};
 use crate::sts::messages::{AssumeRoleInput, RevokeUserSessionsInput};
 use crate::sts::operations::AssumeRole;
 use crate::tests::support::principals::{People, USER_KEY, USER_SECRET, put};

@@ -64,7 +64,7 @@ fn invalid_password() -> Plaintext {
 }
 
 /// Rejects a password that is too short or too long.
-pub(super) fn check_password_length(typed: &Plaintext) -> Result<(), ApiError> {
+pub(crate) fn check_password_length(typed: &Plaintext) -> Result<(), ApiError> {
     let chars = str::from_utf8(typed.expose_secret()).map_or(0, |text| text.chars().count());
     if limits::LOGIN_PASSWORD_CHARS.contains(&chars) { Ok(()) } else { Err(violation()) }
 }
@@ -286,7 +286,7 @@ impl<R: Replicated> Pipeline<R> {
 
     /// Verifies a password, and replicates the result so that failures are counted cluster-wide. Returns false while
     /// the user is locked out.
-    pub(super) async fn verify_password(
+    pub(crate) async fn verify_password(
         &self,
         ctx: &RequestContext<'_>,
         known: Option<&Arc<LoginProfile>>,
@@ -305,7 +305,7 @@ impl<R: Replicated> Pipeline<R> {
     }
 
     /// Stores a password chosen by the user, and returns the log index of the change.
-    pub(super) async fn set_password(
+    pub(crate) async fn set_password(
         &self,
         ctx: &RequestContext<'_>,
         user: &User,

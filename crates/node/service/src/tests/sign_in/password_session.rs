@@ -12,9 +12,10 @@ use key_service::SealedKind;
 use state::Level;
 use types::{ApiError, ErrorCode};
 
-use super::sign_in::{PASSWORD, TIMES, code, is_served, link, password, people, set_password, sign_in};
-use crate::console::{GetLoginProfile, SearchSecrets};
+use super::session::{PASSWORD, TIMES, code, is_served, link, password, people, set_password, sign_in};
+use crate::iam::GetLoginProfile;
 use crate::pipeline::caller::{Caller, Credential};
+use crate::secrets::SearchSecrets;
 use crate::sts::messages::{AssumeRoleInput, Credentials};
 use crate::sts::operations::AssumeRole;
 use crate::tests::support::principals::{People, put};

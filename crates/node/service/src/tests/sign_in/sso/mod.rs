@@ -13,7 +13,7 @@ use state::{IdentityChange, NewRole};
 use types::{ApiError, ErrorCode, IamPath, IdentityKind, Plaintext, RoleName, UniqueId};
 
 use self::provider::{CLIENT_ID, CLIENT_SECRET, Provider};
-use super::sign_in::{TIMES, code, people};
+use super::session::{TIMES, code, people};
 use crate::iam::messages::{
     CreateOpenIDConnectProviderInput, GetOpenIDConnectProviderInput, RevokeSubjectSessionsInput,
     UpdateOpenIDConnectProviderSignInInput,

@@ -7,7 +7,7 @@ use types::{ApiError, ErrorCode, Plaintext};
 use super::{DEVELOPERS, Fixture, OPERATORS, anonymous, copy, signed_with};
 use crate::SsoGrant;
 use crate::pipeline::caller::Caller;
-use crate::tests::console::sign_in::code;
+use crate::tests::sign_in::session::code;
 use crate::tests::support::world::text;
 
 impl Fixture {

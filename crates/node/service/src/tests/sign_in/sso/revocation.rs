@@ -14,7 +14,7 @@ use crate::secrets::CreateSecret;
 use crate::secrets::messages::CreateSecretInput;
 use crate::sts::messages::{AssumeRoleInput, AssumeRoleWithWebIdentityInput};
 use crate::sts::operations::AssumeRole;
-use crate::tests::console::sign_in::code;
+use crate::tests::sign_in::session::code;
 use crate::tests::support::principals::{command, put};
 use crate::tests::support::world::{bytes, text};
 

@@ -3,9 +3,8 @@
 use api::console::SearchSecretsInput;
 use types::ErrorCode;
 
-use crate::console::SearchSecrets;
-use crate::secrets::CreateSecret;
 use crate::secrets::messages::{CreateSecretInput, TagInput};
+use crate::secrets::{CreateSecret, SearchSecrets};
 use crate::tests::support::world::{World, bytes, text, token};
 
 /// Creates five secrets in this order, one per day. `old/ftp` is scheduled for deletion.

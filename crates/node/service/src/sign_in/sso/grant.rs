@@ -11,8 +11,6 @@ use types::{AccessKeyId, ApiError, ErrorCode, Plaintext, SessionName, Tag, Times
 
 use super::callback::note_provider;
 use super::{SsoGrant, SsoRole};
-use crate::console::sign_in::{SessionTimeouts, admit};
-use crate::console::sign_out::quota_holder;
 use crate::pipeline::audit::OpenRecord;
 use crate::pipeline::authenticate::session::{
     Claims, ConsoleAttributes, Federation, Origin, Purpose, Session, open_payload, seal_payload,
@@ -21,6 +19,8 @@ use crate::pipeline::authorize::Action;
 use crate::pipeline::caller::Caller;
 use crate::pipeline::replicated::Replicated;
 use crate::pipeline::{Pipeline, RequestContext};
+use crate::sign_in::session::{SessionTimeouts, admit};
+use crate::sign_in::sign_out::quota_holder;
 
 const SPENT: &str = "This sign-in has expired or has already been used. Sign in again.";
 const REVOKED: &str = "This sign-in has been revoked. Sign in again.";

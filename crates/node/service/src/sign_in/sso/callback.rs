@@ -198,7 +198,7 @@ impl<R: Replicated> Pipeline<R> {
             attributes,
             is_role_authorized: false,
         };
-        let roles = self.admitted_roles(caller, state, identity, record).await?;
+        let roles = self.admitted_roles(caller, state, identity, claims, record).await?;
         if roles.is_empty() {
             let text = format!(
                 "No role trusts {name}. Ask an administrator to add you or your group to a role's trust policy. \
@@ -264,13 +264,14 @@ impl<R: Replicated> Pipeline<R> {
         caller: &Caller,
         state: &State,
         mut identity: WebIdentity<'_>,
+        claims: &TokenClaims,
         record: &OpenRecord<'_>,
     ) -> Result<Vec<u64>, ApiError> {
         let (now, steps, mut admitted) = (self.clock.latest(), &record.work.steps, Vec::new());
         let roles: Vec<_> = state.roles(identity.provider.account, None).collect();
         for role in roles {
             steps.take(STEPS_PER_ROLE);
-            if let Ok(is_listed) = identity.claims.session.authorizes_role(&role.arn()) {
+            if let Ok(is_listed) = claims.session.authorizes_role(&role.arn()) {
                 identity.is_role_authorized = is_listed;
                 if may_assume_with_web_identity(caller, now, state, role, &identity, steps, &mut None).is_ok() {
                     admitted.push(role.uid);

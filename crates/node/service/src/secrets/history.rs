@@ -7,7 +7,7 @@ use api::responses;
 use rotation::{Schedule, Window};
 use types::{ApiError, ErrorCode, Namespace, StagingLabel, Timestamp, VersionId, limits};
 
-use super::AnyCaller;
+use crate::pipeline::authorize::any_caller::AnyCaller;
 use crate::pipeline::authorize::{Action, Authorized, also_allowed};
 use crate::pipeline::macros::use_case;
 use crate::pipeline::resource_id::{SecretTarget, secret_target};

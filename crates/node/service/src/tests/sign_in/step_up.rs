@@ -3,11 +3,11 @@
 use totp_rs::{Algorithm, Secret, TOTP};
 use types::{ApiError, ErrorCode, Plaintext};
 
-use super::sign_in::{TIMES, access_key, code, is_served, people, sign_in};
-use crate::console::Proof;
+use super::session::{TIMES, access_key, code, is_served, people, sign_in};
 use crate::iam::messages::{CreateVirtualMFADeviceInput, EnableMFADeviceInput};
 use crate::iam::{CreateVirtualMFADevice, EnableMFADevice};
 use crate::pipeline::caller::{Caller, Credential};
+use crate::sign_in::Proof;
 use crate::tests::support::principals::{People, USER_SECRET};
 use crate::tests::support::world::{START, caller, text};
 

@@ -9,9 +9,9 @@ use policy::{Kind, Policy};
 use serde_json::Value;
 use types::{AccountId, ApiError, ErrorCode, Namespace, Principal, SessionName, limits};
 
-use super::AnyCaller;
-use super::secret_history::SecretQuery;
+use super::history::SecretQuery;
 use crate::pipeline::authorize::access_analysis::{AccessConditions, Analysis, cross_account_conditions};
+use crate::pipeline::authorize::any_caller::AnyCaller;
 use crate::pipeline::authorize::{
     Action, Authorized, Object, SecretObject, also_allowed, may_use_key, must_be_allowed,
 };

@@ -10,12 +10,12 @@ use consensus::Published;
 use state::{Applied, Command, EndSession, Parent, State};
 use types::{AccessKeyId, AccountId, ApiError, ErrorCode, Namespace, Plaintext, Principal, Timestamp, UserName};
 
-use super::AnyCaller;
 use crate::pipeline::audit::OpenRecord;
 use crate::pipeline::authenticate::Authenticated;
 use crate::pipeline::authenticate::session::{
     Claims, ConsoleAttributes, Derived, Origin, Purpose, Session, SignedInUser,
 };
+use crate::pipeline::authorize::any_caller::AnyCaller;
 use crate::pipeline::authorize::{Action, Authorized, ConsoleAccess, authorize};
 use crate::pipeline::caller::{Caller, Credential, SignatureCheck};
 use crate::pipeline::macros::use_case;
@@ -340,7 +340,7 @@ impl<R: Replicated> Pipeline<R> {
         }
         // Reject an invalid new password before consuming the MFA code.
         if known.password.must_change {
-            super::passwords::check_password_length(&new_password)?;
+            crate::iam::passwords::check_password_length(&new_password)?;
         }
         let mut claims = Claims::new(&ctx.principal, own.index(), own.now)?;
         let mut parents = vec![Parent::User(user.id), Parent::Password(user.id)];

@@ -24,7 +24,7 @@ use std::time::Duration;
 
 use types::{ApiError, Plaintext};
 
-use super::sign_in::{SessionTimeouts, account_of};
+use super::session::{SessionTimeouts, account_of};
 use crate::pipeline::caller::Caller;
 use crate::service::Service;
 use grant::Grant;

@@ -7,7 +7,7 @@ use types::{ErrorCode, IdentityKind, Plaintext, UniqueId, limits};
 use super::provider::{CLIENT_ID, CLIENT_SECRET};
 use super::{DEVELOPERS, Fixture, OPERATORS, anonymous, copy, new_role, trust};
 use crate::pipeline::caller::Credential;
-use crate::tests::console::sign_in::code;
+use crate::tests::sign_in::session::code;
 use crate::tests::support::principals::{command, id};
 use crate::tests::support::world::{START, account, caller};
 use crate::{SsoCallback, SsoRequest};

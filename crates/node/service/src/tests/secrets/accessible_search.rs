@@ -7,16 +7,15 @@ use api::console::SearchSecretsInput;
 use state::{BuiltInPolicy, IdentityChange, PolicyRef};
 use types::{ErrorCode, Steps};
 
-use super::sign_in::code;
-use crate::console::SearchSecrets;
 use crate::pipeline::Call;
 use crate::pipeline::authorize::Action;
 use crate::pipeline::budget::{RequestBudget, budget_exceeded};
 use crate::pipeline::caller::Caller;
 use crate::secrets::messages::{CreateSecretInput, DescribeSecretInput, ListSecretsInput, TagInput};
-use crate::secrets::{CreateSecret, DescribeSecret, ListSecrets};
+use crate::secrets::{CreateSecret, DescribeSecret, ListSecrets, SearchSecrets};
 use crate::sts::messages::AssumeRoleInput;
 use crate::sts::operations::AssumeRole;
+use crate::tests::sign_in::session::code;
 use crate::tests::sts::sessions::in_session;
 use crate::tests::support::principals::{People, USER_KEY, USER_SECRET, put};
 use crate::tests::support::world::{caller, signed, text, token};

@@ -3,16 +3,12 @@
 //! The new session keeps the old one's expiry and credentials, and is also revoked together with the MFA device. The
 //! exchange is audited as a console sign-in, and the old session is revoked.
 
-use std::any::Any;
 use std::sync::Arc;
 
-use api::mfa_devices::EnableMFADeviceInput;
-use api::{OPERATIONS, RequestInput};
 use state::Parent;
 use types::{ApiError, ErrorCode, Plaintext, Principal};
 
-use super::sign_in::admit;
-use crate::operations::{Request, UseCases};
+use super::session::admit;
 use crate::pipeline::audit::OpenRecord;
 use crate::pipeline::authenticate::session::{Claims, Derived, Purpose, Session};
 use crate::pipeline::authorize::Action;
@@ -38,23 +34,6 @@ impl Service {
     /// IAM user; authentication errors.
     pub async fn step_up(&self, caller: &Caller, code: &Plaintext) -> Result<Plaintext, ApiError> {
         Box::pin(self.pipeline.step_up(caller, Proof::Code(code))).await
-    }
-
-    /// Calls EnableMFADevice. If the device now belongs to the caller, its two codes also count as a step-up, and the
-    /// cookie of the new session is returned. Otherwise the user would have to wait for a third code.
-    ///
-    /// # Errors
-    /// Those of EnableMFADevice. If only the step-up fails, the result is `Ok(None)`.
-    pub async fn enrol_mfa_device(
-        &self,
-        caller: &Caller,
-        input: EnableMFADeviceInput,
-    ) -> Result<Option<Plaintext>, ApiError> {
-        let serial = input.serial_number.clone().unwrap_or_default();
-        let mut request = Request::new(&OPERATIONS[EnableMFADeviceInput::OPERATION]);
-        *(request.input() as &mut dyn Any).downcast_mut().ok_or(ErrorCode::InternalService)? = input;
-        Box::pin(self.call(caller, request)).await?;
-        Ok(Box::pin(self.pipeline.step_up(caller, Proof::Enrolment(&serial))).await.ok())
     }
 }
 

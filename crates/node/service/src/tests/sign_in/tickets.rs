@@ -8,12 +8,12 @@ use key_service::SealedKind;
 use state::{Holder, IdentityChange, Level};
 use types::{AccessKeyId, ErrorCode};
 
-use super::sign_in::{PASSWORD, TIMES, access_key, code, is_served, link, password, people, set_password, sign_in};
-use crate::console::CreateConsoleLink;
+use super::session::{PASSWORD, TIMES, access_key, code, is_served, link, password, people, set_password, sign_in};
 use crate::iam::BindCertificate;
 use crate::iam::messages::BindCertificateInput;
 use crate::pipeline::authenticate::session::{Claims, ConsoleAttributes, Purpose, SignedInUser};
 use crate::pipeline::caller::{Caller, Credential};
+use crate::sign_in::CreateConsoleLink;
 use crate::tests::support::principals::{People, USER_KEY, USER_SECRET};
 use crate::tests::support::world::{ROOT_URI, START, account, caller, text};
 

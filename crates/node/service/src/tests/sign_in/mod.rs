@@ -1,0 +1,7 @@
+//! Tests of sign-in.
+
+mod password_session;
+pub(crate) mod session;
+mod sso;
+pub(crate) mod step_up;
+mod tickets;
