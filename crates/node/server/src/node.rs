@@ -30,9 +30,9 @@ use crate::audit::trail::{self, PeerTrailSource};
 use crate::audit::unfence;
 use crate::clock::NodeClock;
 use crate::config::Config;
-use crate::hardening;
-use crate::health::{Readiness, disk, next_start, report};
+use crate::health::{Readiness, disk};
 use crate::listeners::console::ConsolePort;
+use crate::listeners::metrics::MetricsPort;
 use crate::listeners::non_member::Unjoined;
 use crate::listeners::peer::PeerExchange;
 use crate::listeners::{
@@ -40,19 +40,20 @@ use crate::listeners::{
     unavailable,
 };
 use crate::logging::{RAFT_IS_STOPPED, filter, log_to_stderr};
-use crate::metrics::{self, MetricSources, Metrics, MetricsPort};
+use crate::metrics::{self, MetricSources, Metrics};
 use crate::options::Options;
 use crate::runtime::Runtimes;
 use crate::seal::keyring::Custody;
 use crate::seal::term_usage::{self, TermCount};
-use crate::seal::{known_peers, root_certificates, sealed};
+use crate::self_check::{next_start, report};
 use crate::signals::Signals;
-use crate::startup::check::CheckReport;
+use crate::startup::check::{self, CheckReport};
 use crate::startup::validation::{Prepared, Services};
-use crate::startup::{ballast, bootstrap, check, diagnosis};
+use crate::startup::{ballast, bootstrap, diagnosis};
 use crate::systemd::{self, ServiceState};
 use crate::tls::renewal::{self, CertificateRenewer};
-use crate::tls::{Tls, pending_client_cas};
+use crate::tls::{Tls, known_peers, pending_client_cas, root_certificates};
+use crate::{hardening, sealed};
 
 /// When sealing or after a panic, the timeout for each shutdown step, such as draining responses or writing the
 /// checkpoint.

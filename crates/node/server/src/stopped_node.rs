@@ -17,9 +17,8 @@ use types::{ClusterId, NodeId};
 use crate::audit::{trail, unfence};
 use crate::config::Config;
 use crate::listeners::bind;
-use crate::seal::known_peers;
 use crate::seal::providers::AvailableProviders;
-use crate::tls::{TlsFiles, pending_client_cas};
+use crate::tls::{TlsFiles, known_peers, pending_client_cas};
 
 /// A node whose server is not running.
 #[derive(Debug)]

@@ -51,7 +51,7 @@ pub(super) const READERS: [(&str, Reader); 12] = [
         flag(site, &format!("access remove {} --yes", period.subject()))
     }),
     ("cli/src/commands/audit/verify.rs", verify),
-    ("server/src/health/report.rs", health),
+    ("server/src/self_check/report.rs", health),
     ("console/src/pages/operations/audit/search.rs", |site, period| {
         Some(!page(site, &format!("/audit?from={}", period.age())).contains("results are incomplete"))
     }),

@@ -5,10 +5,7 @@
 
 pub(crate) mod disk;
 pub(crate) mod grpc_service;
-pub(crate) mod key_setup;
-pub(crate) mod next_start;
 pub(crate) mod rate_limit;
-pub(crate) mod report;
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -82,7 +79,7 @@ impl Readiness {
     }
 
     /// Returns why the last probe of the read path timed out, if it did.
-    fn stall(&self) -> Option<&'static str> {
+    pub(crate) fn stall(&self) -> Option<&'static str> {
         *self.stalled.lock()
     }
 

@@ -12,14 +12,15 @@ use service::Service;
 use tokio_util::sync::CancellationToken;
 use types::{ApiError, ErrorCode};
 
+use super::metrics;
 use super::non_member::{self, Unjoined};
-use super::overload::Overload;
 use super::probes::{self, Probe};
 use super::shedding::Shedding;
 use super::unavailable::{error_response, is_grpc};
 use crate::health::rate_limit::{self, ProbeLimiter};
 use crate::health::{self, Readiness, grpc_service};
-use crate::metrics::{self, Metrics};
+use crate::metrics::Metrics;
+use crate::overload::Overload;
 
 /// The path prefix of the gRPC services that administer the cluster.
 pub(super) const CLUSTER_SERVICES: &str = "/conclave.cluster.";

@@ -2,8 +2,8 @@
 
 pub(crate) mod client;
 pub(crate) mod console;
+pub(crate) mod metrics;
 pub(crate) mod non_member;
-pub(crate) mod overload;
 pub(crate) mod peer;
 pub(crate) mod probes;
 pub(crate) mod shedding;

@@ -3,7 +3,8 @@
 use ::health::CapacityFacts;
 use tasks::PoolUsage;
 
-use super::{MetricSet, MetricSources};
+use super::MetricSources;
+use crate::metric_set::MetricSet;
 
 pub(crate) fn measure(sources: &MetricSources) -> Vec<CapacityFacts> {
     let watches = sources.service.watch_usage();

@@ -12,10 +12,10 @@ use service::{BackupStatus, KeyringEditor, RequestMetrics, RotationCounts, Servi
 use storage::repairs::{self, Component};
 use types::Timestamp;
 
-use super::MetricSet;
 use crate::audit::sinks::{Progress, SinksHandle};
 use crate::clock::NodeClock;
-use crate::listeners::overload::Overload;
+use crate::metric_set::MetricSet;
+use crate::overload::Overload;
 use crate::tls::expiry::Certificates;
 
 /// The components of an unsealed node that provide metrics.
@@ -71,7 +71,7 @@ impl MetricSources {
 }
 
 /// Returns the metrics that are also available on a sealed node.
-pub(super) fn basic_metrics(is_sealed: bool) -> MetricSet {
+pub(crate) fn basic_metrics(is_sealed: bool) -> MetricSet {
     let (sheet, MemoryStatus { locked_bytes, unlocked_bytes, .. }) = (MetricSet::new(), memory::status());
     sheet.gauges("build_info", "Always 1; the label holds the release version.", "version", [(version::VERSION, 1.0)]);
     sheet.flag("sealed", "Whether the node is sealed.", is_sealed);

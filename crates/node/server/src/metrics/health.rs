@@ -7,7 +7,8 @@ use ::health::{Check, Finding, Severity};
 use parking_lot::Mutex;
 use service::HealthOutput;
 
-use super::{MetricSet, Metrics};
+use super::Metrics;
+use crate::metric_set::MetricSet;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 

@@ -2,7 +2,7 @@
 
 use consensus::{Replica, StorageStatus};
 
-use super::MetricSet;
+use crate::metric_set::MetricSet;
 
 pub(super) fn export(sheet: &MetricSet, replica: &Replica) {
     let StorageStatus { bytes, quotas, .. } = replica.storage_status();

@@ -25,8 +25,6 @@ use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use crate::startup::diagnosis;
-
 /// Number of encryptions that are reserved in advance.
 const RESERVATION_SIZE: u64 = 1 << 22;
 /// Interval between checks of the count. Far fewer than [`RESERVATION_SIZE`] records are encrypted in that time.
@@ -87,7 +85,7 @@ fn path(data_dir: &Path) -> PathBuf {
 /// Fails if the keyring is outdated. The error names the file to copy.
 pub(crate) fn ensure_required_terms(data_dir: &Path, keyring: &Path, newest_term: u32) -> anyhow::Result<()> {
     let needed = read(&path(data_dir)).map_or(0, |reserved| reserved.needed.unwrap_or(reserved.term));
-    anyhow::ensure!(needed <= newest_term, diagnosis::older_keyring(keyring, needed));
+    anyhow::ensure!(needed <= newest_term, older_keyring(keyring, needed));
     Ok(())
 }
 
@@ -237,6 +235,15 @@ fn read(path: &Path) -> Option<Reservation> {
     let bytes = is_small.then(|| std::fs::read(path).ok())??;
     let ReservationFile { reservation, checksum } = serde_json::from_slice(&bytes).ok()?;
     checksum.is_none_or(|checksum| checksum == reservation.checksum()).then_some(reservation)
+}
+
+/// Returns the message for a keyring that lacks a barrier key term needed to decrypt the data.
+pub(crate) fn older_keyring(keyring: &Path, needed: u32) -> String {
+    let keyring = keyring.display();
+    format!(
+        "this keyring is older than the data: {keyring} lacks barrier key term {needed}. The data is intact. Copy \
+         `keyring` from another node with `scp NODE:{keyring} {keyring}`, then start this node again"
+    )
 }
 
 #[cfg(test)]

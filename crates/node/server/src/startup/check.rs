@@ -12,7 +12,7 @@ use super::bootstrap;
 use super::validation::Prepared;
 use crate::config::Config;
 use crate::listeners::{CLIENT_PORT, METRICS_PORT, PEER_PORT, bind, console};
-use crate::seal::sealed;
+use crate::sealed;
 
 /// The findings of a successful check.
 #[derive(Debug)]

@@ -7,6 +7,8 @@ use storage::StateStoreError;
 use storage::log::LogError;
 use types::report::with_causes;
 
+use crate::seal::term_usage::older_keyring;
+
 const RECOVERY_ADVICE: &str = "No acknowledged write is lost as long as a majority of nodes is intact. Do not repair or delete any of the \
      damaged files";
 
@@ -20,15 +22,6 @@ const OS_ERROR_ADVICE: [(&str, &str); 3] = [
     ("No space left on device", "its disk is full. Free some space and start the node again"),
     ("Read-only file system", "its disk is read-only. Check the disk, remount it and start the node again"),
 ];
-
-/// Returns the message for a keyring that lacks a barrier key term needed to decrypt the data.
-pub(crate) fn older_keyring(keyring: &Path, needed: u32) -> String {
-    let keyring = keyring.display();
-    format!(
-        "this keyring is older than the data: {keyring} lacks barrier key term {needed}. The data is intact. Copy \
-         `keyring` from another node with `scp NODE:{keyring} {keyring}`, then start this node again"
-    )
-}
 
 /// Adds the likely cause and the recovery steps to a startup error.
 pub(crate) fn explain_start_error(error: StartError, data_dir: &Path, keyring: &Path) -> anyhow::Error {

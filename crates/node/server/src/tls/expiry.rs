@@ -14,7 +14,7 @@ use files::validity::{date, invalidity_message, seconds};
 use net::{ExpiringCertificate, ListenerStats, SeenClients};
 use parking_lot::{Mutex, MutexGuard};
 
-use crate::metrics::MetricSet;
+use crate::metric_set::MetricSet;
 
 /// How long before expiry to warn about a certificate that an operator must replace.
 const EXPIRY_WARNING_PERIOD: Duration = Duration::from_hours(30 * 24);

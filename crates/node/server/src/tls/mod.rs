@@ -2,16 +2,21 @@
 //!
 //! The files are reloaded while the node runs. An unusable file is ignored and the previous contents stay in effect.
 //! Examples are a partially written file, a mismatched key pair, and a certificate outside its validity period.
+//!
+//! A sealed node cannot read its state, so it keeps what it must trust in plaintext files: its peers and the root
+//! certificates.
 
 mod client_ca_audit;
 pub(crate) mod client_renewals;
 pub(crate) mod client_trust;
 pub(crate) mod expiry;
 pub(crate) mod key_pair;
+pub(crate) mod known_peers;
 pub(crate) mod pending_client_cas;
 pub(crate) mod renewal;
 mod renewal_schedule;
 mod requirements;
+pub(crate) mod root_certificates;
 mod server_trust;
 
 use std::collections::BTreeSet;
@@ -29,7 +34,6 @@ use types::pem::{self, PemError};
 
 use self::key_pair::{ActiveKeyPair, KeyPair};
 use crate::config::Config;
-use crate::seal::known_peers;
 
 /// A set of CA certificates, each PEM-encoded separately.
 pub(crate) type Authorities = BTreeSet<Arc<str>>;

@@ -33,7 +33,7 @@ use super::requirements::Requirements;
 use super::{Tls, TlsFiles, client_renewals, pem_bundle, server_trust};
 use crate::clock::NodeClock;
 use crate::config::Config;
-use crate::seal::root_certificates;
+use crate::tls::root_certificates;
 
 /// The maximum interval between checks.
 const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(10);

@@ -18,7 +18,7 @@ use super::preflight;
 use crate::audit::sinks::Sinks;
 use crate::config::{Config, host_and_port};
 use crate::options::Options;
-use crate::seal::sealed;
+use crate::sealed;
 use crate::tls::renewal::CertificateRenewer;
 
 /// A validated configuration, with the contents of the files that it references.

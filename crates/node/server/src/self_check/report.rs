@@ -15,10 +15,11 @@ use net::ClientIdentity;
 use parking_lot::Mutex;
 use tokio::sync::watch::Receiver;
 
-use super::disk::notable_delay;
-use super::{Readiness, key_setup};
+use super::key_setup;
 use crate::clock::NodeClock;
 use crate::config::Config;
+use crate::health::Readiness;
+use crate::health::disk::notable_delay;
 use crate::metrics::{MetricSources, Metrics, capacity};
 use crate::tls::client_renewals;
 

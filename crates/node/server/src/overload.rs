@@ -33,7 +33,7 @@ pub(crate) struct Overload {
 
 impl Overload {
     /// Returns the response to a request that must be rejected.
-    pub(super) fn reject(&self, request: &Request) -> Option<Response> {
+    pub(crate) fn reject(&self, request: &Request) -> Option<Response> {
         let backlog = request.extensions().get::<Backlog>().filter(|backlog| backlog.waited > MAX_WAIT)?;
         if backlog.position == 0 {
             *self.last_late_turn.lock() = Some(Instant::now());

@@ -36,12 +36,12 @@ impl MetricSet {
         }));
     }
 
-    pub(super) fn counter(&self, name: &str, help: &str, count: u64) {
+    pub(crate) fn counter(&self, name: &str, help: &str, count: u64) {
         self.add(IntCounter::new(name, help).inspect(|counter| counter.inc_by(count)));
     }
 
     /// Adds a counter for each label value.
-    pub(super) fn counters(&self, name: &str, help: &str, label: &str, counts: &[(&str, u64)]) {
+    pub(crate) fn counters(&self, name: &str, help: &str, label: &str, counts: &[(&str, u64)]) {
         self.add(IntCounterVec::new(Opts::new(name, help), &[label]).inspect(|counters| {
             counts.iter().for_each(|(of, count)| counters.with_label_values(&[of]).inc_by(*count));
         }));
@@ -52,7 +52,7 @@ impl MetricSet {
     }
 
     /// Adds an existing collector. If its name is invalid, only that metric is dropped.
-    pub(super) fn register(&self, metrics: prometheus::Result<Box<dyn Collector>>) {
+    pub(crate) fn register(&self, metrics: prometheus::Result<Box<dyn Collector>>) {
         if let Err(error) = metrics.and_then(|metrics| self.0.register(metrics)) {
             tracing::error!(%error, "cannot register a metric; omitting it");
         }

@@ -49,17 +49,17 @@ use self::attempts::{Attempt, Attempts};
 use self::log_limit::LogRateLimiter;
 use self::reason::SealReason;
 use self::shares::ShareCollector;
-use super::providers::{self, AvailableProviders};
-use super::{keyring, known_peers, root_certificates, term_usage};
 use crate::config::Config;
 use crate::listeners::client::SEAL_SERVICE;
 use crate::listeners::probes::{self, Probe};
 use crate::listeners::shedding::Shedding;
 use crate::listeners::unavailable::{error_response, is_grpc};
 use crate::listeners::{Port, client_limits, client_options, serve_peers_on, stop_serving};
+use crate::seal::providers::{self, AvailableProviders};
+use crate::seal::{keyring, term_usage};
 use crate::signals::Signals;
 use crate::systemd::{self, ServiceState};
-use crate::tls::Tls;
+use crate::tls::{Tls, known_peers, root_certificates};
 
 /// The interval between automatic unseal attempts.
 const AUTO_UNSEAL_INTERVAL: Duration = Duration::from_secs(2);
@@ -554,7 +554,7 @@ fn app(node: &Arc<SealedNode>, stopping: &CancellationToken, spawner: &Spawner) 
     let handler = |probe| match probe {
         Probe::Liveness => any(|| async { "ok\nsealed\nrole: sealed\n" }),
         Probe::Readiness => any(|| async { (StatusCode::SERVICE_UNAVAILABLE, "sealed\n") }),
-        Probe::Metrics => get(|| async { crate::metrics::text(true) }),
+        Probe::Metrics => get(|| async { crate::listeners::metrics::text(true) }),
     };
     probes::router(|probe| Some(handler(probe)))
         .merge(crate::health::grpc_service::routes(|| false, stopping, spawner))

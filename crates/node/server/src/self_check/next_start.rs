@@ -21,9 +21,11 @@ use crate::config::{Config, Keys};
 use crate::listeners::bind;
 use crate::logging::{THREAD_IS_MUTED, filter};
 use crate::options::Options;
-use crate::seal::{keyring, known_peers, providers, sealed};
+use crate::seal::{keyring, providers};
+use crate::sealed;
 use crate::startup::check::ports;
 use crate::startup::validation::Prepared;
+use crate::tls::known_peers;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(15);
 /// The delay before a failure is checked again. Files that are being replaced are briefly inconsistent.
