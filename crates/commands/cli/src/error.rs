@@ -199,17 +199,17 @@ fn hint(reason: Reason, credential: &Credential) -> Option<String> {
 /// Makes the command exit 3 without printing an error, as when two values differ.
 #[derive(Debug, thiserror::Error)]
 #[error("the values differ")]
-pub(crate) struct Different;
+pub struct Different;
 
 /// Makes the command exit 1 without printing an error, because its output already lists the problems.
 #[derive(Debug, thiserror::Error)]
 #[error("the cluster is unhealthy")]
-pub(crate) struct Unhealthy;
+pub struct Unhealthy;
 
 /// Makes the command exit 6: it found nothing wrong, but could not check everything.
 #[derive(Debug, thiserror::Error)]
 #[error("the verification is inconclusive")]
-pub(crate) struct Inconclusive;
+pub struct Inconclusive;
 
 /// An error prepared for display.
 struct ErrorReport {
@@ -286,7 +286,7 @@ impl ErrorReport {
 }
 
 /// Writes the error and its causes to stderr, and returns the exit code.
-pub(crate) fn report(error: &anyhow::Error, output: Output) -> ExitCode {
+pub fn report(error: &anyhow::Error, output: Output) -> ExitCode {
     if is_closed_output(error) {
         return ExitCode::SUCCESS;
     }

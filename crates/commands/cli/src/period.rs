@@ -36,7 +36,7 @@ pub fn announce_until_now(since: Option<AgeOrTime>) -> Result<(), Usage> {
     announce(since, None)
 }
 
-pub(crate) fn now() -> Timestamp {
+pub fn now() -> Timestamp {
     Timestamp::ZERO.plus(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
 }
 

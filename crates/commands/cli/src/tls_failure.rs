@@ -1,7 +1,7 @@
 //! Classifies failed TLS handshakes. The client's public errors carry the rustls error only as text.
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum TlsFailure {
+pub enum TlsFailure {
     /// The server's certificate names the configured CA, but was signed with another key.
     ServerOfOtherCluster,
     UnknownServerIssuer,
@@ -13,7 +13,7 @@ pub(crate) enum TlsFailure {
 
 impl TlsFailure {
     /// Returns the TLS failure in the description of a connection error, if there is one.
-    pub(crate) fn from_description(description: &str) -> Option<Self> {
+    pub fn from_description(description: &str) -> Option<Self> {
         const RUSTLS_ERRORS: [(&str, TlsFailure); 9] = [
             ("invalid peer certificate: BadSignature", TlsFailure::ServerOfOtherCluster),
             ("invalid peer certificate: UnknownIssuer", TlsFailure::UnknownServerIssuer),

@@ -67,7 +67,7 @@ fn every_reader_has_a_row() {
         Regex::new(r"SearchEvents(Request|Response|Input)|Coverage::|current_gaps\(|\.verify_trail_with\(").unwrap();
     let root = source_root().join("crates");
     let mut files = BTreeSet::new();
-    for name in ["commands/cli", "conclave", "node/console", "node/server"] {
+    for name in ["commands/cli", "commands/cli-admin", "conclave", "node/console", "node/server"] {
         collect(&root.join(name).join("src"), &uses_trail, &mut files);
     }
     let known: Vec<&str> = READERS.iter().map(|(file, _)| *file).chain(NOT_READERS).collect();

@@ -50,7 +50,7 @@ pub(super) const READERS: [(&str, Reader); 12] = [
     ("cli/src/commands/access/reads.rs", |site, period| {
         flag(site, &format!("access remove {} --yes", period.subject()))
     }),
-    ("cli/src/commands/audit/verify.rs", verify),
+    ("cli-admin/src/audit.rs", verify),
     ("server/src/self_check/report.rs", health),
     ("console/src/pages/operations/audit/search.rs", |site, period| {
         Some(!page(site, &format!("/audit?from={}", period.age())).contains("results are incomplete"))

@@ -15,8 +15,9 @@ use types::report::Usage;
 use types::shell::quoted;
 
 use super::login::session::Session;
-use super::{block_on, connect_in, warn_certificate_validity, warn_ignored_env};
+use super::{block_on, connect_in};
 use crate::connection::aws::{ACCESS_KEY_ID, AccessKey};
+use crate::connection::warnings::{warn_certificate_validity, warn_ignored_env};
 use crate::connection::web_identity::{ROLE_ARN, ROLE_SESSION_NAME, TOKEN_FILE, WebIdentity};
 use crate::connection::{Caller, Connection, ConnectionOptions, Environment};
 use crate::output::{Output, warn};
@@ -26,7 +27,7 @@ const DEFAULT_SESSION_NAME: &str = "conclave-agent";
 const STATUS_WAIT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Args)]
-pub(crate) struct AgentArgs {
+pub struct AgentArgs {
     #[command(subcommand)]
     command: Option<AgentCommand>,
     /// Configuration file (TOML). Options override its settings.
@@ -50,7 +51,7 @@ enum AgentCommand {
     Status,
 }
 
-pub(crate) fn run(args: AgentArgs, output: Output) -> anyhow::Result<()> {
+pub fn run(args: AgentArgs, output: Output) -> anyhow::Result<()> {
     let mut config = args.config.as_deref().map(Config::read).transpose()?.unwrap_or_default();
     config.listen = args.listen.unwrap_or(config.listen);
     config.token_file = std::path::absolute(args.token_file.as_ref().unwrap_or(&config.token_file))?;

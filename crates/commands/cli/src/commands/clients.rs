@@ -1,32 +1,28 @@
 //! Creates the client for a connection. Every client renews its credentials, because any command may outlive them.
 
 use std::path::Path;
-use std::sync::Once;
-use std::time::SystemTime;
 
 use client::{Builder, Client, ConfigError, Consistency};
-use files::read_text;
-use files::validity::invalidity_message;
 use types::report::Usage;
 use zeroize::Zeroizing;
 
 use super::login::session::{self, Session};
 use super::login::{identity_mismatch, renewal};
-use super::secret::args::FreshnessArgs;
 use crate::connection::aws::AccessKey;
+use crate::connection::freshness::FreshnessArgs;
+use crate::connection::warnings::{warn_certificate_validity, warn_ignored_env};
 use crate::connection::{Caller, Connection};
 use crate::error::{self, Credential};
 use crate::input::{read_certificates, read_key_pair, read_token};
 use crate::output::client_log::print_renewal_warnings;
-use crate::output::warn;
 
 /// Creates a client with linearizable reads, from the options or the environment.
-pub(super) fn connect(connection: &Connection) -> anyhow::Result<Client> {
+pub fn connect(connection: &Connection) -> anyhow::Result<Client> {
     build_client(connection, Consistency::Linearizable)
 }
 
 /// Creates a client with the requested read consistency.
-pub(super) fn connect_for(connection: &Connection, freshness: FreshnessArgs) -> anyhow::Result<Client> {
+pub(crate) fn connect_for(connection: &Connection, freshness: FreshnessArgs) -> anyhow::Result<Client> {
     build_client(connection, freshness.consistency()?)
 }
 
@@ -40,7 +36,7 @@ fn build_client(connection: &Connection, consistency: Consistency) -> anyhow::Re
 }
 
 /// Returns a client builder that has the cluster's settings, but no credentials yet.
-pub(super) fn builder_for(connection: &Connection) -> anyhow::Result<Builder> {
+pub fn builder_for(connection: &Connection) -> anyhow::Result<Builder> {
     let (endpoints, ca) = connection.endpoints_and_ca()?;
     let builder =
         Client::builder().endpoints(endpoints.split(',').map(str::trim).filter(|endpoint| !endpoint.is_empty()));
@@ -51,7 +47,7 @@ pub(super) fn builder_for(connection: &Connection) -> anyhow::Result<Builder> {
 }
 
 /// Creates a client that uses `session`, or the caller's own credentials if there is none.
-pub(super) fn connect_in(
+pub fn connect_in(
     session: Option<&Session>,
     connection: &Connection,
     adjust: impl FnOnce(Builder) -> Builder,
@@ -105,34 +101,4 @@ fn with_certificate(builder: Builder, cert: &Path, key: &Path) -> anyhow::Result
 
 fn usage(error: ConfigError) -> Usage {
     Usage(format!("{:#}", anyhow::Error::from(error)))
-}
-
-/// Warns once per process if an environment variable points to a different cluster or region.
-pub(super) fn warn_ignored_env(connection: &Connection) {
-    static WARNED: Once = Once::new();
-    static WARNED_OF_REGION: Once = Once::new();
-    if let Some(ignored_setting) = &connection.details.ignored_setting {
-        WARNED.call_once(|| warn(ignored_setting));
-    }
-    if let Some(overridden_region) = &connection.details.overridden_region {
-        WARNED_OF_REGION.call_once(|| warn(overridden_region));
-    }
-}
-
-/// Warns once per process if the client certificate has expired or is not yet valid. Nodes reject such a certificate
-/// with a TLS alert, but the alert is often lost and the client only sees a closed connection.
-pub(super) fn warn_certificate_validity(connection: &Connection) {
-    static WARNED: Once = Once::new();
-    let Some(path) = &connection.cert else { return };
-    let pem = read_text(path);
-    let valid = pem.ok().and_then(|pem| net::pki::validities(&pem).ok()?.into_iter().next());
-    if let Some(reason) = valid.and_then(|valid| invalidity_message(SystemTime::now(), path, &valid)) {
-        // Continue anyway: validity is decided by the node's clock.
-        WARNED.call_once(|| {
-            warn(&format!(
-                "{reason}: issue a new certificate with `conclave operator issue-client`, `renew-root` for root, \
-                 or `issue-root` for a tenant's root"
-            ));
-        });
-    }
 }

@@ -11,12 +11,7 @@ use crate::connection::Connection;
 use crate::output::{Output, note};
 
 /// Prints and opens a sign-in link, or prints the console's certificate fingerprint.
-pub(crate) fn run(
-    connection: &Connection,
-    only_prints: bool,
-    wants_fingerprint: bool,
-    output: Output,
-) -> anyhow::Result<()> {
+pub fn run(connection: &Connection, only_prints: bool, wants_fingerprint: bool, output: Output) -> anyhow::Result<()> {
     let created =
         block_on(async { Ok(connect(connection)?.console().create_console_link(CreateConsoleLinkRequest {}).await?) })?;
     if wants_fingerprint {

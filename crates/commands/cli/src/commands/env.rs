@@ -14,7 +14,7 @@ use crate::output::Output;
 const SERVICE_ENDPOINTS: [&str; 3] =
     ["AWS_ENDPOINT_URL_SECRETS_MANAGER", "AWS_ENDPOINT_URL_KMS", "AWS_ENDPOINT_URL_IAM"];
 
-pub(crate) fn run(endpoints: &str, output: Output) -> anyhow::Result<()> {
+pub fn run(endpoints: &str, output: Output) -> anyhow::Result<()> {
     let variables = variables(endpoints, Environment::from_process())?;
     output.print(&variables, |out| {
         variables.iter().try_for_each(|(name, value)| writeln!(out, "export {name}={}", quoted(value)))?;

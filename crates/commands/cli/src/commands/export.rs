@@ -21,7 +21,7 @@ use crate::error::with_hint;
 use crate::output::{Output, note, stdio, warn};
 
 #[derive(Debug, Args)]
-pub(crate) struct ExportArgs {
+pub struct ExportArgs {
     /// Path to export, such as prod/app/, or the name of one secret.
     #[arg(value_name = "PREFIX")]
     path: String,
@@ -66,7 +66,7 @@ enum Reader {
     Python,
 }
 
-pub(crate) fn run(args: &ExportArgs, output: Output) -> anyhow::Result<()> {
+pub fn run(args: &ExportArgs, output: Output) -> anyhow::Result<()> {
     let dotenv = match args.reader {
         None => Format::Dotenv,
         Some(_) if args.format != ExportFormat::Dotenv => {

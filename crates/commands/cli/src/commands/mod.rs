@@ -1,44 +1,39 @@
 //! The CLI commands, including their arguments, implementations and shared client setup.
 
-pub(crate) mod access;
-pub(crate) mod account;
-pub(crate) mod agent;
-pub(crate) mod alarm;
-pub(crate) mod audit;
-pub(crate) mod backup;
-pub mod chaos;
+pub mod access;
+pub mod agent;
+pub mod alarm;
+pub mod audit;
 mod clients;
-pub(crate) mod cluster;
-pub(crate) mod completions;
-pub(crate) mod console;
-pub(crate) mod dev;
-pub(crate) mod env;
-pub(crate) mod export;
-pub(crate) mod iam;
-pub(crate) mod import;
-pub mod install;
-pub(crate) mod key;
-pub(crate) mod login;
-pub(crate) mod manual;
-pub mod operator;
-pub(crate) mod policy;
-pub(crate) mod probe;
-pub mod provision;
-pub(crate) mod render;
-pub(crate) mod restore;
-pub(crate) mod rotator;
-pub(crate) mod run;
-mod seal;
-pub(crate) mod secret;
-pub(crate) mod server;
-pub(crate) mod support_bundle;
-pub(crate) mod usage;
+pub mod console;
+pub mod env;
+pub mod export;
+pub mod iam;
+pub mod import;
+pub mod key;
+pub mod login;
+pub mod policy;
+pub mod render;
+pub mod rotator;
+pub mod run;
+pub mod secret;
+pub mod usage;
 
 use std::future::Future;
 
-use self::clients::{builder_for, connect, connect_for, connect_in, warn_certificate_validity, warn_ignored_env};
+pub use self::clients::builder_for;
+pub use self::clients::connect;
+pub(crate) use self::clients::connect_for;
+pub use self::clients::connect_in;
 
 /// Runs a command to completion on a single-threaded runtime.
-fn block_on<T>(work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
+pub fn block_on<T>(work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(work)
+}
+
+/// Parses the arguments that follow the name of a command group.
+#[cfg(test)]
+pub(crate) fn parse<C: clap::Subcommand>(arguments: &[&str]) -> Result<C, clap::Error> {
+    let group = C::augment_subcommands(clap::Command::new("group").no_binary_name(true));
+    C::from_arg_matches(&group.try_get_matches_from(arguments)?)
 }

@@ -19,7 +19,7 @@ use crate::error::suggest_grant;
 use crate::output::{Output, note, stdio, warn};
 
 #[derive(Debug, Args)]
-pub(crate) struct RenderArgs {
+pub struct RenderArgs {
     /// Template file.
     template: PathBuf,
     /// Replace this file atomically instead of printing. An up-to-date file is left untouched.
@@ -44,7 +44,7 @@ pub(crate) struct RenderArgs {
     connection: Connection,
 }
 
-pub(crate) fn run(args: &RenderArgs, output: Output) -> anyhow::Result<()> {
+pub fn run(args: &RenderArgs, output: Output) -> anyhow::Result<()> {
     let template = Template::read(&args.template)?;
     let reload = args.on_change.as_deref().map(Reload::shell).transpose()?;
     let original = args.template.canonicalize().ok();

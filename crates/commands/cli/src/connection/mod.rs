@@ -11,10 +11,14 @@
 //! Command-line options always override individual settings. Without a certificate, the caller uses the access key that
 //! `aws` would use, and without that, the web identity in the AWS variables.
 
-pub(crate) mod aws;
+pub mod aws;
+pub(crate) mod freshness;
+pub mod nodes;
 pub(crate) mod renewal;
-pub(crate) mod saved_clusters;
-pub(crate) mod sourced_env;
+pub mod saved_clusters;
+pub mod sourced_env;
+pub mod unseal_credentials;
+pub(crate) mod warnings;
 pub(crate) mod web_identity;
 
 use std::ffi::OsString;
@@ -36,11 +40,11 @@ const KEY: &str = "CONCLAVE_KEY";
 const REGION: &str = "AWS_REGION";
 
 /// Help heading for these options in every command.
-pub(crate) const HEADING: &str = "Connection and output";
+pub const HEADING: &str = "Connection and output";
 
 /// Options shared by every command that connects to a cluster.
 #[derive(Clone, Debug, Default, Args)]
-pub(crate) struct ConnectionOptions {
+pub struct ConnectionOptions {
     /// Cluster saved by `conclave login --cluster NAME` [env: CONCLAVE_CLUSTER].
     #[arg(long, value_name = "NAME", help_heading = HEADING)]
     pub(crate) cluster: Option<String>,
@@ -83,7 +87,7 @@ impl ConnectionOptions {
 
 /// Environment variable lookup that treats empty values as unset.
 #[derive(Clone, Copy)]
-pub(crate) struct Environment<'a>(&'a dyn Fn(&str) -> Option<OsString>);
+pub struct Environment<'a>(&'a dyn Fn(&str) -> Option<OsString>);
 
 impl Environment<'static> {
     pub(crate) fn from_process() -> Self {
@@ -103,7 +107,7 @@ impl Environment<'_> {
 
 /// Endpoints, CA and credentials, any of which may be missing.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Connection {
+pub struct Connection {
     /// Comma-separated client addresses of the nodes.
     pub(crate) endpoints: Option<String>,
     /// CA that signs the nodes' server certificates.

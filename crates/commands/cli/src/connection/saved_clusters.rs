@@ -20,8 +20,8 @@ const MAX_NAME_BYTES: usize = 64;
 /// A saved cluster's endpoints, CA and credential references.
 #[derive(Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct SavedCluster {
-    pub(crate) endpoints: String,
+pub struct SavedCluster {
+    pub endpoints: String,
     pub(crate) ca: PathBuf,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) cert: Option<PathBuf>,
@@ -86,7 +86,7 @@ impl SavedCluster {
         self.addresses().any(|own| other.addresses().any(|address| address == own)) && caller(self) == caller(other)
     }
 
-    pub(crate) fn addresses(&self) -> impl Iterator<Item = &str> {
+    pub fn addresses(&self) -> impl Iterator<Item = &str> {
         self.endpoints.split(',').map(str::trim).filter(|address| !address.is_empty())
     }
 
@@ -125,7 +125,7 @@ fn file(name: &str, environment: Environment<'_>) -> Result<PathBuf, String> {
 }
 
 /// Returns the sorted names of all saved clusters.
-pub(crate) fn names(environment: Environment<'_>) -> Vec<String> {
+pub fn names(environment: Environment<'_>) -> Vec<String> {
     let entries = directory(environment).and_then(|directory| fs::read_dir(directory.join("clusters")).ok());
     let name = |entry: fs::DirEntry| Some(entry.file_name().to_str()?.strip_suffix(".toml")?.to_owned());
     let mut names: Vec<String> = entries.into_iter().flatten().flatten().filter_map(name).collect();
@@ -137,7 +137,7 @@ pub(crate) fn names(environment: Environment<'_>) -> Vec<String> {
 ///
 /// # Errors
 /// Fails if the name is unknown. The error suggests the names of the saved clusters.
-pub(crate) fn find(name: &str, environment: Environment<'_>) -> Result<SavedCluster, String> {
+pub fn find(name: &str, environment: Environment<'_>) -> Result<SavedCluster, String> {
     look_up(name, environment)?.ok_or_else(|| {
         let names = names(environment);
         let near = names.iter().find(|known| edit_distance::edit_distance(name, known) <= 2);
@@ -167,7 +167,7 @@ pub(crate) fn look_up(name: &str, environment: Environment<'_>) -> Result<Option
 }
 
 /// Saves a cluster, replacing any with the same name.
-pub(crate) fn save_cluster(name: &str, cluster: &SavedCluster, environment: Environment<'_>) -> anyhow::Result<()> {
+pub fn save_cluster(name: &str, cluster: &SavedCluster, environment: Environment<'_>) -> anyhow::Result<()> {
     let path = file(name, environment).map_err(anyhow::Error::msg)?;
     if let Some(directory) = path.parent() {
         files::private_dir(directory)?;

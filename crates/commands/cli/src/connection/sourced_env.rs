@@ -4,10 +4,10 @@ use zeroize::Zeroizing;
 
 use super::aws::ACCESS_KEY_ID;
 use super::{CA, ENDPOINTS, Environment};
-use crate::commands::operator::OperatorDir;
+use crate::operator_dir::OperatorDir;
 
 /// A copy of `CONCLAVE_ENDPOINTS` that `env` exports. The two differ once the user has chosen other endpoints.
-pub(crate) const SOURCED_ENDPOINTS: &str = "_CONCLAVE_SOURCED_ENDPOINTS";
+pub const SOURCED_ENDPOINTS: &str = "_CONCLAVE_SOURCED_ENDPOINTS";
 
 /// Returns `CONCLAVE_ENDPOINTS` or, if that came from `env`, the endpoints that the file lists now.
 pub(super) fn endpoints(environment: Environment<'_>) -> Option<String> {
@@ -27,7 +27,7 @@ pub(super) fn has_set_access_key(environment: Environment<'_>) -> bool {
 }
 
 /// Returns the value of an exported variable. The value must not contain a quote.
-pub(crate) fn value<'a>(text: &'a str, name: &str) -> Option<&'a str> {
+pub fn value<'a>(text: &'a str, name: &str) -> Option<&'a str> {
     let line = text.lines().find_map(|line| line.strip_prefix("export ")?.strip_prefix(name)?.strip_prefix('='))?;
     Some(line.trim().trim_matches(['\'', '"']))
 }

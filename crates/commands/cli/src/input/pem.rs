@@ -12,7 +12,7 @@ use zeroize::Zeroizing;
 use crate::output::warn;
 
 /// Reads certificates with [`files::read_certificates`], and prints any warning.
-pub(crate) fn read_certificates(path: &Path) -> anyhow::Result<String> {
+pub fn read_certificates(path: &Path) -> anyhow::Result<String> {
     files::read_certificates(path, warn)
 }
 

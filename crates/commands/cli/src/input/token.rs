@@ -10,7 +10,7 @@ use zeroize::Zeroizing;
 ///
 /// # Errors
 /// The error names the file and the cause, but never quotes the token.
-pub(crate) fn read_token(path: &Path) -> anyhow::Result<String> {
+pub fn read_token(path: &Path) -> anyhow::Result<String> {
     let text = Zeroizing::new(read_text(path)?);
     let token = text.trim();
     match problem(token) {

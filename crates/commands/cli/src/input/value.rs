@@ -5,14 +5,15 @@
 
 use std::fs::File;
 use std::io::{self, IsTerminal, Read};
+use std::path::PathBuf;
 
 use anyhow::Context;
+use clap::Args;
 use client::{ErrorCode, Refusal};
 use types::report::Usage;
 use types::{Plaintext, limits};
 use zeroize::Zeroizing;
 
-use crate::commands::secret::args::{InlineValueArgs, ValueArgs};
 use crate::output::warn;
 use crate::prompt;
 
@@ -27,6 +28,40 @@ const READ_BYTES: usize = limits::SECRET_VALUE_BYTES + 64;
 #[derive(Debug, thiserror::Error)]
 #[error("{0} is empty; a value must have at least one byte")]
 pub(crate) struct EmptyValue(String);
+
+/// Options for reading a value from stdin, a file or a hidden prompt.
+#[derive(Debug, Args)]
+pub struct ValueArgs {
+    /// Read the value verbatim from a file, or `-` for stdin [default: stdin, or a prompt on a terminal].
+    #[arg(long, value_name = "FILE")]
+    pub(crate) from_file: Option<PathBuf>,
+    /// Store the value as binary.
+    #[arg(long)]
+    pub(crate) binary: bool,
+    /// Remove trailing line breaks and blank lines, such as those added by `echo` and editors.
+    #[arg(long, conflicts_with = "binary")]
+    pub(crate) trim: bool,
+    #[command(flatten)]
+    pub(crate) refused: InlineValueArgs,
+}
+
+/// Hidden arguments that catch a secret value on the command line, so that it can be rejected with an explanation.
+#[derive(Debug, Default, Args)]
+pub struct InlineValueArgs {
+    /// Value passed as a trailing positional argument.
+    #[arg(hide = true, value_name = "VALUE")]
+    refused_value: Option<String>,
+    /// Value passed with an option that other tools accept.
+    #[arg(long = "value", alias = "secret-string", alias = "secret-binary", hide = true, value_name = "VALUE")]
+    refused_option: Option<String>,
+}
+
+impl InlineValueArgs {
+    /// Returns whether a value was passed as an argument.
+    pub(crate) const fn is_present(&self) -> bool {
+        self.refused_value.is_some() || self.refused_option.is_some()
+    }
+}
 
 /// Reads the value from the source that `args` selects.
 ///
@@ -119,11 +154,9 @@ fn invisible_byte_warnings(value: &[u8]) -> impl Iterator<Item = &'static str> {
 
 #[cfg(test)]
 mod tests {
-    use clap::Parser;
-
     use super::*;
+    use crate::commands::parse;
     use crate::commands::secret::args::SecretCommand;
-    use crate::parser::{Cli, Command};
 
     #[test]
     fn oversized_value_names_the_limit() {
@@ -191,17 +224,14 @@ mod tests {
     #[test]
     fn value_in_arguments_is_rejected() {
         for arguments in [
-            &["secret", "create", "s", "hunter2"][..],
-            &["secret", "put", "s", "--secret-string", "hunter2"],
-            &["secret", "update", "s", "hunter2"],
-            &["secret", "update", "s", "--value=hunter2", "--description", "d"],
+            &["create", "s", "hunter2"][..],
+            &["put", "s", "--secret-string", "hunter2"],
+            &["update", "s", "hunter2"],
+            &["update", "s", "--value=hunter2", "--description", "d"],
         ] {
-            let cli = Cli::try_parse_from([&["conclave"], arguments].concat()).unwrap();
-            let refused = match cli.command {
-                Command::Secret(SecretCommand::Create { value, .. } | SecretCommand::Put { value, .. }) => {
-                    read(&value).unwrap_err()
-                }
-                Command::Secret(SecretCommand::Update { refused, .. }) => refuse_on_command_line(&refused).unwrap_err(),
+            let refused = match parse(arguments).unwrap() {
+                SecretCommand::Create { value, .. } | SecretCommand::Put { value, .. } => read(&value).unwrap_err(),
+                SecretCommand::Update { refused, .. } => refuse_on_command_line(&refused).unwrap_err(),
                 other => panic!("{other:?}"),
             };
             assert!(refused.is::<Usage>());

@@ -5,11 +5,11 @@
 
 pub(crate) mod client_log;
 pub(crate) mod fields;
-pub(crate) mod format;
+pub mod format;
 pub mod live;
 pub mod progress;
-pub(crate) mod redact;
-pub(crate) mod stdio;
+pub mod redact;
+pub mod stdio;
 pub(crate) mod value;
 
 use std::env;
@@ -18,8 +18,6 @@ use std::io::{self, Write};
 use clap::ValueEnum;
 use serde::Serialize;
 use types::report::Usage;
-
-pub use self::format::format_timestamp;
 
 /// The environment variable that sets the default output format.
 const OUTPUT_VARIABLE: &str = "CONCLAVE_OUTPUT";
@@ -45,7 +43,7 @@ impl Output {
     ///
     /// # Errors
     /// Returns [`Usage`] if the variable is invalid, or if CSV is requested and the command does not support it.
-    pub(crate) fn resolve(option: Option<Self>, has_csv: bool) -> Result<Self, Usage> {
+    pub fn resolve(option: Option<Self>, has_csv: bool) -> Result<Self, Usage> {
         let chosen = match (option, env::var(OUTPUT_VARIABLE)) {
             (Some(output), _) => Ok(output),
             (None, Ok(name)) if !name.is_empty() => Self::from_str(&name, true)
@@ -84,7 +82,7 @@ impl Output {
     }
 
     /// Prints `json`, a human-readable table or machine-readable lines, depending on the format.
-    pub(crate) fn print_table(
+    pub fn print_table(
         self,
         json: &impl Serialize,
         table: impl FnOnce() -> Table,
@@ -103,7 +101,7 @@ impl Output {
 
 /// A text table with headings and aligned columns.
 #[derive(Debug)]
-pub(crate) struct Table {
+pub struct Table {
     headings: Vec<String>,
     rows: Vec<Vec<String>>,
     /// Column widths, in characters.
@@ -111,14 +109,14 @@ pub(crate) struct Table {
 }
 
 impl Table {
-    pub(crate) fn new<H: Into<String>>(headings: impl IntoIterator<Item = H>) -> Self {
+    pub fn new<H: Into<String>>(headings: impl IntoIterator<Item = H>) -> Self {
         let headings: Vec<String> = headings.into_iter().map(Into::into).collect();
         let widths = headings.iter().map(|heading| heading.chars().count()).collect();
         Self { headings, rows: Vec::new(), widths }
     }
 
     /// Adds a row with one cell per heading.
-    pub(crate) fn row<C: Into<String>>(&mut self, cells: impl IntoIterator<Item = C>) {
+    pub fn row<C: Into<String>>(&mut self, cells: impl IntoIterator<Item = C>) {
         // Escaping changes a cell's width, so it cannot be left to the writer.
         let row: Vec<String> = cells.into_iter().map(|cell| stdio::escape(&cell.into())).collect();
         for (width, cell) in self.widths.iter_mut().zip(&row) {
@@ -127,15 +125,12 @@ impl Table {
         self.rows.push(row);
     }
 
-    pub(crate) fn with<C: Into<String>, R: IntoIterator<Item = C>>(
-        mut self,
-        rows: impl IntoIterator<Item = R>,
-    ) -> Self {
+    pub fn with<C: Into<String>, R: IntoIterator<Item = C>>(mut self, rows: impl IntoIterator<Item = R>) -> Self {
         rows.into_iter().for_each(|row| self.row(row));
         self
     }
 
-    pub(crate) fn write(&self, out: &mut dyn Write) -> io::Result<()> {
+    pub fn write(&self, out: &mut dyn Write) -> io::Result<()> {
         self.write_row(out, &self.headings)?;
         self.write_rows(out)
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use backup_store::Meter;
 use kdam::{Bar, BarExt};
 
-use super::stdio;
+use super::{Output, note, stdio};
 
 const REDRAW_INTERVAL: Duration = Duration::from_millis(200);
 const BYTES: &str = "B";
@@ -55,7 +55,7 @@ impl Progress {
     }
 
     /// Returns a function that calls [`Self::phase`], for tasks that cannot borrow `self`.
-    pub(crate) fn deferred_phase(&self, name: &'static str) -> impl Fn() + Send + use<> {
+    pub fn deferred_phase(&self, name: &'static str) -> impl Fn() + Send + use<> {
         let sender = self.display.as_ref().map(|(sender, _)| sender.clone());
         move || {
             let _display_failed = sender.as_ref().map(|sender| sender.send(Update::Phase(name)));
@@ -99,5 +99,12 @@ fn draw(unit: &str, position: impl Fn() -> Position, updates: &Receiver<Update>)
             // Return the cursor to the start of the line.
             Ok(Update::Finish) | Err(RecvTimeoutError::Disconnected) => return bar.writer.print_at(0, b""),
         }
+    }
+}
+
+/// Reports progress on stderr. In JSON mode, stderr is reserved for the error.
+pub fn report_progress(output: Output, text: &str) {
+    if output != Output::Json {
+        note(text);
     }
 }

@@ -10,7 +10,7 @@ const VARIABLE_PREFIXES: [&str; 3] = ["CONCLAVE_", "AWS_", "VAULT_"];
 const PUBLIC_OPTIONS: [&str; 3] = ["-fingerprint", "-client-ca", "-subject"];
 
 /// Removes what is recognizable in any text, and this process's confidential arguments and variables.
-pub(crate) fn redacted(text: &str) -> String {
+pub fn redacted(text: &str) -> String {
     let arguments: Vec<String> = env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned()).collect();
     let variables = env::vars_os()
         .filter(|(name, _)| VARIABLE_PREFIXES.iter().any(|prefix| name.to_string_lossy().starts_with(prefix)))

@@ -14,9 +14,9 @@ use zeroize::Zeroizing;
 ///
 /// * Each `write!` or `writeln!` produces at most one line. Embedded line feeds and tabs are escaped, so interpolated
 ///   text cannot forge a line or a column.
-/// * [`Write::write_all`] treats its input as a document and preserves line breaks and tabs. See [`write_document`].
+/// * [`Write::write_all`] treats its input as a document and preserves line breaks and tabs. See `write_document`.
 #[derive(Debug)]
-pub(crate) struct Escaped<W>(pub(crate) W);
+pub struct Escaped<W>(pub(crate) W);
 
 impl<W: Write> Write for Escaped<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
@@ -48,20 +48,20 @@ impl<W: Write> Write for Escaped<W> {
     }
 }
 
-pub(crate) fn stdout() -> Escaped<StdoutLock<'static>> {
+pub fn stdout() -> Escaped<StdoutLock<'static>> {
     Escaped(io::stdout().lock())
 }
 
-pub(crate) fn stderr() -> Escaped<StderrLock<'static>> {
+pub fn stderr() -> Escaped<StderrLock<'static>> {
     Escaped(io::stderr().lock())
 }
 
 /// Returns standard output without escaping, for secret values, backups and output that contains no user-supplied text.
-pub(crate) fn raw_stdout() -> StdoutLock<'static> {
+pub fn raw_stdout() -> StdoutLock<'static> {
     io::stdout().lock()
 }
 
-pub(crate) fn stdout_is_terminal() -> bool {
+pub fn stdout_is_terminal() -> bool {
     io::stdout().is_terminal()
 }
 
@@ -76,7 +76,7 @@ pub(crate) fn write_document(out: &mut dyn Write, text: &str) -> io::Result<()> 
 }
 
 /// Writes one line of tab-separated fields.
-pub(crate) fn write_fields(out: &mut dyn Write, fields: &[String]) -> io::Result<()> {
+pub fn write_fields(out: &mut dyn Write, fields: &[String]) -> io::Result<()> {
     write_document(out, &fields.iter().map(|field| escape(field)).collect::<Vec<_>>().join("\t"))
 }
 

@@ -12,7 +12,7 @@ use zeroize::{Zeroize, Zeroizing};
 
 use crate::output::{stdio, warn};
 
-pub(crate) use self::shares::ShareReader;
+pub use self::shares::ShareReader;
 pub(crate) use self::terminal::{on_continue, on_interrupt};
 
 const MAX_LINE_BYTES: usize = 4 << 10;
@@ -23,7 +23,7 @@ const MIN_PASSPHRASE_BYTES: usize = 12;
 
 /// Reads one line without its line ending, or returns `None` at end of input. On a terminal, shows `prompt` and
 /// disables echo.
-pub(crate) fn line(prompt: &str) -> anyhow::Result<Option<Zeroizing<String>>> {
+pub fn line(prompt: &str) -> anyhow::Result<Option<Zeroizing<String>>> {
     if io::stdin().is_terminal() {
         return read_hidden_line(prompt, MAX_LINE_BYTES);
     }
@@ -36,17 +36,17 @@ pub(crate) fn read_hidden_line(prompt: &str, max: usize) -> anyhow::Result<Optio
 }
 
 /// Sets the message to print if a signal interrupts the command from now on.
-pub(crate) fn set_interrupt_message(message: String) -> anyhow::Result<()> {
+pub fn set_interrupt_message(message: String) -> anyhow::Result<()> {
     terminal::set_interrupt_message(Some(message));
     Ok(crate::interrupt::watch_signals()?)
 }
 
-pub(crate) fn clear_interrupt_message() {
+pub fn clear_interrupt_message() {
     terminal::set_interrupt_message(None);
 }
 
 /// Restores terminal echo when the command finishes.
-pub(crate) fn restore_terminal() {
+pub fn restore_terminal() {
     terminal::restore_echo();
 }
 
@@ -77,13 +77,13 @@ fn read_utf8_line(source: impl BufRead) -> anyhow::Result<Option<Zeroizing<Strin
 
 /// Returns whether stdin, stdout and stderr are all terminals. Checking all three ensures that scripts are never
 /// prompted, even if they run from a terminal and capture the output.
-pub(crate) fn is_interactive() -> bool {
+pub fn is_interactive() -> bool {
     io::stdin().is_terminal() && stdio::stdout_is_terminal() && stdio::stderr_is_terminal()
 }
 
 /// Asks an interactive user to confirm by typing `word`, and fails on any other input. Non-interactive runs proceed
 /// without asking.
-pub(crate) fn confirm(question: &str, word: &str) -> anyhow::Result<()> {
+pub fn confirm(question: &str, word: &str) -> anyhow::Result<()> {
     if !is_interactive() {
         return Ok(());
     }
@@ -94,7 +94,7 @@ pub(crate) fn confirm(question: &str, word: &str) -> anyhow::Result<()> {
 }
 
 /// Prints instructions ahead of a prompt, if stdin is a terminal.
-pub(crate) fn print_hint(text: &str) -> anyhow::Result<()> {
+pub fn print_hint(text: &str) -> anyhow::Result<()> {
     if io::stdin().is_terminal() {
         terminal::write_prompt(&format!("{text}\n"))?;
     }
@@ -102,7 +102,7 @@ pub(crate) fn print_hint(text: &str) -> anyhow::Result<()> {
 }
 
 /// Reads an existing passphrase.
-pub(crate) fn passphrase() -> anyhow::Result<Zeroizing<Vec<u8>>> {
+pub fn passphrase() -> anyhow::Result<Zeroizing<Vec<u8>>> {
     let typed = line("Passphrase (not shown): ")?.context("no passphrase on stdin")?;
     anyhow::ensure!(!typed.is_empty(), "the passphrase is empty");
     if let Some(addition) = invisible_character_warning(&typed) {
@@ -129,7 +129,7 @@ fn invisible_character_warning(passphrase: &str) -> Option<&'static str> {
 }
 
 /// Reads and validates a new passphrase. On a terminal, it must be entered twice.
-pub(crate) fn new_passphrase() -> anyhow::Result<Zeroizing<Vec<u8>>> {
+pub fn new_passphrase() -> anyhow::Result<Zeroizing<Vec<u8>>> {
     let prompt = format!("New passphrase, at least {MIN_PASSPHRASE_BYTES} characters (not shown): ");
     let typed = line(&prompt)?.context("no passphrase on stdin")?;
     // Such a passphrase could never be typed in later. NUL bytes indicate UTF-16.

@@ -12,7 +12,7 @@ use super::{BYTE_ORDER_MARK, line};
 
 /// A hidden option that catches a password on the command line, so that it can be rejected with an explanation.
 #[derive(Debug, Args)]
-pub(crate) struct InlinePassword {
+pub struct InlinePassword {
     #[arg(long = "password", aliases = ["old-password", "new-password"], hide = true, action = clap::ArgAction::Append)]
     #[arg(num_args = 0..=1, default_missing_value = "", allow_hyphen_values = true, value_parser = discard)]
     refused_passwords: Vec<bool>,

@@ -1,5 +1,6 @@
 //! Reads unseal shares, one at a time, from a terminal or a pipe.
 
+use std::fmt;
 use std::io::{self, BufRead, IsTerminal};
 
 use key_service::{Share, ShareSet};
@@ -14,7 +15,7 @@ const MAX_EMPTY_LINES: usize = 100;
 ///
 /// On a terminal, each share is validated as it is entered, so a typo means retyping only that share. Piped lines are
 /// passed to the cluster unchecked, until end of input or an empty line after a complete set.
-pub(crate) struct ShareReader {
+pub struct ShareReader {
     /// The acceptable share sets, or empty if they are unknown.
     known: Vec<ShareSet>,
     typed: Vec<EnteredShare>,
@@ -23,6 +24,12 @@ pub(crate) struct ShareReader {
     /// Whether an empty line now ends the piped input. Set once the input has included a complete set or a malformed
     /// share.
     may_end: bool,
+}
+
+impl fmt::Debug for ShareReader {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ShareReader").finish_non_exhaustive()
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -34,13 +41,13 @@ struct EnteredShare {
 
 impl ShareReader {
     /// Creates a reader that expects shares for the given provider IDs.
-    pub(crate) fn of<'a>(providers: impl IntoIterator<Item = &'a str>) -> Self {
+    pub fn of<'a>(providers: impl IntoIterator<Item = &'a str>) -> Self {
         let known = providers.into_iter().filter_map(ShareSet::from_provider_id).collect();
         Self { known, typed: Vec::new(), piped: Vec::new(), may_end: false }
     }
 
     /// Reads the next share, or returns `None` at end of input.
-    pub(crate) fn next(&mut self) -> anyhow::Result<Option<Zeroizing<String>>> {
+    pub fn read_share(&mut self) -> anyhow::Result<Option<Zeroizing<String>>> {
         if !io::stdin().is_terminal() {
             return self.next_piped(io::stdin().lock());
         }
@@ -85,7 +92,7 @@ impl ShareReader {
 
     /// Returns whether at least `sets` share sets are complete. Piped shares are not counted, because piped input marks
     /// its own end.
-    pub(crate) fn has_complete_sets(&self, sets: usize) -> bool {
+    pub fn has_complete_sets(&self, sets: usize) -> bool {
         let first_of =
             |(index, typed): &(usize, &EnteredShare)| !self.typed[..*index].iter().any(|one| one.set == typed.set);
         let firsts = self.typed.iter().enumerate().filter(first_of);
@@ -93,7 +100,7 @@ impl ShareReader {
     }
 
     /// Discards the last share. Called when no node accepted it.
-    pub(crate) fn discard_last(&mut self) {
+    pub fn discard_last(&mut self) {
         self.typed.pop();
     }
 

@@ -8,7 +8,7 @@ use crate::commands::iam::sessions::args::KeyArgs;
 use crate::connection::Connection;
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum AccessCommand {
+pub enum AccessCommand {
     /// Create a user for a person, and print a one-time password and a login command.
     AddPerson(PersonArgs),
     /// Create an identity for a service or a CI job, and write or print its settings.

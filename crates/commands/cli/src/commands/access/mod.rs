@@ -1,6 +1,6 @@
 //! `conclave access`: people, services and their grants, without writing policies.
 
-pub(crate) mod args;
+pub mod args;
 mod created;
 mod grants;
 mod job;
@@ -17,7 +17,7 @@ use super::{block_on, connect};
 use crate::error::with_hint;
 use crate::output::Output;
 
-pub(crate) fn run(command: AccessCommand, output: Output) -> anyhow::Result<()> {
+pub fn run(command: AccessCommand, output: Output) -> anyhow::Result<()> {
     block_on(Box::pin(execute(command, output))).map_err(add_advice)
 }
 

@@ -17,11 +17,10 @@ use super::args::ServiceArgs;
 use super::created::Created;
 use super::job;
 use super::settings::{self, CA_FILE, Variables, needs_quotes};
-use crate::commands::operator::issue_client::issue_client;
-use crate::commands::operator::{OperatorDir, discard, ensure_empty_dir};
 use crate::commands::{builder_for, connect};
 use crate::connection::web_identity;
 use crate::input::read_certificates;
+use crate::operator_dir::{OperatorDir, discard, ensure_empty_dir, issue_client};
 use crate::output::{Output, stdio};
 
 const ENV_FILE: &str = "env";

@@ -5,7 +5,7 @@ use clap::{Args, Subcommand, ValueEnum};
 use crate::connection::Connection;
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum AlarmCommand {
+pub enum AlarmCommand {
     /// List alarms and their states.
     List {
         /// Filter by name prefix.

@@ -1,7 +1,7 @@
 //! `conclave alarm`: everyday work with CloudWatch alarms. Composite alarms and metric filters are created with the AWS
 //! tools.
 
-pub(crate) mod args;
+pub mod args;
 mod json;
 mod topics;
 
@@ -19,11 +19,11 @@ use super::{block_on, connect};
 use crate::error::not_found;
 use crate::output::fields::{label, text};
 use crate::output::{Output, Table, stdio};
-use crate::parser::values::parse_key_value;
+use crate::values::parse_key_value;
 
 const ALARM_TYPES: [&str; 2] = ["MetricAlarm", "CompositeAlarm"];
 
-pub(crate) fn run(command: AlarmCommand, output: Output) -> anyhow::Result<()> {
+pub fn run(command: AlarmCommand, output: Output) -> anyhow::Result<()> {
     block_on(Box::pin(execute(command, output)))
 }
 

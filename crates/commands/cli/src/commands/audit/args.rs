@@ -3,13 +3,12 @@
 use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args, Subcommand};
 
-use super::verify::TrailCommand;
 use crate::connection::Connection;
-use crate::parser::values::parse_provider_arn;
 use crate::period::AgeOrTime;
+use crate::values::parse_provider_arn;
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum AuditCommand {
+pub enum EventCommand {
     /// Search audit events, newest first.
     Lookup {
         #[command(flatten)]
@@ -30,14 +29,12 @@ pub(crate) enum AuditCommand {
         #[command(flatten)]
         connection: Connection,
     },
-    #[command(flatten)]
-    Proof(TrailCommand),
 }
 
 /// Event filters. An event must match all of them.
 #[derive(Clone, Debug, Default, Args)]
 #[command(group = ArgGroup::new("caller").args(["user", "access_key"]).multiple(true))]
-pub(crate) struct EventArgs {
+pub struct EventArgs {
     /// Operation, such as `GetSecretValue` or `secretsmanager:GetSecretValue`.
     #[arg(long, value_name = "NAME")]
     pub(crate) event: Option<String>,

@@ -8,7 +8,8 @@ use serde_json::{Value, json};
 use types::Timestamp;
 use types::format::counted;
 
-use crate::output::{format_timestamp, warn};
+use crate::output::format::format_timestamp;
+use crate::output::warn;
 
 /// The period that a node searches if it does not report one.
 const OLD_NODE_DAYS: u64 = 90;

@@ -1,6 +1,6 @@
-//! `conclave audit`, and the audit trail queries behind the secret access reports.
+//! `conclave audit lookup` and `tail`, and the audit trail queries behind the secret access reports.
 
-pub(crate) mod args;
+pub mod args;
 mod coverage;
 mod filter;
 mod hints;
@@ -8,27 +8,25 @@ mod lookup;
 mod search;
 mod sessions;
 mod tail;
-mod verify;
 
-use self::args::AuditCommand;
+use self::args::EventCommand;
 pub(super) use self::coverage::Coverage;
 pub(super) use self::search::{SearchProgress, for_each_event, record_fields};
 use super::{block_on, connect};
 use crate::output::Output;
-use crate::{OpenBarrier, period};
+use crate::period;
 
-pub(crate) fn run(command: AuditCommand, output: Output, open: OpenBarrier) -> anyhow::Result<()> {
+pub fn run(command: EventCommand, output: Output) -> anyhow::Result<()> {
     block_on(async move {
         match command {
-            AuditCommand::Lookup { events, until, max_items, connection } => {
+            EventCommand::Lookup { events, until, max_items, connection } => {
                 period::announce(events.since, until)?;
                 Box::pin(lookup::run(&connect(&connection)?, &events, until, max_items, output)).await
             }
-            AuditCommand::Tail { events, connection } => {
+            EventCommand::Tail { events, connection } => {
                 period::announce(events.since, None)?;
                 Box::pin(tail::run(&connect(&connection)?, &events, output)).await
             }
-            AuditCommand::Proof(command) => Box::pin(verify::run(command, output, open)).await,
         }
     })
 }

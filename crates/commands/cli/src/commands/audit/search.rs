@@ -12,7 +12,8 @@ use types::format::counted;
 use super::args::EventArgs;
 use super::coverage::Coverage;
 use super::filter::search_request;
-use crate::output::{format_timestamp, note};
+use crate::output::format::format_timestamp;
+use crate::output::note;
 use crate::period;
 
 const PAGE_EVENTS: i32 = 1_000;

@@ -1,12 +1,12 @@
 //! `conclave iam`. JSON output uses the field names of the AWS API, with RFC 3339 dates and policies as nested JSON
 //! rather than strings.
 
-pub(crate) mod args;
+pub mod args;
 mod deletion;
 pub(crate) mod json;
 mod passwords;
 mod policy_names;
-pub(crate) mod sessions;
+pub mod sessions;
 mod tables;
 
 use client::identity::{
@@ -43,9 +43,9 @@ use crate::connection::Connection;
 use crate::error::with_denial_hint;
 use crate::input::policy_from_argument;
 use crate::output::{Output, stdio};
-use crate::parser::values::parse_key_value;
+use crate::values::parse_key_value;
 
-pub(crate) fn run(command: IamCommand, output: Output) -> anyhow::Result<()> {
+pub fn run(command: IamCommand, output: Output) -> anyhow::Result<()> {
     // A wrong password or MFA code is also reported as a denial.
     let checks_credentials = matches!(command, IamCommand::Passwords(_) | IamCommand::Mfa(_));
     let response = block_on(Box::pin(execute(command)))

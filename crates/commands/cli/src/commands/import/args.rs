@@ -12,7 +12,7 @@ use crate::connection::Connection;
 const MAX_VERSIONS: i64 = 100;
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum ImportCommand {
+pub enum ImportCommand {
     /// Import a key/value engine from Vault or OpenBao.
     ///
     /// Reads the token from VAULT_TOKEN or ~/.vault-token. Also uses VAULT_NAMESPACE, VAULT_CACERT, VAULT_CAPATH,
@@ -32,7 +32,7 @@ pub(crate) enum ImportCommand {
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct VaultArgs {
+pub struct VaultArgs {
     /// Address of the server [env: VAULT_ADDR].
     #[arg(long, value_name = "URL")]
     pub(super) address: Option<String>,
@@ -49,7 +49,7 @@ pub(crate) struct VaultArgs {
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct AwsArgs {
+pub struct AwsArgs {
     /// AWS profile for the source. If set, AWS environment variables apply only to the cluster.
     #[arg(long, value_name = "NAME")]
     pub(super) profile: Option<String>,
@@ -75,7 +75,7 @@ pub(crate) struct AwsArgs {
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct FileArgs {
+pub struct FileArgs {
     /// File to import, or - for standard input.
     pub(super) file: PathBuf,
     /// Name of the secret or, with --each, the path to put before each key.

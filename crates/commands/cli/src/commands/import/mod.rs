@@ -1,6 +1,6 @@
 //! `conclave import`: copies secrets from Vault, AWS Secrets Manager or a file into the cluster.
 
-pub(crate) mod args;
+pub mod args;
 mod aws;
 mod report;
 mod vault;
@@ -32,7 +32,7 @@ use crate::prompt;
 const MAX_INPUT_BYTES: usize = 16 << 20;
 const RESUME: &str = "run the same command again to import the remaining secrets";
 
-pub(crate) fn run(command: &ImportCommand, output: Output) -> anyhow::Result<()> {
+pub fn run(command: &ImportCommand, output: Output) -> anyhow::Result<()> {
     let (common, options) = match command {
         ImportCommand::Vault(args) => (&args.common, server_options(&args.common, &args.scope)),
         ImportCommand::Aws(args) => (&args.common, server_options(&args.common, &args.scope)),

@@ -6,13 +6,14 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
 use types::{AliasName, KeySpec, SigningAlgorithm};
 
-use crate::commands::seal::key_policy::ResetArgs;
-use crate::commands::secret::args::{FreshnessArgs, InlineValueArgs};
+use crate::commands::key::policy_reset::ResetArgs;
 use crate::commands::secret::policy::DocumentArgs;
 use crate::connection::Connection;
+use crate::connection::freshness::FreshnessArgs;
+use crate::input::value::InlineValueArgs;
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum KeyCommand {
+pub enum KeyCommand {
     /// Create an encryption, signing or HMAC key.
     Create(CreateArgs),
     /// Show a key's metadata.

@@ -7,7 +7,7 @@ use client::keys::{CreateKey, KeyMetadata, Keys};
 use super::args::CreateArgs;
 use crate::commands::secret::policy::{self, DocumentArgs};
 use crate::error::with_hint;
-use crate::parser::values::parse_key_value;
+use crate::values::parse_key_value;
 
 /// Creates a key and, if requested, its alias.
 pub(super) async fn create(args: CreateArgs) -> anyhow::Result<KeyMetadata> {

@@ -1,8 +1,9 @@
 //! `conclave key`: KMS key management and cryptographic operations.
 
-pub(crate) mod args;
+pub mod args;
 mod create;
 mod hints;
+mod policy_reset;
 mod shredding;
 mod signing;
 
@@ -21,22 +22,23 @@ use serde_json::{Value, json};
 use types::report::Usage;
 
 use self::args::{AliasCommand, GrantCommand, KeyCommand, KeyPolicyCommand, SingleKeyArgs};
-use super::secret::args::{FreshnessArgs, ValueArgs};
 use super::secret::policy;
 use super::{block_on, connect, connect_for};
 use crate::connection::Connection;
+use crate::connection::freshness::FreshnessArgs;
 use crate::error::with_denial_hint;
-use crate::input::{read_ciphertext, value};
+use crate::input::read_ciphertext;
+use crate::input::value::{self, ValueArgs};
 use crate::output::format::{date, format_seconds};
 use crate::output::value::print_value;
 use crate::output::{Output, Table, stdio};
-use crate::parser::values::parse_key_value;
+use crate::values::parse_key_value;
 
 /// The number of keys that `key list` describes concurrently.
 const DESCRIBE_BATCH: usize = 16;
 
 /// Runs a key command. JSON output uses the field names of the AWS API, with RFC 3339 dates.
-pub(crate) fn run(command: KeyCommand, output: Output) -> anyhow::Result<()> {
+pub fn run(command: KeyCommand, output: Output) -> anyhow::Result<()> {
     let hints = hints::Hints::of(&command);
     execute(command, output).map_err(|error| with_denial_hint(hints.add_to(error)))
 }
@@ -396,7 +398,7 @@ async fn policy(command: KeyPolicyCommand, output: Output) -> anyhow::Result<()>
             keys(&connection)?.put_key_policy(key_id, policy, bypass_policy_lockout_safety_check).await?;
             done(output)
         }
-        KeyPolicyCommand::Reset(args) => super::seal::key_policy::reset(args, output).await,
+        KeyPolicyCommand::Reset(args) => super::key::policy_reset::reset(args, output).await,
         KeyPolicyCommand::Get { key_id, connection } => {
             let policy = keys(&connection)?.get_key_policy(key_id).await?;
             output
@@ -552,17 +554,11 @@ fn metadata_json(key: &KeyMetadata) -> Value {
 
 #[cfg(test)]
 mod tests {
-    use clap::Parser;
-
     use super::*;
-    use crate::parser::{Cli, Command};
+    use crate::commands::parse;
 
     fn parsed(arguments: &[&str]) -> Option<KeyCommand> {
-        let line = [&["conclave", "key"], arguments].concat();
-        match Cli::try_parse_from(line).ok()?.command {
-            Command::Key(command) => Some(command),
-            _ => None,
-        }
+        parse(arguments).ok()
     }
 
     #[test]

@@ -8,7 +8,7 @@ use crate::prompt::password::InlinePassword;
 /// Save a cluster's connection settings or start a session.
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("person").args(["user", "sso"])))]
-pub(crate) struct LoginArgs {
+pub struct LoginArgs {
     /// Read defaults from this profile, defined in `config.toml` in your Conclave configuration directory.
     #[arg(long, env = "CONCLAVE_PROFILE", value_name = "NAME")]
     pub(crate) profile: Option<String>,

@@ -35,7 +35,7 @@ struct Credentials<'a> {
 }
 
 /// Prints the saved session. Never starts a login, because the AWS tools hide the prompts of this process.
-pub(crate) fn run(connection: &Connection) -> anyhow::Result<()> {
+pub fn run(connection: &Connection) -> anyhow::Result<()> {
     connection.endpoints_and_ca()?;
     let session = Session::of(connection)?.ok_or_else(|| {
         Usage(format!("no active session: run `{}`, with `--sso` for single sign-on", login_command(connection)))

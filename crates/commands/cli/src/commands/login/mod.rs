@@ -1,11 +1,11 @@
 //! `conclave login`, `logout` and `whoami`: the user's saved clusters and sessions.
 
-pub(crate) mod args;
-pub(crate) mod credential_process;
+pub mod args;
+pub mod credential_process;
 pub(crate) mod identity_mismatch;
 mod password;
 pub(crate) mod renewal;
-pub(crate) mod session;
+pub mod session;
 mod sso;
 mod standalone;
 
@@ -20,8 +20,9 @@ use types::report::Usage;
 use self::args::LoginArgs;
 use self::session::Session;
 use super::iam::sessions::prompt_mfa_code;
-use super::{block_on, connect, connect_in, warn_certificate_validity, warn_ignored_env};
+use super::{block_on, connect, connect_in};
 use crate::connection::saved_clusters::{self, PasswordUser, SavedCluster, SsoAccount};
+use crate::connection::warnings::{warn_certificate_validity, warn_ignored_env};
 use crate::connection::web_identity::DEFAULT_SESSION_NAME;
 use crate::connection::{Connection, ConnectionOptions, Environment, aws};
 use crate::error::from_assume_role;
@@ -50,7 +51,7 @@ struct Config {
 ///
 /// With `--cluster`, saves the cluster's connection settings instead. In that case, a session is started only if one is
 /// requested or if the access key comes from the environment, since the secret access key is not saved.
-pub(crate) fn login(args: LoginArgs, output: Output) -> anyhow::Result<()> {
+pub fn login(args: LoginArgs, output: Output) -> anyhow::Result<()> {
     args.refused.refuse()?;
     let environment = Environment::from_process();
     let mut wanted = SessionOptions::of(&args)?;
@@ -314,7 +315,7 @@ fn start_session(wanted: SessionOptions, connection: &Connection, output: Output
 /// Deletes the saved session and, if `--cluster` is given, the saved cluster. Unless the session was started with a
 /// password or single sign-on, copies of it remain valid until they expire or `conclave iam revoke-sessions` revokes
 /// them.
-pub(crate) fn logout(options: ConnectionOptions, output: Output) -> anyhow::Result<()> {
+pub fn logout(options: ConnectionOptions, output: Output) -> anyhow::Result<()> {
     let environment = Environment::from_process();
     let named = options.cluster.clone();
     if let Some(name) = &named {
@@ -338,7 +339,7 @@ pub(crate) fn logout(options: ConnectionOptions, output: Output) -> anyhow::Resu
 }
 
 /// Prints the caller's identity, cluster and region.
-pub(crate) fn whoami(connection: &Connection, output: Output) -> anyhow::Result<()> {
+pub fn whoami(connection: &Connection, output: Output) -> anyhow::Result<()> {
     let request = GetCallerIdentityRequest {};
     let caller = block_on(async { Ok(connect(connection)?.sessions().get_caller_identity(request).await?) })?;
     let until = Session::load(connection)?.map(|session| session.expiration.clone());

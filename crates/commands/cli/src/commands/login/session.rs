@@ -5,10 +5,10 @@
 //! accepts the session credentials on their own. A password or single sign-on session is saved under the credential that it stands in
 //! for, if there is one.
 
-use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
+use std::{fmt, fs};
 
 use anyhow::Context;
 use client::ProvidedCredentials;
@@ -26,7 +26,7 @@ use crate::output::format::{date, whole_seconds};
 /// The session file, in the format that the AWS CLI expects from a `credential_process`.
 #[derive(Deserialize, Serialize)]
 #[serde(rename_all = "PascalCase")]
-pub(crate) struct Session {
+pub struct Session {
     version: u32,
     pub(crate) access_key_id: String,
     pub(crate) secret_access_key: String,
@@ -41,6 +41,12 @@ pub(crate) struct Session {
     /// Present if single sign-on started the session.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) sso: Option<SsoAccount>,
+}
+
+impl fmt::Debug for Session {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Session").finish_non_exhaustive()
+    }
 }
 
 impl Drop for Session {
@@ -93,7 +99,7 @@ impl Session {
     ///
     /// # Errors
     /// Returns [`Usage`] if the session has expired. Continuing without it would silently change the caller's identity.
-    pub(crate) fn of(connection: &Connection) -> anyhow::Result<Option<Self>> {
+    pub fn of(connection: &Connection) -> anyhow::Result<Option<Self>> {
         let Some(session) = Self::load(connection)? else { return Ok(None) };
         if session.is_expired() {
             let expiration = whole_seconds(&session.expiration);

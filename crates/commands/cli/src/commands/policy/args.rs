@@ -7,7 +7,7 @@ use crate::commands::secret::policy::DocumentArgs;
 use crate::connection::Connection;
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum IamPolicyCommand {
+pub enum IamPolicyCommand {
     /// Explain why a request is allowed or denied.
     ///
     /// Shows the deciding statement and what would change the decision.
@@ -61,7 +61,7 @@ pub(crate) enum IamPolicyCommand {
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub(crate) enum PolicyKindArg {
+pub enum PolicyKindArg {
     /// Identity-based policy or permissions boundary.
     #[default]
     Identity,

@@ -1,6 +1,6 @@
 //! `conclave policy`: explaining, auditing and linting policies.
 
-pub(crate) mod args;
+pub mod args;
 mod replay;
 
 use std::collections::BTreeMap;
@@ -22,9 +22,9 @@ use super::iam::json::Json;
 use crate::connection::Connection;
 use crate::input::read_policy;
 use crate::output::{Output, Table, note, warn};
-use crate::parser::values::parse_key_value;
+use crate::values::parse_key_value;
 
-pub(crate) fn run(command: IamPolicyCommand, output: Output) -> anyhow::Result<()> {
+pub fn run(command: IamPolicyCommand, output: Output) -> anyhow::Result<()> {
     match command {
         IamPolicyCommand::Explain { principal, action, resource, context, connection } => {
             let context_entries = context_entries(&context)?;

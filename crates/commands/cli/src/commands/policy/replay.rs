@@ -36,7 +36,7 @@ type Call = (String, String, String);
 
 /// Selects the recorded calls to replay against a policy.
 #[derive(Debug, Args)]
-pub(crate) struct ReplayArgs {
+pub struct ReplayArgs {
     /// Policy file, or `-` for stdin.
     #[arg(long = "policy", value_name = "FILE")]
     pub(crate) document: PathBuf,

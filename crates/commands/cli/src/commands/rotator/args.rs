@@ -10,7 +10,7 @@ use super::update::RotatorChanges;
 use crate::connection::Connection;
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum RotatorCommand {
+pub enum RotatorCommand {
     /// Register a rotator and print the ARN that secrets use to refer to it.
     Create {
         /// Rotator name: letters, digits, hyphens and underscores.

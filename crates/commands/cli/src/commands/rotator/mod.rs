@@ -1,6 +1,6 @@
 //! `conclave rotator`: managing and testing rotators.
 
-pub(crate) mod args;
+pub mod args;
 mod update;
 
 use std::time::Duration;
@@ -17,7 +17,7 @@ use crate::output::format::date;
 use crate::output::{Output, Table, warn};
 use crate::{input, prompt};
 
-pub(crate) fn run(command: RotatorCommand, output: Output) -> anyhow::Result<()> {
+pub fn run(command: RotatorCommand, output: Output) -> anyhow::Result<()> {
     block_on(Box::pin(async move {
         match command {
             RotatorCommand::Create { name, rotator, account, connection } => {

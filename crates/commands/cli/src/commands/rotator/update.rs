@@ -13,7 +13,7 @@ use crate::input::read_certificates;
 
 #[derive(Debug, Default, Args)]
 #[group(required = true, multiple = true)]
-pub(crate) struct RotatorChanges {
+pub struct RotatorChanges {
     /// URL of the AWS Lambda rotation function.
     #[arg(long, value_name = "URL")]
     lambda_url: Option<String>,

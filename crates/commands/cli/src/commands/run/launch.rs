@@ -41,7 +41,7 @@ pub(super) fn supervised(args: &RunArgs, environment: &Environment) -> Command {
 }
 
 /// If a supervisor started this process, replaces it with the program. Returns an exit code if that fails.
-pub(crate) fn exec_if_supervised() -> Option<ExitCode> {
+pub fn exec_if_supervised() -> Option<ExitCode> {
     let words: Vec<OsString> = env::args_os().collect();
     let [_, run, option, supervisor, mode, command @ ..] = words.as_slice() else { return None };
     if run != "run" || option != SUPERVISED_BY {

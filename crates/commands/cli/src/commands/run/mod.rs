@@ -17,12 +17,12 @@ use inject::variables::Naming;
 use inject::{Reference, listing};
 
 use self::environment::Plan;
-pub(crate) use self::launch::exec_if_supervised;
+pub use self::launch::exec_if_supervised;
 use super::{block_on, connect};
 use crate::connection::Connection;
 use crate::error;
 use crate::output::{Output, note, warn};
-use crate::parser::values::parse_duration;
+use crate::values::parse_duration;
 
 /// Exit codes for failures before the program starts, as used by `env` and `docker run`.
 const NOT_STARTED: u8 = 125;
@@ -31,7 +31,7 @@ const NOT_FOUND: u8 = 127;
 
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("sources").multiple(true).required(true))]
-pub(crate) struct RunArgs {
+pub struct RunArgs {
     /// Set one variable for each key of a JSON secret (repeatable).
     #[arg(long = "secret", value_name = "NAME", group = "sources")]
     secrets: Vec<Reference>,
@@ -104,7 +104,7 @@ pub fn is_run_command() -> bool {
     std::env::args_os().skip(1).find(|word| !is_output_option(word)).is_some_and(|word| word == "run")
 }
 
-pub(crate) fn run(args: &RunArgs, output: Output) -> ExitCode {
+pub fn run(args: &RunArgs, output: Output) -> ExitCode {
     start(args, output).unwrap_or_else(|error| fail(&error, output, NOT_STARTED))
 }
 

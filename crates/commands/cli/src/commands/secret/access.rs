@@ -10,7 +10,8 @@ use types::ErrorCode;
 
 use crate::commands::audit::args::EventArgs;
 use crate::commands::audit::{Coverage, SearchProgress, for_each_event, record_fields};
-use crate::output::{Output, Table, format_timestamp, stdio};
+use crate::output::format::format_timestamp;
+use crate::output::{Output, Table, stdio};
 use crate::period::{self, AgeOrTime};
 
 /// Shown when an audit record does not identify the version that was read.

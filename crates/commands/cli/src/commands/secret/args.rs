@@ -17,11 +17,13 @@ use super::policy::PolicyCommand;
 use super::rotation::{ProgressArgs, RotationArgs};
 use super::set::SetArgs;
 use crate::connection::Connection;
-use crate::parser::values;
+use crate::connection::freshness::FreshnessArgs;
+use crate::input::value::{InlineValueArgs, ValueArgs};
 use crate::period::AgeOrTime;
+use crate::values;
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum SecretCommand {
+pub enum SecretCommand {
     /// Create a secret.
     Create {
         /// Secret name.
@@ -438,51 +440,6 @@ impl SecretCommand {
     }
 }
 
-/// Read consistency options.
-#[derive(Clone, Copy, Debug, Args)]
-pub(crate) struct FreshnessArgs {
-    /// Read consistency; weaker modes must be enabled in the node configuration.
-    #[arg(long, value_enum, value_name = "CONSISTENCY", default_value_t)]
-    consistency: ConsistencyArg,
-    /// With `--consistency stale`, the maximum age of the data in seconds, such as 5s [default: the nodes' configured
-    /// limit].
-    #[arg(long, value_name = "AGE", value_parser = seconds)]
-    max_age: Option<Duration>,
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-enum ConsistencyArg {
-    /// See every previously acknowledged write.
-    #[default]
-    Linearizable,
-    /// Trust the leader's lease without a quorum check; clock errors or process pauses may cause stale reads.
-    Lease,
-    /// Allow out-of-date results.
-    Stale,
-}
-
-impl FreshnessArgs {
-    /// Returns the consistency to request.
-    ///
-    /// # Errors
-    /// Returns [`Usage`] if `--max-age` is given without `--consistency stale`.
-    pub(crate) fn consistency(self) -> Result<Consistency, Usage> {
-        match (self.consistency, self.max_age) {
-            (ConsistencyArg::Stale, max_age) => Ok(Consistency::Stale { max_age }),
-            (_, Some(_)) => Err(Usage("--max-age requires --consistency stale".to_owned())),
-            (ConsistencyArg::Linearizable, None) => Ok(Consistency::Linearizable),
-            (ConsistencyArg::Lease, None) => Ok(Consistency::Lease),
-        }
-    }
-}
-
-fn seconds(text: &str) -> Result<Duration, String> {
-    let seconds = text.strip_suffix('s').unwrap_or(text).parse::<u32>();
-    seconds
-        .map(|seconds| Duration::from_secs(seconds.into()))
-        .map_err(|_| "expected whole seconds, such as 5s".to_owned())
-}
-
 /// Password generation options.
 #[derive(Debug, Args)]
 pub(crate) struct PasswordArgs {
@@ -512,52 +469,19 @@ pub(crate) struct PasswordArgs {
     pub(crate) no_require_each_included_type: bool,
 }
 
-/// Options for reading a value from stdin, a file or a hidden prompt.
-#[derive(Debug, Args)]
-pub(crate) struct ValueArgs {
-    /// Read the value verbatim from a file, or `-` for stdin [default: stdin, or a prompt on a terminal].
-    #[arg(long, value_name = "FILE")]
-    pub(crate) from_file: Option<PathBuf>,
-    /// Store the value as binary.
-    #[arg(long)]
-    pub(crate) binary: bool,
-    /// Remove trailing line breaks and blank lines, such as those added by `echo` and editors.
-    #[arg(long, conflicts_with = "binary")]
-    pub(crate) trim: bool,
-    #[command(flatten)]
-    pub(crate) refused: InlineValueArgs,
-}
-
-/// Hidden arguments that catch a secret value on the command line, so that it can be rejected with an explanation.
-#[derive(Debug, Default, Args)]
-pub(crate) struct InlineValueArgs {
-    /// Value passed as a trailing positional argument.
-    #[arg(hide = true, value_name = "VALUE")]
-    refused_value: Option<String>,
-    /// Value passed with an option that other tools accept.
-    #[arg(long = "value", alias = "secret-string", alias = "secret-binary", hide = true, value_name = "VALUE")]
-    refused_option: Option<String>,
-}
-
-impl InlineValueArgs {
-    /// Returns whether a value was passed as an argument.
-    pub(crate) const fn is_present(&self) -> bool {
-        self.refused_value.is_some() || self.refused_option.is_some()
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use clap::Parser;
+    use std::time::Duration;
+
+    use client::Consistency;
 
     use super::*;
-    use crate::parser::{Cli, Command};
+    use crate::commands::parse;
 
     #[test]
     fn max_age_requires_stale_and_seconds() {
         let parse = |arguments: &[&str]| {
-            let line = ["conclave", "secret", "get", "s"].iter().chain(arguments);
-            let Command::Secret(SecretCommand::Get { freshness, .. }) = Cli::try_parse_from(line).ok()?.command else {
+            let SecretCommand::Get { freshness, .. } = parse(&[&["get", "s"], arguments].concat()).ok()? else {
                 return None;
             };
             freshness.consistency().ok()

@@ -20,7 +20,7 @@ use crate::period::{AgeOrTime, now};
 const REMINDER_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Copy, Debug, Args)]
-pub(crate) struct ExpiresArgs {
+pub struct ExpiresArgs {
     /// When the value expires: a date (2027-06-30), an RFC 3339 time, a duration (90d, 1y), `never`, or `from-value`
     /// for its earliest certificate or JWT. This is only a reminder: an expired secret can still be read.
     #[arg(long, value_name = "WHEN")]

@@ -1,7 +1,7 @@
 //! `conclave secret`: reading, writing and managing secrets.
 
 mod access;
-pub(crate) mod args;
+pub mod args;
 mod compare;
 mod copy;
 mod delete;
@@ -33,25 +33,25 @@ use serde_json::{Value, json};
 use types::report::Usage;
 use types::{Plaintext, Timestamp};
 
-use self::args::{PasswordArgs, SecretCommand, ValueArgs};
+use self::args::{PasswordArgs, SecretCommand};
 use self::expires::{Change, ExpiresArgs};
 use self::json::{description_json, secret_json, version_json};
-use super::cluster::resume;
 use super::{block_on, connect, connect_for};
 use crate::error::with_denial_hint_for;
-use crate::input::{json_field, value};
-use crate::output::format::{day, format_seconds, format_timestamp};
+use crate::input::json_field;
+use crate::input::value::{self, ValueArgs};
+use crate::output::format::{day, format_minute, format_seconds, format_timestamp};
 use crate::output::value::print_value;
 use crate::output::{Output, Table, warn};
-use crate::parser::values::parse_key_value;
 use crate::prompt;
+use crate::values::parse_key_value;
 
 const NOTHING_TO_CHANGE: &str = "nothing to update: specify --description, --kms-key-id, --expires or --from-file";
 const EXPIRY_OF_OTHER_VERSION: &str = "--expires describes the current value, but this version will not be AWSCURRENT. \
                                        Set the date with `conclave secret update` once it is";
 
 /// Runs a secret command. JSON output uses the field names of the AWS API, with RFC 3339 dates.
-pub(crate) fn run(command: SecretCommand, output: Output) -> anyhow::Result<()> {
+pub fn run(command: SecretCommand, output: Output) -> anyhow::Result<()> {
     let target = hints::Target::of(&command);
     let need = hints::need_of(&command);
     block_on(async move {
@@ -415,7 +415,7 @@ async fn recover(
     output: Output,
 ) -> anyhow::Result<()> {
     let recovered = client.recover_secret(secret_id, at_ms, new_name).await?;
-    let (at, version) = (resume::format_minute(recovered.backup_at_ms), &recovered.version_id);
+    let (at, version) = (format_minute(recovered.backup_at_ms), &recovered.version_id);
     let json = json!({
         "ARN": recovered.arn,
         "Name": recovered.name,

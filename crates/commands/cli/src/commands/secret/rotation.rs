@@ -11,14 +11,14 @@ use types::format::counted;
 use types::shell::quoted;
 
 use self::wait::{Job, WaitArgs};
-use crate::commands::install::report_progress;
 use crate::error::with_hint;
 use crate::output::Output;
 use crate::output::format::date;
+use crate::output::progress::report_progress;
 
 /// Rotator and schedule options.
 #[derive(Debug, Args)]
-pub(crate) struct RotationArgs {
+pub struct RotationArgs {
     /// Rotator to use, by name or ARN [default: the secret's current rotator].
     #[arg(long = "rotator", visible_alias = "rotation-lambda-arn", value_name = "ROTATOR")]
     pub(crate) rotation_lambda_arn: Option<String>,
@@ -43,7 +43,7 @@ pub(crate) struct RotationArgs {
 
 /// Actions on a rotation. If none is given, the command shows its status.
 #[derive(Debug, Args)]
-pub(crate) struct ProgressArgs {
+pub struct ProgressArgs {
     /// Retry a waiting or failed rotation now.
     #[arg(long, group = "action")]
     pub(crate) retry: bool,

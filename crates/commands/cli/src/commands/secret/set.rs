@@ -9,13 +9,12 @@ use sha2::{Digest, Sha256};
 use types::report::Usage;
 use types::shell::quoted;
 
-use super::args::ValueArgs;
 use super::keys::{self, Change, Changed};
 use super::{expires, finish_put, read_value};
 use crate::commands::connect;
 use crate::connection::Connection;
 use crate::error::with_hint;
-use crate::input::value::EmptyValue;
+use crate::input::value::{EmptyValue, ValueArgs};
 use crate::output::{Output, warn};
 
 /// Maximum number of attempts while other clients keep changing the secret.

@@ -5,7 +5,7 @@ use clap::Subcommand;
 use crate::connection::Connection;
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum UsageCommand {
+pub enum UsageCommand {
     /// Report secret counts, API calls and cost for one month.
     ///
     /// Use `--output csv` for spreadsheets.

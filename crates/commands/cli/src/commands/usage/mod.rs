@@ -1,6 +1,6 @@
 //! `conclave usage`: usage and cost reports.
 
-pub(crate) mod args;
+pub mod args;
 
 use client::usage::{GetUsageReportRequest, GetUsageReportResponse, UsageLine};
 use serde_json::{Value, json};
@@ -10,7 +10,7 @@ use self::args::UsageCommand;
 use super::{block_on, connect};
 use crate::output::{Output, Table, stdio};
 
-pub(crate) fn run(command: UsageCommand, output: Output) -> anyhow::Result<()> {
+pub fn run(command: UsageCommand, output: Output) -> anyhow::Result<()> {
     let UsageCommand::Report { month, by, connection } = command;
     block_on(Box::pin(async move {
         let report =

@@ -39,11 +39,11 @@ const HTTPS_PORT: u16 = 443;
 
 /// An access key or temporary credentials.
 #[derive(Clone, PartialEq, Eq)]
-pub(crate) struct AccessKey {
-    pub(crate) id: String,
+pub struct AccessKey {
+    pub id: String,
     /// `None` if the secret is unavailable because only a session was saved for this key.
-    pub(crate) secret: Option<Zeroizing<String>>,
-    pub(crate) session_token: Option<Zeroizing<String>>,
+    pub secret: Option<Zeroizing<String>>,
+    pub session_token: Option<Zeroizing<String>>,
     /// Known only for the output of `credential_process`.
     pub(crate) expires_at: Option<SystemTime>,
     /// Profile that supplied the key, or `None` for the environment.
@@ -80,13 +80,13 @@ impl fmt::Debug for AccessKey {
 /// AWS settings for connecting to a cluster.
 #[derive(Debug, Default)]
 pub(crate) struct Settings {
-    pub(crate) access_key: Option<AccessKey>,
+    pub access_key: Option<AccessKey>,
     /// `None` if a source of an access key has failed, because the web identity would be another principal.
     pub(crate) web_identity: Option<WebIdentity>,
     /// `host:port` of the endpoint for Secrets Manager.
-    pub(crate) endpoint: Option<String>,
-    pub(crate) ca: Option<PathBuf>,
-    pub(crate) region: Option<String>,
+    pub endpoint: Option<String>,
+    pub ca: Option<PathBuf>,
+    pub region: Option<String>,
     /// Why there is no access key.
     pub(crate) problem: Option<String>,
 }
@@ -132,13 +132,13 @@ impl Settings {
 
 /// AWS settings for an S3-compatible store.
 #[derive(Debug, Default)]
-pub(crate) struct S3Settings {
+pub struct S3Settings {
     /// `None` only if no source of credentials is configured at all.
-    pub(crate) access_key: Option<AccessKey>,
-    pub(crate) endpoint: Option<String>,
-    pub(crate) region: Option<String>,
-    pub(crate) ca: Option<PathBuf>,
-    pub(crate) addressing_style: AddressingStyle,
+    pub access_key: Option<AccessKey>,
+    pub endpoint: Option<String>,
+    pub region: Option<String>,
+    pub ca: Option<PathBuf>,
+    pub addressing_style: AddressingStyle,
 }
 
 impl S3Settings {
@@ -147,7 +147,7 @@ impl S3Settings {
     ///
     /// # Errors
     /// Fails on an unreadable file, an unknown profile, an invalid setting, or credentials that cannot be obtained.
-    pub(crate) fn read(named: Option<&str>, environment: Environment<'_>) -> Result<Self, String> {
+    pub fn read(named: Option<&str>, environment: Environment<'_>) -> Result<Self, String> {
         let sources = Sources::read(named, environment)?;
         let store = Self::read_without_key(named, environment)?;
         let store = if sourced_env::has_set_access_key(environment) {
@@ -163,7 +163,7 @@ impl S3Settings {
     }
 
     /// Like [`Self::read`], for a caller that already has the store's access key.
-    pub(crate) fn read_without_key(named: Option<&str>, environment: Environment<'_>) -> Result<Self, String> {
+    pub fn read_without_key(named: Option<&str>, environment: Environment<'_>) -> Result<Self, String> {
         let sources = Sources::read(named, environment)?;
         let is_cluster_ca = environment.path(CA_BUNDLE) == environment.path(super::CA);
         Ok(Self {
@@ -180,9 +180,9 @@ impl S3Settings {
 #[derive(Debug)]
 pub(crate) struct SourceSettings {
     pub(crate) access_key: AccessKey,
-    pub(crate) endpoint: Option<String>,
-    pub(crate) region: Option<String>,
-    pub(crate) ca: Option<PathBuf>,
+    pub endpoint: Option<String>,
+    pub region: Option<String>,
+    pub ca: Option<PathBuf>,
 }
 
 impl SourceSettings {

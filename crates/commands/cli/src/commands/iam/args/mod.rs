@@ -11,7 +11,7 @@ use crate::connection::Connection;
 pub(crate) use self::policies::{AttachmentCommand, InlinePolicyCommand, ManagedPolicyCommand};
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum IamCommand {
+pub enum IamCommand {
     #[command(flatten)]
     Users(UserCommand),
     #[command(flatten)]

@@ -6,11 +6,11 @@ use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
 
 use crate::connection::Connection;
-use crate::parser::values::parse_provider_arn;
+use crate::values::parse_provider_arn;
 
 /// STS commands, named as in the AWS CLI.
 #[derive(Debug, Subcommand)]
-pub(crate) enum StsCommand {
+pub enum StsCommand {
     /// Show the caller's identity.
     GetCallerIdentity {
         #[command(flatten)]

@@ -1,6 +1,6 @@
 //! `conclave sts`, and the `conclave iam` commands for sessions, MFA devices and OIDC providers.
 
-pub(crate) mod args;
+pub mod args;
 mod sign_in;
 mod subject;
 
@@ -27,10 +27,10 @@ use crate::commands::{block_on, connect};
 use crate::error::{from_assume_role, with_hint};
 use crate::input::{policy_from_argument, read_certificates, read_jwks, read_token};
 use crate::output::{Output, stdio};
-use crate::parser::values::parse_provider_arn;
 use crate::prompt;
+use crate::values::parse_provider_arn;
 
-pub(crate) fn run(command: StsCommand, output: Output) -> anyhow::Result<()> {
+pub fn run(command: StsCommand, output: Output) -> anyhow::Result<()> {
     let response = block_on(Box::pin(execute(command)))?;
     super::print(&response, output)
 }

@@ -8,9 +8,9 @@ use client::{Client, RotationProgress, RotationReport};
 use tokio::time::{Instant, sleep, timeout};
 use types::shell::quoted;
 
-use crate::commands::install::report_progress;
 use crate::error::with_hint;
 use crate::output::Output;
+use crate::output::progress::report_progress;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How long a status must last before it is printed.

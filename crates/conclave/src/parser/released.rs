@@ -1,0 +1,38 @@
+//! Tests that the command lines of earlier releases still parse.
+//!
+//! Each line of a golden file has a command with its required arguments, a `|`, and the command's options. An
+//! option that takes a value ends with `=`. The shared connection options are listed only for 0.2.0.
+
+use clap::error::ErrorKind;
+
+use super::help;
+
+const COMMANDS: [&str; 4] = [
+    include_str!("../../../../tests/golden/released/commands-0.2.0.txt"),
+    include_str!("../../../../tests/golden/released/commands-0.3.0.txt"),
+    include_str!("../../../../tests/golden/released/commands-0.4.0.txt"),
+    include_str!("../../../../tests/golden/released/commands-0.5.0.txt"),
+];
+
+#[test]
+fn released_commands_and_options_still_parse() {
+    let mut root = help::command();
+    root.build();
+    for line in COMMANDS.into_iter().flat_map(str::lines) {
+        let (required, options) = line.split_once(" |").unwrap();
+        let words: Vec<&str> = required.split(' ').collect();
+        if let Err(error) = root.try_get_matches_from_mut(&words) {
+            // The file has placeholders instead of valid values.
+            assert!(matches!(error.kind(), ErrorKind::InvalidValue | ErrorKind::ValueValidation), "{line}: {error}");
+        }
+        let command = words[1..].iter().fold(&root, |command, word| command.find_subcommand(word).unwrap_or(command));
+        for option in options.split_whitespace() {
+            let name = option.trim_start_matches('-').trim_end_matches('=');
+            let found = command.get_arguments().find(|argument| {
+                argument.get_long() == Some(name) || argument.get_all_aliases().is_some_and(|all| all.contains(&name))
+            });
+            let takes_value = found.map(|argument| argument.get_action().takes_values());
+            assert_eq!(takes_value, Some(option.ends_with('=')), "{required} {option}");
+        }
+    }
+}
