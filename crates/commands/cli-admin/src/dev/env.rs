@@ -1,6 +1,8 @@
 //! The `env` file, which a shell sources to point the AWS SDKs and the `conclave` command at the dev cluster.
 
-use anyhow::Context;
+use std::io::ErrorKind;
+
+use anyhow::{Context, bail};
 use chaos::cluster::ClientSettings;
 use files::Access;
 use types::shell::quoted;
@@ -52,15 +54,19 @@ pub(crate) fn save_credentials(layout: &Layout, credentials: &Credentials) -> an
 
 /// Loads the root access key of an earlier run. Clusters created by older versions have it only in `env`.
 pub(crate) fn load_credentials(layout: &Layout) -> anyhow::Result<Credentials> {
-    let files = [layout.credentials_file(), layout.env_file()];
-    let found = files.iter().find_map(|path| read_key(&Zeroizing::new(std::fs::read_to_string(path).ok()?)));
-    found.with_context(|| {
-        format!(
-            "{} no longer contains the root access key: restore the file, or start a new cluster \
-        with another --data-dir",
-            files[0].display()
-        )
-    })
+    for path in [layout.credentials_file(), layout.env_file()] {
+        let text = match std::fs::read_to_string(&path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => continue,
+            read => Zeroizing::new(read.with_context(|| format!("cannot read {}", path.display()))?),
+        };
+        if let Some(credentials) = read_key(&text) {
+            return Ok(credentials);
+        }
+    }
+    bail!(
+        "{} no longer contains the root access key: restore the file, or start a new cluster with another --data-dir",
+        layout.credentials_file().display()
+    )
 }
 
 #[cfg(test)]
@@ -84,5 +90,15 @@ mod tests {
             assert_eq!(read.access_key_id.as_str(), "test1");
             assert_eq!(*read.secret_access_key, secret);
         }
+    }
+
+    #[test]
+    fn unreadable_file_is_not_reported_as_a_missing_key() {
+        let dir = tempfile::tempdir().unwrap();
+        let layout = Layout::open(dir.path()).unwrap();
+        std::fs::create_dir_all(layout.credentials_file()).unwrap();
+        let error = load_credentials(&layout).err().unwrap();
+        assert_eq!(error.to_string(), format!("cannot read {}", layout.credentials_file().display()));
+        assert_eq!(error.downcast_ref::<std::io::Error>().unwrap().kind(), ErrorKind::IsADirectory);
     }
 }

@@ -61,13 +61,27 @@ impl IdentityIndex {
     pub(crate) fn of(state: &State) -> Self {
         let mut index = Self::default();
         let identities = &state.identities;
-        identities.users.values().for_each(|user| index.user(user, IndexOp::Insert));
-        identities.groups.values().for_each(|group| index.group(group, IndexOp::Insert));
-        identities.roles.values().for_each(|role| index.role(role, IndexOp::Insert));
-        identities.policies.values().for_each(|policy| index.policy(policy, IndexOp::Insert));
-        identities.access_keys.values().for_each(|key| index.access_key(key, IndexOp::Insert));
-        identities.mfa_devices.values().for_each(|device| index.mfa_device(device, IndexOp::Insert));
-        identities.oidc_providers.values().for_each(|provider| index.oidc_provider(provider, IndexOp::Insert));
+        for user in identities.users.values() {
+            index.user(user, IndexOp::Insert);
+        }
+        for group in identities.groups.values() {
+            index.group(group, IndexOp::Insert);
+        }
+        for role in identities.roles.values() {
+            index.role(role, IndexOp::Insert);
+        }
+        for policy in identities.policies.values() {
+            index.policy(policy, IndexOp::Insert);
+        }
+        for key in identities.access_keys.values() {
+            index.access_key(key, IndexOp::Insert);
+        }
+        for device in identities.mfa_devices.values() {
+            index.mfa_device(device, IndexOp::Insert);
+        }
+        for provider in identities.oidc_providers.values() {
+            index.oidc_provider(provider, IndexOp::Insert);
+        }
         for binding in identities.bindings.values() {
             if let Some(account) = state.account_of_holder(&binding.holder) {
                 index.binding(account, binding, IndexOp::Insert);
@@ -78,7 +92,9 @@ impl IdentityIndex {
 
     pub(super) fn user(&mut self, user: &User, entry: IndexOp) {
         let name = user.name.folded();
-        user.groups.iter().for_each(|group| change(&mut self.members, *group, name.clone(), entry));
+        for group in &user.groups {
+            change(&mut self.members, *group, name.clone(), entry);
+        }
         self.name(user.account, user.id, name, entry);
         self.permissions(user.account, user.id, &user.permissions, user.boundary, entry);
     }
@@ -136,8 +152,12 @@ impl IdentityIndex {
         boundary: Option<PolicyRef>,
         entry: IndexOp,
     ) {
-        permissions.attached.iter().for_each(|policy| change(&mut self.attached, (*policy, account), id, entry));
-        boundary.iter().for_each(|policy| change(&mut self.bounded, (*policy, account), id, entry));
+        for policy in &permissions.attached {
+            change(&mut self.attached, (*policy, account), id, entry);
+        }
+        if let Some(policy) = boundary {
+            change(&mut self.bounded, (policy, account), id, entry);
+        }
     }
 
     fn name(&mut self, account: AccountId, id: UniqueId, folded: Arc<str>, entry: IndexOp) {

@@ -187,36 +187,50 @@ fn numeric_ranges_are_enforced() {
     assert!(list(None, Some(&"m".repeat(1_025))).is_err());
 }
 
-#[test]
-fn errors_omit_plaintext_and_context() {
-    let encrypt_of = |plaintext: Option<usize>, context| {
-        encrypt(
-            EncryptInput {
-                key_id: text(ID),
-                plaintext: plaintext.map(|length| Plaintext::new(vec![b'S'; length])),
-                encryption_context: context,
-                ..Default::default()
-            },
-            &namespace(),
-        )
+/// Validates a request to encrypt `length` times the letter S.
+fn encrypt_letters(length: Option<usize>, pairs: &[(&str, &str)]) -> Result<(), ApiError> {
+    let input = EncryptInput {
+        key_id: text(ID),
+        plaintext: length.map(|length| Plaintext::new(vec![b'S'; length])),
+        encryption_context: context(pairs),
+        ..Default::default()
     };
-    assert!(encrypt_of(Some(1), None).is_ok());
-    assert!(encrypt_of(Some(4_096), context(&[("a", "b")])).is_ok());
+    encrypt(input, &namespace()).map(drop)
+}
+
+#[test]
+fn plaintext_length_is_enforced() {
+    encrypt_letters(Some(1), &[]).unwrap();
+    encrypt_letters(Some(4_096), &[("a", "b")]).unwrap();
     assert_eq!(
-        refusal(encrypt_of(Some(4_097), None)),
+        refusal(encrypt_letters(Some(4_097), &[])),
         validation(
             "Value at 'plaintext' failed to satisfy constraint: Member must have length less than or equal to 4096"
         )
     );
-    assert!(encrypt_of(Some(0), None).is_err() && encrypt_of(None, None).is_err());
+    assert_eq!(refusal(encrypt_letters(Some(0), &[])).0, ErrorCode::Validation);
+    assert_eq!(refusal(encrypt_letters(None, &[])).0, ErrorCode::Validation);
+}
 
+#[test]
+fn context_size_is_enforced() {
     // The canonical form has 2 bytes of overhead, plus 4 per pair.
     let fits = "v".repeat(key_service::CONTEXT_BYTES - 2 - 4 - 1);
-    assert!(encrypt_of(Some(1), context(&[("k", &fits)])).is_ok());
-    let (code, message) = refusal(encrypt_of(Some(1), context(&[("k", &format!("{fits}v"))])));
+    encrypt_letters(Some(1), &[("k", &fits)]).unwrap();
+    let (code, message) = refusal(encrypt_letters(Some(1), &[("k", &format!("{fits}v"))]));
     assert_eq!(code, ErrorCode::Validation);
-    assert!(message.contains("'encryptionContext'") && !message.contains("vv"), "{message}");
-    assert_eq!(refusal(encrypt_of(Some(1), context(&[("", "hidden")]))).0, ErrorCode::Validation);
+    assert!(message.contains("'encryptionContext'"), "{message}");
+}
+
+#[test]
+fn errors_omit_plaintext_and_context() {
+    let long = "hidden".repeat(key_service::CONTEXT_BYTES);
+    for (length, pair) in [(4_097, ("k", "hidden")), (2, ("k", long.as_str())), (2, ("", "hidden"))] {
+        let (code, message) = refusal(encrypt_letters(Some(length), &[pair]));
+        assert_eq!(code, ErrorCode::Validation);
+        assert!(!message.contains("SS"), "{message}");
+        assert!(!message.contains("hidden"), "{message}");
+    }
 }
 
 #[test]

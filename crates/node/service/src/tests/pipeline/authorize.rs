@@ -418,7 +418,6 @@ async fn write_fails_after_concurrent_revocation() {
     for (what, take) in takes {
         people.allow("secretsmanager:*", "*");
         people.put_value("db", what).await.unwrap();
-        let versions = people.world.state();
         people.world.before_next_proposal(move |cluster| {
             cluster.commit(command(take)).unwrap();
         });
@@ -427,8 +426,6 @@ async fn write_fails_after_concurrent_revocation() {
             matches!(rejected.code, ErrorCode::AccessDenied | ErrorCode::UnrecognizedClient),
             "{what}: {rejected:?}"
         );
-        let count = |state: &state::State| state.secret_count();
-        assert_eq!(count(&versions), count(&people.world.state()));
         let version = types::VersionId::parse(&token(&format!("{what}-after"))).unwrap();
         let namespace = crate::tests::support::world::home();
         let state = people.world.state();

@@ -32,7 +32,7 @@ pub enum FirstNodeError {
     #[error("the state was not produced by a restore")]
     NotRestored,
     #[error("cannot read the membership in the backup")]
-    Members,
+    Members(#[source] Box<dyn std::error::Error + Send + Sync>),
     #[error("cannot write the log")]
     Log(#[from] LogError),
     #[error("cannot write the checkpoint")]
@@ -61,7 +61,7 @@ impl PriorMembership {
     /// Reads the membership and Raft term from a backup's header.
     pub fn from_head(head: &Head) -> Result<Self, FirstNodeError> {
         let membership = membership_codec::decode(&head.membership);
-        let membership = membership.map_err(|_| FirstNodeError::Members)?;
+        let membership = membership.map_err(|error| FirstNodeError::Members(error.into()))?;
         let members = membership.nodes().map(|(id, node)| (*id, node.member.clone())).collect();
         Ok(Self { members, removed: wire::removed_ids(&membership), term: head.last.term, ..Self::default() })
     }
@@ -181,7 +181,7 @@ pub(crate) fn first_head(
     removed.remove(&node);
     let entry = Node { member, data: Some(data), removed: Arc::new(removed) };
     let membership = Membership::new(vec![BTreeSet::from([node])], BTreeMap::from([(node, entry)]));
-    let membership = membership.map_err(|_| FirstNodeError::Members)?;
+    let membership = membership.map_err(|error| FirstNodeError::Members(error.into()))?;
     let last = LogId { term: remains.term.saturating_add(1), leader: node, index };
     let membership = membership_codec::encode(&membership);
     Ok(Head { last, membership_log_id: Some(last), membership })
