@@ -266,13 +266,13 @@ async fn cli_registers_rotators_and_shows_rotations() {
 /// Reads one secret through all nodes while `goes_on` returns true, and returns the 99th percentile latency.
 ///
 /// The result is the median of the per-second percentiles, which filters out noise from other processes on the machine.
-async fn p99_read_latency(clients: &[Client], goes_on: impl Fn() -> bool + Clone + Send + 'static) -> Duration {
+async fn p99_read_latency(clients: &[Client], should_continue: impl Fn() -> bool + Clone + Send + 'static) -> Duration {
     let (origin, mut reading) = (Instant::now(), JoinSet::new());
     for client in clients.iter().cycle().take(READERS) {
-        let (client, goes_on) = (client.clone(), goes_on.clone());
+        let (client, should_continue) = (client.clone(), should_continue.clone());
         reading.spawn(async move {
             let mut times = Vec::new();
-            while goes_on() {
+            while should_continue() {
                 let started = Instant::now();
                 client.get_secret_value("read").await.unwrap();
                 times.push(((started - origin).as_secs(), started.elapsed()));

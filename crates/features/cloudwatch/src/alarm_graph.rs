@@ -42,7 +42,7 @@ struct Entries {
 impl RuleCache {
     /// Returns the rule of an alarm, or `None` for a metric alarm.
     pub fn rule(&self, alarm: &Alarm, steps: &Steps) -> Result<Option<Arc<Rule>>, OverBudget> {
-        let Watched::Rule(text) = &alarm.terms.watched else { return Ok(None) };
+        let Watched::Rule(text) = &alarm.settings.watched else { return Ok(None) };
         charge(steps, LOOKUP_STEPS)?;
         let address = text.as_ptr().addr();
         if let Some((_, rule)) = self.0.lock().by_address.get(&address) {

@@ -62,7 +62,7 @@ impl NewState {
         let texts = |texts: &[Arc<str>]| Value::from_iter(texts.iter().map(|text| &**text));
         let mut message = json!({
             "AlarmName": &*alarm.name,
-            "AlarmDescription": alarm.terms.description.as_deref(),
+            "AlarmDescription": alarm.settings.description.as_deref(),
             "AWSAccountId": alarm.home.account.to_string(),
             "AlarmConfigurationUpdatedTimestamp": iso_8601_with_offset(alarm.configured),
             "NewStateValue": self.value.name(),
@@ -71,11 +71,11 @@ impl NewState {
             "Region": long_name(&alarm.home.region),
             "AlarmArn": alarm.arn(),
             "OldStateValue": alarm.status.value.name(),
-            "OKActions": texts(&alarm.terms.ok_actions),
-            "AlarmActions": texts(&alarm.terms.alarm_actions),
-            "InsufficientDataActions": texts(&alarm.terms.insufficient_data_actions),
+            "OKActions": texts(&alarm.settings.ok_actions),
+            "AlarmActions": texts(&alarm.settings.alarm_actions),
+            "InsufficientDataActions": texts(&alarm.settings.insufficient_data_actions),
         });
-        let watch = match &alarm.terms.watched {
+        let watch = match &alarm.settings.watched {
             Watched::Metric(watch) => watch,
             Watched::Rule(rule) => {
                 let data =

@@ -72,7 +72,7 @@ pub struct ConcurrencyLimits {
     /// Maximum number of running rotations, across all rotators.
     pub at_once: usize,
     /// Maximum number of rotations to start now, not counting interrupted ones.
-    pub taken_up: usize,
+    pub starts: usize,
 }
 
 /// A rotation to start or resume.
@@ -116,7 +116,7 @@ impl Planner {
     /// Returns the rotations to start now. `at_once` returns a rotator's concurrency limit.
     pub fn plan(&mut self, now: Timestamp, bounds: ConcurrencyLimits, at_once: impl Fn(&str) -> usize) -> Vec<Task> {
         let mut tasks = Vec::new();
-        let mut remaining = bounds.taken_up;
+        let mut remaining = bounds.starts;
         while self.running.len() < bounds.at_once {
             let Some((turn, moment, secret)) = self.next_runnable(now, &at_once) else { break };
             if turn != QueueClass::Interrupted && remaining == 0 {

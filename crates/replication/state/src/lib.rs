@@ -94,12 +94,12 @@ mod store;
 mod versioned_errors;
 
 pub use cloudwatch::{
-    Alarm, AlarmChange, AlarmEdit, AlarmEvent, AlarmEventKind, AlarmSettings, AlarmState, AlarmStatus, Comparison,
-    CountRecords, CountedCalls, Datum, Delivery, Dimension, EditAlarms, FilterSettings, MessageAttribute, Meter,
-    Metric, MetricFilter, MetricWatch, MissingData, Monitoring, NewAlarm, NewAlarmState, NoteDeliveries, Notice,
+    Alarm, AlarmChange, AlarmEdit, AlarmEvent, AlarmEventKind, AlarmSettings, AlarmState, AlarmStatus, BillingInterval,
+    Comparison, CountRecords, CountedCalls, Datum, Delivery, Dimension, EditAlarms, FilterSettings, MessageAttribute,
+    Meter, Metric, MetricFilter, MetricWatch, MissingData, Monitoring, NewAlarm, NewAlarmState, NoteDeliveries, Notice,
     NoticeText, Point, Points, Publish, PublishDecision, PutMetricFilter, PutPoints, PutTopic, Series, SeriesKind,
-    Stretch, Subscription, TidyMonitoring, Topic, TopicSettings, Trial, Usage, UsageAmounts, UsageGroup, UsageRow,
-    Watched, WeightedValue,
+    Subscription, TidyMonitoring, Topic, TopicSettings, Trial, Usage, UsageAmounts, UsageGroup, UsageRow, Watched,
+    WeightedValue,
 };
 pub use cluster::audit_anchors::{AnchorTrail, SinkCursor, TrailAnchor, TrailAnchors};
 pub use cluster::backup_schedule::{

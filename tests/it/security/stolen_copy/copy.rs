@@ -76,7 +76,7 @@ impl Contents {
         let fields = |(_, record)| match (material, record) {
             (SecretMaterial::PasswordHash, Record::LoginProfile(profile)) => vec![profile.password.hash.to_vec()],
             (SecretMaterial::WebhookUrl, Record::Topic(topic)) => {
-                topic.terms.subscriptions.iter().map(|it| it.endpoint.as_bytes().to_vec()).collect()
+                topic.settings.subscriptions.iter().map(|it| it.endpoint.as_bytes().to_vec()).collect()
             }
             _ => Vec::new(),
         };

@@ -30,7 +30,7 @@ const WATCH_INTERVAL: Duration = Duration::from_millis(200);
 /// A dev cluster and the node processes that this process has started.
 pub(crate) struct DevCluster {
     layout: Layout,
-    remembered: SavedOptions,
+    saved: SavedOptions,
     credentials: Credentials,
     reserved: PortReservations,
     children: Vec<(NodeId, Child)>,
@@ -41,25 +41,25 @@ pub(crate) struct DevCluster {
 impl DevCluster {
     /// Creates the cluster's files, or loads them from an earlier run.
     pub(crate) async fn open(layout: Layout, options: DevOptions, faults: bool) -> anyhow::Result<Self> {
-        let mut remembered = SavedOptions::read(&layout)?;
-        if remembered.as_ref().is_some_and(|remembered| remembered.unfinished) {
+        let mut saved = SavedOptions::read(&layout)?;
+        if saved.as_ref().is_some_and(|saved| saved.unfinished) {
             discard(&layout).await.context("cannot remove a cluster that never became ready")?;
-            remembered = None;
+            saved = None;
         }
         let mut reserved = PortReservations::default();
-        let (remembered, credentials) = match remembered {
-            Some(remembered) => {
+        let (saved, credentials) = match saved {
+            Some(saved) => {
                 let credentials = env::load_credentials(&layout)?;
-                options.ensure_compatible(&remembered, &credentials)?;
-                let account = operator::account(&remembered.account_id)?;
-                certificates::renew(&layout, account, remembered.nodes().map(|(id, _)| id), SystemTime::now())?;
-                (remembered, credentials)
+                options.ensure_compatible(&saved, &credentials)?;
+                let account = operator::account(&saved.account_id)?;
+                certificates::renew(&layout, account, saved.nodes().map(|(id, _)| id), SystemTime::now())?;
+                (saved, credentials)
             }
             None => create_cluster(&layout, options, &mut reserved).context("cannot create the cluster")?,
         };
-        remembered.ports.iter().flat_map(|ports| [ports.client, ports.peer]).for_each(|port| reserved.hold(port));
-        let proxies = faults.then(|| start_proxies(&layout, &remembered)).transpose()?;
-        Ok(Self { layout, remembered, credentials, reserved, children: Vec::new(), proxies })
+        saved.ports.iter().flat_map(|ports| [ports.client, ports.peer]).for_each(|port| reserved.hold(port));
+        let proxies = faults.then(|| start_proxies(&layout, &saved)).transpose()?;
+        Ok(Self { layout, saved, credentials, reserved, children: Vec::new(), proxies })
     }
 
     pub(crate) fn has_proxies(&self) -> bool {
@@ -71,7 +71,7 @@ impl DevCluster {
     }
 
     pub(crate) fn size(&self) -> usize {
-        self.remembered.ports.len()
+        self.saved.ports.len()
     }
 
     /// Starts every node that is not running, waits until all are ready, and writes `env`.
@@ -81,12 +81,12 @@ impl DevCluster {
             let env = quoted(&path_text(&self.layout.env_file()));
             report(&format!("the cluster is sealed. In another terminal, run: . {env} && conclave operator unseal"));
         }
-        let entries = self.remembered.nodes().map(|(id, ports)| entry(&self.layout, id, ports));
+        let entries = self.saved.nodes().map(|(id, ports)| entry(&self.layout, id, ports));
         let servers = entries.map(|entry| self.layout.server(&entry)).collect::<anyhow::Result<Vec<_>>>()?;
-        form_cluster(&servers, &env::client_settings(&self.layout, &self.remembered)).await?;
-        env::write(&self.layout, &self.remembered, &self.credentials, export_path)?;
-        if std::mem::replace(&mut self.remembered.unfinished, false) {
-            self.remembered.write(&self.layout)?;
+        form_cluster(&servers, &env::client_settings(&self.layout, &self.saved)).await?;
+        env::write(&self.layout, &self.saved, &self.credentials, export_path)?;
+        if std::mem::replace(&mut self.saved.unfinished, false) {
+            self.saved.write(&self.layout)?;
         }
         Ok(())
     }
@@ -98,7 +98,7 @@ impl DevCluster {
         self.prepare_survivors(&nodes).await?;
         // Reserve every port before the first node starts, so that each node inherits all reservations.
         let mut pending = Vec::new();
-        for (id, ports) in self.remembered.nodes() {
+        for (id, ports) in self.saved.nodes() {
             let known = nodes.iter().position(|entry| entry.id == id.0);
             if known.is_some_and(|at| node::is_alive(&self.layout, &nodes[at])) {
                 // The node outlived the `dev` that started it.
@@ -260,7 +260,7 @@ fn create_cluster(
     }
     files::private_dir(&unfinished)?;
 
-    let (new, remembered) = options.into_new(reserved)?;
+    let (new, saved) = options.into_new(reserved)?;
     let made_operator = OperatorDir(unfinished.join("operator"));
     let init = InitOptions {
         account: new.account,
@@ -271,17 +271,17 @@ fn create_cluster(
     let created = operator::init(&made_operator, init)?;
     let made_nodes = unfinished.join("nodes");
     files::private_dir(&made_nodes)?;
-    for (id, ports) in remembered.nodes() {
-        let options = node_options(layout, &remembered, id, ports);
+    for (id, ports) in saved.nodes() {
+        let options = node_options(layout, &saved, id, ports);
         operator::issue_node(&made_operator, &made_nodes.join(id.to_string()), &options)?;
     }
     // Written before the files move into place, to mark them as belonging to an unfinished dev cluster.
-    remembered.write(layout)?;
+    saved.write(layout)?;
     env::save_credentials(layout, &created.credentials)?;
     std::fs::rename(&made_nodes, &nodes)?;
     std::fs::rename(&made_operator.0, &operator.0)?;
     std::fs::remove_dir(&unfinished)?;
-    Ok((remembered, created.credentials))
+    Ok((saved, created.credentials))
 }
 
 fn node_options(layout: &Layout, saved: &SavedOptions, id: NodeId, ports: Ports) -> NodeOptions {

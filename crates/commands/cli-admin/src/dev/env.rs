@@ -16,11 +16,11 @@ use crate::operator::env::{key_lines, push_line, read_key};
 /// Writes `env` and the root certificate bundle. With `export_path`, `env` also puts this binary on `PATH`.
 pub(crate) fn write(
     layout: &Layout,
-    remembered: &SavedOptions,
+    saved: &SavedOptions,
     credentials: &Credentials,
     export_path: bool,
 ) -> anyhow::Result<()> {
-    let settings = client_settings(layout, remembered);
+    let settings = client_settings(layout, saved);
     settings.write_roots()?;
     let mut text = key_lines(credentials);
     for (name, value) in settings.variables() {
@@ -35,11 +35,11 @@ pub(crate) fn write(
 }
 
 /// Returns the settings of a client that authenticates as root.
-pub(crate) fn client_settings(layout: &Layout, remembered: &SavedOptions) -> ClientSettings {
+pub(crate) fn client_settings(layout: &Layout, saved: &SavedOptions) -> ClientSettings {
     let operator = layout.operator();
     ClientSettings {
-        endpoints: remembered.ports.iter().map(|ports| ports.client_addr()).collect(),
-        region: remembered.regions.first().map_or("us-east-1", String::as_str).to_owned(),
+        endpoints: saved.ports.iter().map(|ports| ports.client_addr()).collect(),
+        region: saved.regions.first().map_or("us-east-1", String::as_str).to_owned(),
         ca: operator.client_ca(),
         certificate: operator.root_certificate(),
         key: operator.root_key(),

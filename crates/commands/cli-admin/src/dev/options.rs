@@ -62,7 +62,7 @@ impl DevOptions {
             None => operator::regions(&DEFAULT_REGIONS.map(str::to_owned))?,
         };
         let ports = ports(self.nodes.unwrap_or(DEFAULT_NODES), self.base_port, reserved)?;
-        let remembered = SavedOptions {
+        let saved = SavedOptions {
             account_id: account.to_string(),
             regions: regions.iter().map(|region| region.as_str().to_owned()).collect(),
             ports,
@@ -71,18 +71,18 @@ impl DevOptions {
             unfinished: true,
         };
         let credentials = self.credentials.unwrap_or_else(Credentials::generate);
-        Ok((NewCluster { account, regions, credentials }, remembered))
+        Ok((NewCluster { account, regions, credentials }, saved))
     }
 
     /// Rejects options that conflict with those of the cluster being resumed.
-    pub(crate) fn ensure_compatible(&self, remembered: &SavedOptions, known: &Credentials) -> anyhow::Result<()> {
-        let nodes = self.nodes.is_none_or(|nodes| nodes == remembered.ports.len() as u64);
-        let account = self.account.is_none_or(|account| account.to_string() == remembered.account_id);
+    pub(crate) fn ensure_compatible(&self, saved: &SavedOptions, known: &Credentials) -> anyhow::Result<()> {
+        let nodes = self.nodes.is_none_or(|nodes| nodes == saved.ports.len() as u64);
+        let account = self.account.is_none_or(|account| account.to_string() == saved.account_id);
         let regions = self
             .regions
             .as_ref()
-            .is_none_or(|regions| regions.iter().map(Region::as_str).eq(remembered.regions.iter().map(String::as_str)));
-        let port = self.base_port.is_none_or(|port| remembered.ports.first().is_some_and(|first| first.client == port));
+            .is_none_or(|regions| regions.iter().map(Region::as_str).eq(saved.regions.iter().map(String::as_str)));
+        let port = self.base_port.is_none_or(|port| saved.ports.first().is_some_and(|first| first.client == port));
         let key_id = self.credentials.as_ref().is_none_or(|given| given.access_key_id == known.access_key_id);
         let key = self.credentials.as_ref().is_none_or(|given| *given.secret_access_key == *known.secret_access_key);
         for (fits, option) in [
@@ -90,8 +90,8 @@ impl DevOptions {
             (account, "--account-id"),
             (regions, "--region"),
             (port, "--base-port"),
-            (!self.expose || remembered.expose, "--expose"),
-            (self.hosts.is_empty() || self.hosts == remembered.hosts, "--host"),
+            (!self.expose || saved.expose, "--expose"),
+            (self.hosts.is_empty() || self.hosts == saved.hosts, "--host"),
             (key_id, "--access-key-id"),
             (key, "--secret-access-key"),
         ] {
@@ -239,8 +239,8 @@ mod tests {
             credentials,
         };
         let known = credentials("test1", "secret");
-        let (_, remembered) = options(None).into_new(&mut PortReservations::default()).unwrap();
-        let fits = |given| options(given).ensure_compatible(&remembered, &known).map_err(|error| error.to_string());
+        let (_, saved) = options(None).into_new(&mut PortReservations::default()).unwrap();
+        let fits = |given| options(given).ensure_compatible(&saved, &known).map_err(|error| error.to_string());
         fits(None).unwrap();
         fits(Some(credentials("test1", "secret"))).unwrap();
         let other_id = fits(Some(credentials("test2", "secret"))).unwrap_err();

@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use anyhow::Context;
-use cli::input;
 use cli::operator_dir::{OperatorDir, authority, discard, ensure_empty_dir, write_issued};
 use files::{Access, read_text};
 use key_service::Keyring;
@@ -325,21 +324,20 @@ pub(crate) fn reissue_node(
         ))
         .into());
     }
-    let mut remembered: IssuedNodeRecord = serde_json::from_str(&read_text(&file)?)?;
-    if remembered.removed {
+    let mut issued: IssuedNodeRecord = serde_json::from_str(&read_text(&file)?)?;
+    if issued.removed {
         return Err(Usage(format!("--reissue: {}", removed_id_message(id))).into());
     }
     if let Some(host) = hosts.first() {
-        let port =
-            remembered.client_address.as_deref().and_then(|address| Some(address.rsplit_once(':')?.1.to_owned()));
-        remembered.client_address = port.map(|port| format!("{}:{port}", bracketed(host)));
-        remembered.hosts = hosts;
+        let port = issued.client_address.as_deref().and_then(|address| Some(address.rsplit_once(':')?.1.to_owned()));
+        issued.client_address = port.map(|port| format!("{}:{port}", bracketed(host)));
+        issued.hosts = hosts;
     }
-    let certificates = Certificates::issue(operator, cluster, id, &remembered.hosts)?;
+    let certificates = Certificates::issue(operator, cluster, id, &issued.hosts)?;
     files::private_dir(out)?;
     let tls = out.join("tls");
     certificates.write(&tls)?;
-    files::replace(&file, Access::Public, &serde_json::to_vec(&remembered)?)?;
+    files::replace(&file, Access::Public, &serde_json::to_vec(&issued)?)?;
     Ok(tls)
 }
 
@@ -438,12 +436,12 @@ pub(crate) fn mark_node_removed(client_ca: &Path, id: NodeId) -> anyhow::Result<
         files::create(&file, Access::Public, &serde_json::to_vec(&used_up)?)?;
         return Ok(None);
     }
-    let mut remembered: IssuedNodeRecord = serde_json::from_str(&read_text(&file)?)?;
-    if !std::mem::replace(&mut remembered.removed, true) {
-        files::replace(&file, Access::Public, &serde_json::to_vec(&remembered)?)?;
+    let mut issued: IssuedNodeRecord = serde_json::from_str(&read_text(&file)?)?;
+    if !std::mem::replace(&mut issued.removed, true) {
+        files::replace(&file, Access::Public, &serde_json::to_vec(&issued)?)?;
         super::env::write(&operator, None)?;
     }
-    Ok(remembered.client_address.map(|_| operator.env()))
+    Ok(issued.client_address.map(|_| operator.env()))
 }
 
 /// Returns the client addresses of issued nodes that have not been removed, ordered by ID. Duplicates are dropped,
@@ -658,9 +656,8 @@ pub(super) mod tests {
         assert_eq!(made(Path::new("b/tls")), made(Path::new("a/tls")));
         // The most recently issued hosts are remembered.
         reissue("c", &["elsewhere"]).unwrap();
-        let remembered: IssuedNodeRecord =
-            serde_json::from_str(&read_text(&operator.issued().join("2")).unwrap()).unwrap();
-        assert_eq!(remembered.hosts, ["elsewhere"]);
+        let issued: IssuedNodeRecord = serde_json::from_str(&read_text(&operator.issued().join("2")).unwrap()).unwrap();
+        assert_eq!(issued.hosts, ["elsewhere"]);
         assert_eq!(issued_addresses(&operator).unwrap(), ["elsewhere:1"]);
     }
 
@@ -690,8 +687,8 @@ pub(super) mod tests {
             timeout_s: 30,
             refused_pin_note: None,
         };
-        let remembered = serde_json::to_vec(&IssuedToken::of(&token)).unwrap();
-        files::create(&operator.token(), Access::Private, &remembered).unwrap();
+        let issued = serde_json::to_vec(&IssuedToken::of(&token)).unwrap();
+        files::create(&operator.token(), Access::Private, &issued).unwrap();
         let issued = issue_node(&operator, &temp.path().join("a"), &options(2, "/d")).unwrap();
         assert_eq!(issued.pin_file.as_deref(), Some(Path::new("/etc/conclave/token.pin")));
         let config: toml::Table = read_text(&issued.config).unwrap().parse().unwrap();

@@ -80,8 +80,8 @@ impl AuditRestore {
         let days = source.as_ref().map_or(0, |source| source.series.days()).max(DEFAULT_DAYS);
         let mut anchors = anchors(&states.newest().state);
         anchors.retain(|anchor| anchor.time.plus_days(days) >= now);
-        let remains = consensus::PriorMembership::from_head(&states.newest().head)?;
-        let members = remains.members().map(|(id, _)| id).collect();
+        let prior = consensus::PriorMembership::from_head(&states.newest().head)?;
+        let members = prior.members().map(|(id, _)| id).collect();
         Ok(Self { source, report, anchors, members, skip_unreadable, now })
     }
 

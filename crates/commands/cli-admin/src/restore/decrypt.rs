@@ -68,7 +68,7 @@ impl RestoreInputs {
     }
 
     /// Returns the nodes recorded in the memberships of both backups.
-    pub(super) fn remains(&self) -> anyhow::Result<PriorMembership> {
+    pub(super) fn prior(&self) -> anyhow::Result<PriorMembership> {
         Ok(PriorMembership::from_head(&self.newest().head)?.merge(PriorMembership::from_head(&self.chosen.head)?))
     }
 }

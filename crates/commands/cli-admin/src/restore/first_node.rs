@@ -33,7 +33,7 @@ pub(super) struct RestoredCluster {
     pub(super) keyring: Keyring,
     pub(super) barrier: Arc<Barrier>,
     pub(super) state: State,
-    pub(super) remains: PriorMembership,
+    pub(super) prior: PriorMembership,
     pub(super) clients: ClientCas,
     /// The keyfile that unseals the keyring, if any.
     pub(super) keyfile: Option<PathBuf>,
@@ -74,7 +74,7 @@ impl RestoredCluster {
         let (cluster, mut keyring) = (newest.header.cluster, newest.header.keyring.clone());
         let barrier = keyring.add_term(&states.unsealed.root, now)?;
         let chain = key_chain(&keyring, &barrier)?;
-        let remains = states.remains()?.with_history(&state, last_epoch);
+        let prior = states.prior()?.with_history(&state, last_epoch);
         let has_new_authority = add_missing_authorities(&mut state, &barrier, &clients)?;
         let found = RestoreParams {
             lineage: Lineage(key_service::random()),
@@ -83,10 +83,10 @@ impl RestoredCluster {
             last_epoch,
             last_index,
             level: newest.header.level,
-            former: remains.former(),
+            former: prior.former(),
             keyring: Some((keyring.encode().into(), chain.into())),
         };
-        let members = remains.members().map(|(_, member)| member);
+        let members = prior.members().map(|(_, member)| member);
         let mut shared_hosts = service::shared_hosts(&state, members);
         if args.drill {
             shared_hosts.clear();
@@ -99,7 +99,7 @@ impl RestoredCluster {
             keyring,
             barrier,
             state,
-            remains,
+            prior,
             clients,
             keyfile,
             token,
@@ -144,14 +144,14 @@ impl RestoredCluster {
             keyring: None,
         };
         let state = start_epoch(state, found, is_drill)?;
-        let remains = PriorMembership::default();
+        let prior = PriorMembership::default();
         let audit = Arc::new(AuditRestore::for_new_cluster(states, now));
         Ok(Self {
             cluster,
             keyring,
             barrier,
             state,
-            remains,
+            prior,
             clients,
             keyfile: Some(keyfile.path().to_owned()),
             token: None,
@@ -167,7 +167,7 @@ impl RestoredCluster {
     pub(super) fn check(&self, args: &RestoreArgs) -> anyhow::Result<()> {
         let placeholder = ["localhost".to_owned()];
         let hosts = if args.hosts.is_empty() { &placeholder[..] } else { &args.hosts[..] };
-        self.certificates(self.remains.next_id(), hosts).map(drop)
+        self.certificates(self.prior.next_id(), hosts).map(drop)
     }
 
     /// Writes the node into empty directories. If it is interrupted, the directories stay marked as incomplete so that
@@ -181,14 +181,14 @@ impl RestoredCluster {
     }
 
     fn write_into(&self, dir: &Path, data_dir: &Path, args: &RestoreArgs) -> anyhow::Result<RestoredNode> {
-        let id = self.remains.next_id();
+        let id = self.prior.next_id();
         let options = args.node()?.options(id, &args.hosts)?;
         let member = Member {
             peer_address: options.addresses.peer_advertise.clone(),
             client_address: options.addresses.client_advertise.clone(),
         };
         self.keyring.store(&data_dir.join("keyring"))?;
-        let node = create_first_node(data_dir, &self.barrier, &self.state, member, &self.remains)?;
+        let node = create_first_node(data_dir, &self.barrier, &self.state, member, &self.prior)?;
         server::record_epoch(data_dir, node, &self.state)?;
         let (issued, server) = self.certificates(id, &args.hosts)?;
         // As on every node, clients on this machine also use this file.

@@ -21,19 +21,19 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Fails if an old member is still serving. Otherwise returns the addresses of the members that did not respond.
 pub(super) async fn ensure_stopped(
     cluster: ClusterId,
-    remains: &PriorMembership,
+    prior: &PriorMembership,
     state: &State,
     client_ca: &str,
 ) -> anyhow::Result<Vec<String>> {
     // In clusters that predate the server CA, the client CA signed the client port certificates.
     let trusted = trusted_authorities(state, AuthorityRole::Server) + client_ca;
     let mut questions = Vec::new();
-    for (_, member) in remains.members() {
+    for (_, member) in prior.members() {
         questions.push(probe_readiness(&member.client_address, &trusted));
     }
     let responses = join_all(questions).await;
     let mut silent = Vec::new();
-    for ((_, member), readiness) in remains.members().zip(responses) {
+    for ((_, member), readiness) in prior.members().zip(responses) {
         let at = &member.client_address;
         match readiness {
             Some(true) => anyhow::bail!(
@@ -49,18 +49,18 @@ pub(super) async fn ensure_stopped(
 
 /// Warns about old members that have newer data than the newest backup. Returns `last`, raised to the highest epoch that
 /// any of them reports.
-pub(super) async fn survey(states: &RestoreInputs, remains: &PriorMembership, mut last: Position) -> Position {
+pub(super) async fn survey(states: &RestoreInputs, prior: &PriorMembership, mut last: Position) -> Position {
     let newest = states.newest();
     let surveyor = shared_barrier(&states.unsealed).ok();
     let surveyor =
-        surveyor.and_then(|barrier| Surveyor::with_temporary_certificate(barrier, remains.next_id(), &newest.state));
+        surveyor.and_then(|barrier| Surveyor::with_temporary_certificate(barrier, prior.next_id(), &newest.state));
     // A backup from a release without a node CA cannot authenticate to peers.
     let Some(surveyor) = surveyor else { return last };
     let mut surveys = Vec::new();
-    for (id, member) in remains.members() {
+    for (id, member) in prior.members() {
         surveys.push(surveyor.survey(id, &member.peer_address));
     }
-    for ((_, member), finding) in remains.members().zip(join_all(surveys).await) {
+    for ((_, member), finding) in prior.members().zip(join_all(surveys).await) {
         let (at, index) = (&member.peer_address, newest.header.index);
         let found = match finding {
             Finding::Survivor(survivor) if !survivor.has_quorum && survivor.last.index > index => {

@@ -131,9 +131,9 @@ async fn prepare(
     } else if args.drill || state.is_drill() {
         (RestoredCluster::next_epoch(states, state, sources.last(), clients, args)?, Ok(Vec::new()))
     } else {
-        let (cluster, remains) = (states.newest().header.cluster, states.remains()?);
-        let silent = former_members::ensure_stopped(cluster, &remains, &state, &clients.trusted).await;
-        let last = Box::pin(former_members::survey(states, &remains, sources.last())).await;
+        let (cluster, prior) = (states.newest().header.cluster, states.prior()?);
+        let silent = former_members::ensure_stopped(cluster, &prior, &state, &clients.trusted).await;
+        let last = Box::pin(former_members::survey(states, &prior, sources.last())).await;
         (RestoredCluster::next_epoch(states, state, last, clients, args)?, silent)
     };
     restored.check(args)?;

@@ -227,7 +227,7 @@ enum ValueSource {
 
 impl Filter {
     fn parse(stored: &Arc<MetricFilter>) -> Option<Self> {
-        let settings = &stored.terms;
+        let settings = &stored.settings;
         let constant = Decimal::parse(&settings.value).map(ValueSource::Constant);
         let dimension = |one: &Dimension| Some((one.name.clone(), Selector::parse_stored(&one.value)?));
         Some(Self {
@@ -277,7 +277,7 @@ impl Filter {
             let value = value[..value.floor_char_boundary(DIMENSION_BYTES)].into();
             dimensions.push(Dimension { name: name.clone(), value });
         }
-        let Metric { namespace, name, .. } = &self.stored.terms.metric;
+        let Metric { namespace, name, .. } = &self.stored.settings.metric;
         Ok(Some((Metric { namespace: namespace.clone(), name: name.clone(), dimensions }, value)))
     }
 }

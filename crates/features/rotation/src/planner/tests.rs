@@ -5,7 +5,7 @@ use super::*;
 const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
 /// Limits that no test reaches.
-const UNLIMITED: ConcurrencyLimits = ConcurrencyLimits { at_once: 10_000, taken_up: 10_000 };
+const UNLIMITED: ConcurrencyLimits = ConcurrencyLimits { at_once: 10_000, starts: 10_000 };
 
 fn at(ms: u64) -> Timestamp {
     Timestamp::from_millis(ms)
@@ -93,7 +93,7 @@ fn interrupted_rotations_resume_first() {
     }
     planner.set(200, Some(in_progress("one", QueueClass::Interrupted, 1_000)), at(0));
     planner.set(201, Some(in_progress("two", QueueClass::Interrupted, 1_000)), at(0));
-    let bounds = |taken_up| ConcurrencyLimits { taken_up, ..UNLIMITED };
+    let bounds = |starts| ConcurrencyLimits { starts, ..UNLIMITED };
     assert_eq!(secrets(&planner.plan(at(1_000), bounds(0), |_| 100)), [200, 201]);
     assert!(planner.has_more(at(1_000), UNLIMITED, |_| 100));
     // The longest-waiting rotations come next.
@@ -116,7 +116,7 @@ fn no_queue_starves_another() {
     }
     let mut started = Vec::new();
     for _ in 0..30 {
-        let [task] = planner.plan(now, ConcurrencyLimits { taken_up: 1, ..UNLIMITED }, |_| 1_000)[..] else {
+        let [task] = planner.plan(now, ConcurrencyLimits { starts: 1, ..UNLIMITED }, |_| 1_000)[..] else {
             panic!("one task")
         };
         started.push(task.secret / 100);

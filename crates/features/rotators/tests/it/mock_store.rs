@@ -74,14 +74,14 @@ impl Secret {
     /// Starts setSecret for version 2 on a leader that pauses just before its statement. It resumes once the semaphore
     /// has permits.
     pub(crate) async fn paused(&self, rotator: &Arc<dyn Rotator>) -> (Arc<Semaphore>, JoinHandle<Result<(), Failure>>) {
-        let (entered, goes_on) = (Arc::new(Semaphore::new(0)), Arc::new(Semaphore::new(0)));
+        let (entered, resume) = (Arc::new(Semaphore::new(0)), Arc::new(Semaphore::new(0)));
         let mut paused = self.rotation(2);
-        paused.leads = Leadership::Paused(entered.clone(), goes_on.clone());
+        paused.leads = Leadership::Paused(entered.clone(), resume.clone());
         paused.step(&**rotator, Step::CreateSecret).await.unwrap();
         let rotator = rotator.clone();
         let late = tokio::spawn(async move { paused.step(&*rotator, Step::SetSecret).await });
         entered.acquire().await.unwrap().forget();
-        (goes_on, late)
+        (resume, late)
     }
 
     /// Returns why setSecret fails for version 2. The pending value may already exist.
@@ -193,9 +193,9 @@ impl Store for Rotation {
                     let led = left.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1));
                     led.map(drop).map_err(|_| Failure::new("this node does not lead"))
                 }
-                Leadership::Paused(entered, goes_on) => {
+                Leadership::Paused(entered, resume) => {
                     entered.add_permits(1);
-                    goes_on.acquire().await.unwrap().forget();
+                    resume.acquire().await.unwrap().forget();
                     Ok(())
                 }
             }

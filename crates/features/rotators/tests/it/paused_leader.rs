@@ -11,8 +11,8 @@ async fn fences_paused_leader(software: DatabaseKind) {
     let mut sleepers = Vec::new();
     for (name, alternating) in [("single", false), ("turns", true)] {
         let secret = served.user(name, alternating).await;
-        let (goes_on, late) = secret.paused(&rotator).await;
-        sleepers.push((secret, goes_on, late));
+        let (resume, late) = secret.paused(&rotator).await;
+        sleepers.push((secret, resume, late));
     }
 
     // After this time, the relay stops forwarding to MongoDB and the other databases close their sessions. The next
@@ -22,7 +22,7 @@ async fn fences_paused_leader(software: DatabaseKind) {
         Ok((served.server.idle_sessions().await? == 0).then_some(()))
     });
     ended.await.unwrap();
-    for (secret, goes_on, late) in sleepers {
+    for (secret, resume, late) in sleepers {
         let next = secret.rotation(2);
         for step in [Step::SetSecret, Step::TestSecret, Step::FinishSecret] {
             next.step(&*rotator, step).await.unwrap();
@@ -30,7 +30,7 @@ async fn fences_paused_leader(software: DatabaseKind) {
         secret.rotate(&*rotator).await;
         secret.rotate(&*rotator).await;
 
-        goes_on.add_permits(1_000);
+        resume.add_permits(1_000);
         late.await.unwrap().unwrap_err();
         assert!(served.accepts_login(&secret.current().1).await, "the delayed statement locked the application out");
     }

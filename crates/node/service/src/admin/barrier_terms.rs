@@ -202,7 +202,7 @@ impl TermMaintenance {
             return false;
         };
         match self.step(pipeline, raft_term).await {
-            Ok(goes_on) => goes_on,
+            Ok(has_more_work) => has_more_work,
             Err(why) => {
                 tracing::warn!(why, "barrier key term maintenance failed; will retry");
                 false

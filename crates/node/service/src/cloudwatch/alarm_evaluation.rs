@@ -132,7 +132,7 @@ fn version(all: &Monitoring, home: &Namespace) -> Version {
 
 /// Returns whether an alarm needs evaluating. A manually set state lasts until the next period ends.
 fn is_due(alarm: &Alarm, last: Timestamp, now: Timestamp, have_changed: bool) -> bool {
-    match &alarm.terms.watched {
+    match &alarm.settings.watched {
         Watched::Metric(watch) => {
             // Ignore future timestamps, so that a leader whose clock ran ahead cannot silence the alarm until then.
             let before = [last, alarm.status.updated].into_iter().filter(|at| *at <= now).max().unwrap_or_default();
@@ -193,7 +193,7 @@ fn take_turn(
             return Turn { changes, next: Some(alarm.name.clone()) };
         }
         let steps = Steps::new(ALARM_STEPS);
-        let result = match &alarm.terms.watched {
+        let result = match &alarm.settings.watched {
             Watched::Metric(watch) => evaluate(all, alarm, watch, now, &steps),
             Watched::Rule(_) => graph.evaluate(&alarm.name, &steps),
         };

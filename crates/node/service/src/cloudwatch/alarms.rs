@@ -219,7 +219,7 @@ fn put(request: &ResourceRequest<AlarmSettings>, ctx: &RequestContext<'_>) -> Re
     if let Watched::Rule(rule) = &request.params.watched {
         check_rule(rule, &name, ctx)?;
     }
-    let change = AlarmChange::Put(NewAlarm { terms: request.params.clone(), tags: request.tags.clone() });
+    let change = AlarmChange::Put(NewAlarm { settings: request.params.clone(), tags: request.tags.clone() });
     Ok(edit(ctx, vec![AlarmEdit { name, decided_on: known.map_or(0, |known| known.changed_at), change }]))
 }
 
@@ -268,7 +268,7 @@ fn authorized_alarms<'v>(
 
 fn enable(request: &Named, ctx: &RequestContext<'_>, action: Action, is_on: bool) -> Result<Option<Command>, ApiError> {
     let changed =
-        authorized_alarms(request, ctx, action)?.into_iter().filter(|alarm| alarm.terms.actions_enabled != is_on);
+        authorized_alarms(request, ctx, action)?.into_iter().filter(|alarm| alarm.settings.actions_enabled != is_on);
     Ok(edit(ctx, changed.map(|alarm| alarm.edit(AlarmChange::EnableActions(is_on))).collect()))
 }
 

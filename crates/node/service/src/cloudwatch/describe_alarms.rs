@@ -110,7 +110,7 @@ impl AlarmsQuery {
     fn selects(&self, alarm: &Alarm, rules: &RuleCache, steps: &Steps) -> Result<bool, OverBudget> {
         steps.take(ALARM_STEPS);
         let has_action = |start: &String| {
-            STATES.iter().flat_map(|(_, state)| alarm.terms.actions(*state)).any(|action| action.starts_with(start))
+            STATES.iter().flat_map(|(_, state)| alarm.settings.actions(*state)).any(|action| action.starts_with(start))
         };
         let is_selected = alarm.name.starts_with(&self.prefix)
             && (self.names.is_empty() || self.names.iter().any(|name| **name == *alarm.name))
@@ -128,11 +128,11 @@ impl AlarmsQuery {
 
 /// Returns the size of an alarm's variable-length fields, excluding its actions.
 fn alarm_bytes(alarm: &Alarm) -> usize {
-    let watched = match &alarm.terms.watched {
+    let watched = match &alarm.settings.watched {
         Watched::Metric(watch) => metric_bytes(&watch.metric),
         Watched::Rule(rule) => rule.len(),
     };
-    let optional = [&alarm.terms.description, &alarm.status.reason_data].into_iter().flatten();
+    let optional = [&alarm.settings.description, &alarm.status.reason_data].into_iter().flatten();
     watched + alarm.name.len() + alarm.status.reason.len() + optional.map(|text| text.len()).sum::<usize>()
 }
 
@@ -192,7 +192,7 @@ fn metric_query(input: DescribeAlarmsForMetricInput, _: &Namespace) -> Result<Me
 impl Read for DescribeAlarmsForMetric {
     async fn act(query: Authorized<'_, MetricQuery>, ctx: &RequestContext<'_>) -> Result<AlarmsOfMetric, ApiError> {
         let is_wanted = |alarm: &Alarm| {
-            let Watched::Metric(watch) = &alarm.terms.watched else { return false };
+            let Watched::Metric(watch) = &alarm.settings.watched else { return false };
             ctx.work.steps.take(ALARM_STEPS + metric_bytes(&watch.metric) as u64);
             watch.metric.clone().sorted() == query.metric
                 && query.statistic.is_none_or(|statistic| Statistic::parse(&watch.statistic) == Some(statistic))
@@ -303,7 +303,7 @@ struct MetricAlarmFields<'a>(&'a MetricWatch);
 impl Output for AlarmOutput {
     fn members(&self, to: &mut dyn Writer) {
         CommonAlarmFields(&self.0).members(to);
-        match &self.0.terms.watched {
+        match &self.0.settings.watched {
             Watched::Metric(watch) => MetricAlarmFields(watch).members(to),
             Watched::Rule(rule) => to.member("AlarmRule", rule.to_value()),
         }
@@ -323,12 +323,12 @@ responses! {
     CommonAlarmFields<'_>: |alarm| {
         "AlarmName": alarm.0.name,
         "AlarmArn": alarm.0.arn(),
-        "AlarmDescription": alarm.0.terms.description,
+        "AlarmDescription": alarm.0.settings.description,
         "AlarmConfigurationUpdatedTimestamp": alarm.0.configured,
-        "ActionsEnabled": alarm.0.terms.actions_enabled,
-        "OKActions": alarm.0.terms.ok_actions,
-        "AlarmActions": alarm.0.terms.alarm_actions,
-        "InsufficientDataActions": alarm.0.terms.insufficient_data_actions,
+        "ActionsEnabled": alarm.0.settings.actions_enabled,
+        "OKActions": alarm.0.settings.ok_actions,
+        "AlarmActions": alarm.0.settings.alarm_actions,
+        "InsufficientDataActions": alarm.0.settings.insufficient_data_actions,
         "StateValue": alarm.0.status.value.name(),
         "StateReason": alarm.0.status.reason,
         "StateReasonData": alarm.0.status.reason_data,

@@ -36,15 +36,15 @@ changes! {
     /// Creates or replaces a metric filter. It applies only to subsequent records.
     PutMetricFilter(PutMetricFilterInput => ResourceRequest<(Arc<str>, FilterSettings)>) -> () = new_filter, change = |request, ctx| {
         request.subject.check_log_group_exists()?;
-        let (name, terms) = request.params.clone();
-        Ok(Some(Command::PutMetricFilter(state::PutMetricFilter { home: ctx.namespace.clone(), name, terms: Some(terms) })))
+        let (name, settings) = request.params.clone();
+        Ok(Some(Command::PutMetricFilter(state::PutMetricFilter { home: ctx.namespace.clone(), name, settings: Some(settings) })))
     };
     /// Deletes a metric filter but keeps its data points.
     DeleteMetricFilter(DeleteMetricFilterInput => ResourceRequest<Arc<str>>) -> () = named_filter, change = |request, ctx| {
         request.subject.check_log_group_exists()?;
         let (home, name) = (ctx.namespace.clone(), request.params.clone());
         match ctx.state().monitoring().filter(&home, &name) {
-            Some(_) => Ok(Some(Command::PutMetricFilter(state::PutMetricFilter { home, name, terms: None }))),
+            Some(_) => Ok(Some(Command::PutMetricFilter(state::PutMetricFilter { home, name, settings: None }))),
             None => Err(ApiError::new(ErrorCode::ResourceNotFound, "The specified metric filter does not exist.")),
         }
     };
@@ -137,7 +137,7 @@ impl Read for DescribeMetricFilters {
         let query = &request.params;
         let is = |wanted: &Option<String>, text: &str| wanted.as_ref().is_none_or(|wanted| wanted == text);
         let is_wanted = |filter: &&Arc<MetricFilter>| {
-            let metric = &filter.terms.metric;
+            let metric = &filter.settings.metric;
             filter.name.starts_with(&query.prefix)
                 && is(&query.namespace, &metric.namespace)
                 && is(&query.metric_name, &metric.name)
@@ -206,8 +206,8 @@ responses! {
     }
     Listed: |filter| {
         "filterName": filter.0.name,
-        "filterPattern": filter.0.terms.pattern,
-        "metricTransformations": vec![Transformation(&filter.0.terms)],
+        "filterPattern": filter.0.settings.pattern,
+        "metricTransformations": vec![Transformation(&filter.0.settings)],
         "creationTime": filter.0.created.as_millis(),
         "logGroupName": LOG_GROUP,
     }

@@ -142,7 +142,7 @@ impl Receivers {
             Endpoint::Email(to) => {
                 let mailer = self.mailer.as_ref().filter(|mailer| mailer.allows(&to));
                 let mailer = mailer.ok_or_else(|| Failure::transient(ADDRESS_NOT_ALLOWED))?;
-                Ok(Outgoing::Mail(Box::new(mailer.compose(to, &topic.terms.display_name, notice)?)))
+                Ok(Outgoing::Mail(Box::new(mailer.compose(to, &topic.settings.display_name, notice)?)))
             }
         }
     }

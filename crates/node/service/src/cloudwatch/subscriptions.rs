@@ -149,7 +149,7 @@ impl<const IS_ALLOWED: bool> Write for Subscribe<IS_ALLOWED> {
         if ctx.state().level() < new.level() {
             return Err(invalid(NOT_FINAL));
         }
-        let all = &topic.terms.subscriptions;
+        let all = &topic.settings.subscriptions;
         match all.iter().find(|known| known.endpoint == new.endpoint) {
             Some(known)
                 if request.has_attributes && *known != (Subscription { id: known.id.clone(), ..new.clone() }) =>
@@ -176,7 +176,7 @@ pub(super) fn arn_of(topic: &Topic, subscription: &Subscription) -> String {
 }
 
 fn with_subscriptions(topic: &Topic, change: impl FnOnce(&mut Vec<Subscription>)) -> Command {
-    let mut settings = topic.terms.clone();
+    let mut settings = topic.settings.clone();
     change(&mut settings.subscriptions);
     Command::PutTopic(topic.with(Some(settings)))
 }
@@ -286,7 +286,7 @@ fn listing(input: ListSubscriptionsInput, _: &Namespace) -> Result<Listing, ApiE
 impl Read for ListSubscriptions {
     async fn act(request: Authorized<'_, Listing>, ctx: &RequestContext<'_>) -> Result<Subscriptions, ApiError> {
         let topics = ctx.state().monitoring().topics_from(&ctx.namespace, &request.0);
-        let topics = topics.filter(|topic| !topic.terms.subscriptions.is_empty());
+        let topics = topics.filter(|topic| !topic.settings.subscriptions.is_empty());
         let (topics, next_token) =
             page(topics, PAGE / limits::SUBSCRIPTIONS_PER_TOPIC, |topic| validate::token(&topic.name));
         Ok(Subscriptions { listed: topics.into_iter().flat_map(listed).collect(), next_token })
@@ -303,7 +303,7 @@ impl Read for ListSubscriptionsByTopic {
 }
 
 fn listed(topic: &Arc<Topic>) -> impl Iterator<Item = Listed> {
-    topic.terms.subscriptions.iter().map(|subscription| Listed(topic.clone(), subscription.clone()))
+    topic.settings.subscriptions.iter().map(|subscription| Listed(topic.clone(), subscription.clone()))
 }
 
 pub(crate) struct Subscribed(String);

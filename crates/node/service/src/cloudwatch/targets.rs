@@ -101,7 +101,7 @@ impl Subject {
     pub(super) fn tags<'v>(&self, ctx: &'v RequestContext<'_>) -> Option<&'v [Tag]> {
         match self.kind {
             Kind::Alarm => self.find_alarm(ctx).map(|alarm| alarm.tags.as_slice()),
-            Kind::Topic => self.find_topic(ctx).map(|topic| topic.terms.tags.as_slice()),
+            Kind::Topic => self.find_topic(ctx).map(|topic| topic.settings.tags.as_slice()),
             Kind::LogGroup => None,
         }
     }

@@ -65,7 +65,7 @@ fn rejected(cause: &str) -> ApiError {
 
 /// Returns the value of the attribute `Policy`.
 pub(super) fn policy_text(topic: &Topic, ctx: &RequestContext<'_>) -> String {
-    match &topic.terms.policy {
+    match &topic.settings.policy {
         Some(document) => ctx.state().render_policy(topic.home.account, document).to_string(),
         None => default_policy(&topic.arn(), topic.home.account).to_string(),
     }

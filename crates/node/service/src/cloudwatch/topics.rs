@@ -41,8 +41,8 @@ changes! {
     /// Changes the display name or the policy of a topic.
     SetTopicAttributes(SetTopicAttributesInput => ResourceRequest<Settings>) -> () = new_attribute, change = |request, ctx| {
         let topic = request.subject.existing_topic(ctx)?;
-        let settings = changed_settings(request, &topic.terms, ctx)?;
-        Ok((settings != topic.terms).then(|| Command::PutTopic(topic.with(Some(settings)))))
+        let settings = changed_settings(request, &topic.settings, ctx)?;
+        Ok((settings != topic.settings).then(|| Command::PutTopic(topic.with(Some(settings)))))
     };
 }
 
@@ -160,16 +160,16 @@ impl Write for CreateTopic {
         may_tag(ctx, Action::TagTopic, &request.tags, &**request)?;
         let Some(known) = request.subject.find_topic(ctx) else {
             let tagged = TopicSettings { tags: request.tags.clone(), ..TopicSettings::default() };
-            let terms = Some(changed_settings(request, &tagged, ctx)?);
+            let settings = Some(changed_settings(request, &tagged, ctx)?);
             let (home, name) = (ctx.namespace.clone(), request.subject.name.clone());
-            return Ok(Plan::Propose(Command::PutTopic(PutTopic { home, name, decided_on: 0, terms })));
+            return Ok(Plan::Propose(Command::PutTopic(PutTopic { home, name, decided_on: 0, settings })));
         };
-        if changed_settings(request, &known.terms, ctx)? != known.terms {
+        if changed_settings(request, &known.settings, ctx)? != known.settings {
             return Err(invalid(
                 "Invalid parameter: Attributes Reason: Topic already exists with different attributes",
             ));
         }
-        if !request.tags.iter().all(|tag| known.terms.tags.contains(tag)) {
+        if !request.tags.iter().all(|tag| known.settings.tags.contains(tag)) {
             return Err(invalid("Invalid parameter: Tags Reason: Topic already exists with different tags"));
         }
         Ok(Plan::Respond(NamedTopic(known.arn())))
@@ -197,10 +197,10 @@ impl Read for GetTopicAttributes {
         Ok(Attributes::of([
             ("TopicArn", topic.arn()),
             ("Owner", topic.home.account.to_string()),
-            (DISPLAY_NAME, topic.terms.display_name.to_string()),
+            (DISPLAY_NAME, topic.settings.display_name.to_string()),
             (POLICY, policy_text(topic, ctx)),
             ("TracingConfig", "PassThrough".to_owned()),
-            ("SubscriptionsConfirmed", topic.terms.subscriptions.len().to_string()),
+            ("SubscriptionsConfirmed", topic.settings.subscriptions.len().to_string()),
             ("SubscriptionsPending", "0".to_owned()),
             ("SubscriptionsDeleted", "0".to_owned()),
         ]))

@@ -106,7 +106,7 @@ mod tests {
     fn sign_raw(body: &str) -> Option<String> {
         let home =
             Namespace { account: AccountId::from_number(2).unwrap(), region: Region::parse("us-east-1").unwrap() };
-        let topic = Topic { uid: 1, home, name: "own".into(), terms: TopicSettings::default(), changed_at: 1 };
+        let topic = Topic { uid: 1, home, name: "own".into(), settings: TopicSettings::default(), changed_at: 1 };
         Signer::new(b"key").sign_body(&topic, body, true)
     }
 

@@ -67,7 +67,7 @@ fn object<'v>(params: &'v ExplainedResource, ctx: &'v RequestContext<'_>) -> Obj
         ExplainedResource::Key(target) => Object::Key(KeyObject::of(target, ctx)),
         ExplainedResource::Arn(arn) => {
             let topic = state.monitoring().topic_by_arn(&ctx.namespace, arn);
-            if let Some(topic) = topic.filter(|topic| topic.terms.policy.is_some()) {
+            if let Some(topic) = topic.filter(|topic| topic.settings.policy.is_some()) {
                 return Object::Topic { arn, topic };
             }
             let id = state.id_of_arn(arn);

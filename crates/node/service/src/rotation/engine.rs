@@ -67,7 +67,7 @@ struct Leadership {
     term: u64,
     since: Instant,
     seen: Rotations,
-    is_first_look: bool,
+    is_first_scan: bool,
     planner: Planner,
     pace: StartRateLimiter,
     /// Delay until the next check, unless a run finishes first.
@@ -81,7 +81,7 @@ struct Leadership {
 
 struct Running {
     /// The rotation in progress, once it has started.
-    what: Option<(VersionId, RotationTask)>,
+    job: Option<(VersionId, RotationTask)>,
     handle: AbortHandle,
 }
 
@@ -91,7 +91,7 @@ impl Leadership {
             term,
             since: Instant::now(),
             seen: Rotations::default(),
-            is_first_look: true,
+            is_first_scan: true,
             planner: Planner::default(),
             pace: StartRateLimiter::new(settings.per_second),
             pause: ROTATION_POLL_INTERVAL,
@@ -129,7 +129,7 @@ impl Leadership {
                 .map_or(1, |found| found.at_once)
         };
         self.pace.set_rate(settings.per_second);
-        let bounds = ConcurrencyLimits { at_once: settings.at_once, taken_up: self.pace.available_starts() };
+        let bounds = ConcurrencyLimits { at_once: settings.at_once, starts: self.pace.available_starts() };
         let is_held = !state.allows(Effect::Rotation);
         let tasks = if is_held { Vec::new() } else { self.planner.plan(now, bounds, at_once) };
         let is_behind = !is_held && self.planner.has_more(now, bounds, at_once);
@@ -149,7 +149,7 @@ impl Leadership {
             let handle = self.runs.spawn(run);
             self.secrets.insert(handle.id(), secret);
             let in_flight = self.seen.job(secret).filter(|job| job.is_in_progress());
-            self.running.insert(secret, Running { what: in_flight.map(|job| (job.token.clone(), job.task)), handle });
+            self.running.insert(secret, Running { job: in_flight.map(|job| (job.token.clone(), job.task)), handle });
         }
         pipeline.extension::<RotationState>().counters.set_in_flight(self.running.len());
     }
@@ -169,13 +169,13 @@ impl Leadership {
             }
             self.planner.set(secret.0, entry(pipeline, state, &rotations, secret, settings, now), now);
             let (before, after) = (self.seen.job(secret), rotations.job(secret));
-            if !self.is_first_look {
+            if !self.is_first_scan {
                 record_events(pipeline, state, before, after);
             }
             self.abort_if_cancelled(secret, after);
         }
         self.seen = rotations;
-        self.is_first_look = false;
+        self.is_first_scan = false;
     }
 
     /// Aborts the run of a rotation that a user or another node has cancelled or superseded.
@@ -183,11 +183,11 @@ impl Leadership {
         use RotationResult::{Cancelled, Superseded};
         let Some(running) = self.running.get_mut(&secret) else { return };
         // A rotation that finished normally was completed by its own run, which exits by itself.
-        let goes_on = job.filter(|job| !matches!(job.ended, Some((_, Cancelled | Superseded))));
-        let goes_on = goes_on.map(|job| (job.token.clone(), job.task));
-        match &running.what {
-            None => running.what = goes_on.filter(|_| job.is_some_and(|job| job.is_in_progress())),
-            Some(_) if running.what != goes_on => running.handle.abort(),
+        let wanted = job.filter(|job| !matches!(job.ended, Some((_, Cancelled | Superseded))));
+        let wanted = wanted.map(|job| (job.token.clone(), job.task));
+        match &running.job {
+            None => running.job = wanted.filter(|_| job.is_some_and(|job| job.is_in_progress())),
+            Some(_) if running.job != wanted => running.handle.abort(),
             Some(_) => {}
         }
     }

@@ -87,7 +87,7 @@ fn make(
     helper: Option<&ChildCommand>,
     callees: Option<&Arc<dyn RotatorEgress>>,
 ) -> Result<Function, rotators::InvalidConfig> {
-    let settings = &registered.terms;
+    let settings = &registered.settings;
     Ok(Function {
         arn: registered.arn().into(),
         rotator: match callees {

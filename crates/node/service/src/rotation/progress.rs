@@ -132,8 +132,8 @@ pub(super) fn resume_command(secret: &Secret, ctx: &RequestContext<'_>) -> Optio
     let job = ctx.state().rotation_job(secret.uid);
     let is_in_progress = job.is_some_and(|job| job.is_in_progress());
     let how = Some(resumption(secret, ctx)).filter(|_| !is_in_progress)?;
-    let goes_on_by_itself = !rotation.enabled && how == RotationChange::Retry;
-    (!goes_on_by_itself).then(|| change(secret, token.clone(), how))
+    let retries_automatically = !rotation.enabled && how == RotationChange::Retry;
+    (!retries_automatically).then(|| change(secret, token.clone(), how))
 }
 
 /// Decides how to resume an unfinished rotation. If resuming would overwrite a newer AWSCURRENT value, the rotation is

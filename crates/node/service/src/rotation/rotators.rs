@@ -127,14 +127,14 @@ impl Write for CreateRotator {
             return Ok(Plan::Propose(Command::UpdateRotator(state::UpdateRotator {
                 namespace,
                 name: request.name.clone(),
-                from: terms(current),
-                to: terms(&request.config),
+                from: settings(current),
+                to: settings(&request.config),
             })));
         }
         Ok(Plan::Propose(Command::CreateRotator(state::CreateRotator {
             namespace,
             name: request.name.clone(),
-            terms: terms(&request.config),
+            settings: settings(&request.config),
         })))
     }
 
@@ -271,7 +271,7 @@ fn may_read_master(arn: &str, ctx: &RequestContext<'_>) -> Result<(), ApiError> 
 }
 
 fn listed(rotator: &RegisteredRotator, secret_count: u64) -> ListedRotator {
-    let settings = &rotator.terms;
+    let settings = &rotator.settings;
     let mut described = RotatorDescription {
         name: rotator.name.clone(),
         built_in: None,
@@ -350,7 +350,7 @@ fn sentence(text: &str) -> String {
     first.into_iter().chain(characters).chain(['.']).collect()
 }
 
-fn terms(config: &Config) -> RotatorSettings {
+fn settings(config: &Config) -> RotatorSettings {
     let texts = |texts: &[String]| texts.iter().map(|text| text.as_str().into()).collect();
     let reach = |reach: &RotatorAllowlist| state::RotatorAllowlist {
         hosts: texts(&reach.hosts),

@@ -128,7 +128,7 @@ use_case! {
 impl Read for ListResourcePolicies {
     async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         let secret = ctx.live_secret(&request.secret)?;
-        if request.goes_on {
+        if request.is_later_page {
             // The result always fits on one page, so no token was ever issued.
             return Err(ApiError::new(ErrorCode::InvalidNextToken, NO_SUCH_PAGE));
         }

@@ -108,7 +108,7 @@ enum Dependent<'a> {
 fn dependents<'a>(secret: &'a Secret, state: &'a State) -> impl Iterator<Item = Dependent<'a>> {
     let replicas = state.materialized_replicas(secret).map(|replica| &replica.arn);
     std::iter::once(&secret.arn).chain(replicas).flat_map(move |arn| {
-        let schedule = state.backup_schedule().filter(|schedule| schedule.terms.credentials.as_ref() == Some(arn));
+        let schedule = state.backup_schedule().filter(|schedule| schedule.settings.credentials.as_ref() == Some(arn));
         let rotators = state.rotators_with_master(arn).map(Dependent::Rotator);
         schedule.map(|_| Dependent::BackupSchedule).into_iter().chain(rotators)
     })

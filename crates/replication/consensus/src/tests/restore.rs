@@ -32,7 +32,7 @@ pub(super) async fn resume(replica: &Replica) {
     replica.propose_as_system(command, LIMIT).await.unwrap().outcome.unwrap();
 }
 
-fn params(at: Timestamp, remains: &PriorMembership) -> RestoreParams {
+fn params(at: Timestamp, prior: &PriorMembership) -> RestoreParams {
     RestoreParams {
         lineage: Lineage([1; 16]),
         at,
@@ -40,14 +40,14 @@ fn params(at: Timestamp, remains: &PriorMembership) -> RestoreParams {
         last_epoch: 0,
         last_index: 0,
         level: Level::FIRST,
-        former: remains.former(),
+        former: prior.former(),
         keyring: None,
     }
 }
 
-fn restore_first_node(cluster: &Cluster, state: State, remains: &PriorMembership, dir: &Path) {
-    let state = state.start_epoch(params(now(), remains)).unwrap();
-    let node = create_first_node(dir, &cluster.barrier, &state, member(FIRST), remains).unwrap();
+fn restore_first_node(cluster: &Cluster, state: State, prior: &PriorMembership, dir: &Path) {
+    let state = state.start_epoch(params(now(), prior)).unwrap();
+    let node = create_first_node(dir, &cluster.barrier, &state, member(FIRST), prior).unwrap();
     assert_eq!(node, NodeId(FIRST));
 }
 
@@ -55,10 +55,10 @@ fn restore_first_node(cluster: &Cluster, state: State, remains: &PriorMembership
 async fn restored_cluster_fences_previous_epoch() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     cluster.write(1, "kept").await;
-    let (state, remains) =
+    let (state, prior) =
         (cluster.node(1).read_barrier(soon()).await.unwrap().state.clone(), prior_membership(&cluster.node(1)));
     let dir = scratch::directory();
-    restore_first_node(&cluster, state, &remains, dir.path());
+    restore_first_node(&cluster, state, &prior, dir.path());
 
     let dial = (1..=3).map(|id| (NodeId(id), cluster.address_of(id))).collect();
     let own = config(FIRST, dir.path().to_owned(), cluster.barrier.clone(), &cluster.authority);
@@ -111,10 +111,10 @@ async fn restored_cluster_fences_previous_epoch() {
 async fn live_cluster_survives_restored_copy_and_restarts() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     cluster.write(1, "kept").await;
-    let (state, remains) =
+    let (state, prior) =
         (cluster.node(1).read_barrier(soon()).await.unwrap().state.clone(), prior_membership(&cluster.node(1)));
     let dir = scratch::directory();
-    restore_first_node(&cluster, state, &remains, dir.path());
+    restore_first_node(&cluster, state, &prior, dir.path());
     // The write must be dated after the restore.
     tokio::time::advance(FAST.heartbeat).await;
     cluster.write(1, "goes-on").await;
@@ -215,12 +215,12 @@ async fn meet(later: Later, original: Original) -> Verdict {
     let (clock, dir) = (Arc::new(TestClock::default()), scratch::directory());
     clock.set_ahead_ms(if original == Original::Woke { HOUR_MS } else { 0 });
     let state = cluster.node(1).read_barrier(soon()).await.unwrap().state.clone();
-    let remains = prior_membership(&cluster.node(1));
+    let prior = prior_membership(&cluster.node(1));
     let state = match later {
-        Later::Recovery | Later::ResumedRecovery => state.start_recovered_epoch(params(clock.now(), &remains)),
-        _ => state.start_epoch(params(clock.now(), &remains)),
+        Later::Recovery | Later::ResumedRecovery => state.start_recovered_epoch(params(clock.now(), &prior)),
+        _ => state.start_epoch(params(clock.now(), &prior)),
     };
-    create_first_node(dir.path(), &cluster.barrier, &state.unwrap(), member(FIRST), &remains).unwrap();
+    create_first_node(dir.path(), &cluster.barrier, &state.unwrap(), member(FIRST), &prior).unwrap();
     // The new node uses the links of node 4.
     cluster.isolate(4, true);
     let dial = (1..=3).map(|id| (NodeId(id), cluster.address_of(id))).collect();

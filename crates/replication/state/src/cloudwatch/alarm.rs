@@ -22,7 +22,7 @@ pub struct Alarm {
     pub home: Namespace,
     /// Unique within the account and region.
     pub name: Arc<str>,
-    pub terms: AlarmSettings,
+    pub settings: AlarmSettings,
     pub tags: Vec<Tag>,
     /// When the configuration was last set.
     pub configured: Timestamp,
@@ -193,7 +193,7 @@ pub enum AlarmChange {
 /// The parameters for creating or updating an alarm.
 #[derive(Clone, PartialEq, Eq)]
 pub struct NewAlarm {
-    pub terms: AlarmSettings,
+    pub settings: AlarmSettings,
     /// Ignored if the alarm already exists.
     pub tags: Vec<Tag>,
 }
@@ -225,7 +225,7 @@ impl Alarm {
     }
 
     pub const fn is_composite(&self) -> bool {
-        matches!(self.terms.watched, Watched::Rule(_))
+        matches!(self.settings.watched, Watched::Rule(_))
     }
 
     /// Returns an edit that applies `change` only if this alarm has not changed in the meantime.
@@ -297,7 +297,7 @@ impl State {
         Ok(Applied::Noted)
     }
 
-    fn new_alarm(&mut self, home: &Namespace, name: Arc<str>, NewAlarm { terms, tags }: NewAlarm) -> Alarm {
+    fn new_alarm(&mut self, home: &Namespace, name: Arc<str>, NewAlarm { settings, tags }: NewAlarm) -> Alarm {
         let status = AlarmStatus {
             value: AlarmState::InsufficientData,
             reason: UNCHECKED.into(),
@@ -306,7 +306,8 @@ impl State {
             transitioned: self.time,
         };
         let uid = self.allocate_uid();
-        let alarm = Alarm { uid, home: home.clone(), name, terms, tags, configured: self.time, status, changed_at: 0 };
+        let alarm =
+            Alarm { uid, home: home.clone(), name, settings, tags, configured: self.time, status, changed_at: 0 };
         self.record_configuration_event(&alarm, "created", "Create");
         alarm
     }
@@ -314,10 +315,10 @@ impl State {
     /// Applies `change` and returns the updated alarm, or `None` if it was deleted.
     fn apply_alarm_change(&mut self, mut alarm: Alarm, change: AlarmChange) -> Option<Alarm> {
         match change {
-            AlarmChange::Put(NewAlarm { terms, .. }) => self.configure(&mut alarm, terms),
+            AlarmChange::Put(NewAlarm { settings, .. }) => self.configure(&mut alarm, settings),
             AlarmChange::EnableActions(actions_enabled) => {
-                let terms = AlarmSettings { actions_enabled, ..alarm.terms.clone() };
-                self.configure(&mut alarm, terms);
+                let settings = AlarmSettings { actions_enabled, ..alarm.settings.clone() };
+                self.configure(&mut alarm, settings);
             }
             AlarmChange::Retag { tags } => alarm.tags = tags,
             AlarmChange::SetState(new) => self.set_alarm_state(&mut alarm, new),
@@ -330,7 +331,7 @@ impl State {
     }
 
     fn configure(&mut self, alarm: &mut Alarm, settings: AlarmSettings) {
-        (alarm.terms, alarm.configured) = (settings, self.time);
+        (alarm.settings, alarm.configured) = (settings, self.time);
         self.record_configuration_event(alarm, "updated", "Update");
     }
 
@@ -346,7 +347,7 @@ impl State {
         }
         let summary = format!("Alarm updated from {} to {}", before.name(), value.name());
         self.record_alarm_event(alarm, AlarmEventKind::StateUpdate, summary, history_data);
-        for action in alarm.terms.actions(value).iter().filter(|_| alarm.terms.actions_enabled) {
+        for action in alarm.settings.actions(value).iter().filter(|_| alarm.settings.actions_enabled) {
             if decisions.iter().any(|decision| decision.topic_arn == *action && !decision.is_allowed) {
                 self.note_denied_action(alarm, action);
                 continue;

@@ -59,7 +59,7 @@ impl State {
         let is_tracked = self.level() >= OUTCOMES_SINCE;
         let outcome = match &topic {
             None => ActionOutcome::Failed(NO_TOPIC),
-            Some(topic) if is_tracked && topic.terms.subscriptions.is_empty() => {
+            Some(topic) if is_tracked && topic.settings.subscriptions.is_empty() => {
                 ActionOutcome::Failed(NO_SUBSCRIPTIONS)
             }
             Some(_) if self.is_drill() => ActionOutcome::Failed(DRILL),

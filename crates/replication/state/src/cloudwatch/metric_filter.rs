@@ -17,7 +17,7 @@ pub struct MetricFilter {
     pub home: Namespace,
     /// Unique within the account and region.
     pub name: Arc<str>,
-    pub terms: FilterSettings,
+    pub settings: FilterSettings,
     /// When the configuration was last set. Older audit records are not counted.
     pub created: Timestamp,
 }
@@ -41,7 +41,7 @@ pub struct PutMetricFilter {
     pub home: Namespace,
     pub name: Arc<str>,
     /// `None` deletes the filter.
-    pub terms: Option<FilterSettings>,
+    pub settings: Option<FilterSettings>,
 }
 
 impl Monitoring {
@@ -60,11 +60,11 @@ impl Monitoring {
 }
 
 impl State {
-    pub(crate) fn put_metric_filter(&mut self, PutMetricFilter { home, name, terms }: PutMetricFilter) -> Outcome {
+    pub(crate) fn put_metric_filter(&mut self, PutMetricFilter { home, name, settings }: PutMetricFilter) -> Outcome {
         if !self.is_open(home.account) {
             return Err(Refusal::Conflict);
         }
-        let Some(terms) = terms else {
+        let Some(settings) = settings else {
             self.monitoring.filters.remove(&(home, name));
             return Ok(Applied::Noted);
         };
@@ -73,7 +73,7 @@ impl State {
             return Err(self.errors().regional_limit("metric filters", limits::METRIC_FILTERS_PER_REGION).into());
         }
         let uid = known.unwrap_or_else(|| self.allocate_uid());
-        self.monitoring.filters.put(MetricFilter { uid, home, name, terms, created: self.time });
+        self.monitoring.filters.put(MetricFilter { uid, home, name, settings, created: self.time });
         Ok(Applied::Noted)
     }
 }

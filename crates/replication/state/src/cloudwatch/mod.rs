@@ -37,7 +37,7 @@ pub use self::retention::TidyMonitoring;
 pub use self::series::{Datum, Dimension, Metric, Points, PutPoints, Series, SeriesKind};
 pub use self::topic::{PutTopic, Subscription, Topic, TopicSettings};
 pub use self::topic_policy::PublishDecision;
-pub use self::usage::{Stretch, Trial, Usage, UsageAmounts, UsageGroup, UsageRow};
+pub use self::usage::{BillingInterval, Trial, Usage, UsageAmounts, UsageGroup, UsageRow};
 use crate::cluster::level::Level;
 use crate::state::State;
 use crate::store::table::{Stored, Table};
@@ -57,7 +57,7 @@ pub struct Monitoring {
     pub(crate) points: Table<Points>,
     pub(crate) meters: Table<Meter>,
     pub(crate) usage: Table<Usage>,
-    pub(crate) stretches: Table<Stretch>,
+    pub(crate) billing_intervals: Table<BillingInterval>,
     pub(crate) trials: Table<Trial>,
 }
 
@@ -80,7 +80,7 @@ impl State {
     /// original.
     pub(crate) fn clear_notifications(&mut self) {
         for mut topic in self.monitoring.topics.values().map(|topic| topic.as_ref().clone()).collect::<Vec<_>>() {
-            topic.terms.subscriptions.clear();
+            topic.settings.subscriptions.clear();
             self.monitoring.topics.put(topic);
         }
         (self.monitoring.notices, self.monitoring.meters) = (Table::default(), Table::default());

@@ -137,7 +137,7 @@ impl State {
     }
 
     pub(super) fn add_notice(&mut self, topic: &Topic, text: NoticeText) {
-        let waiting: Vec<_> = topic.terms.subscriptions.iter().map(|subscription| subscription.id.clone()).collect();
+        let waiting: Vec<_> = topic.settings.subscriptions.iter().map(|subscription| subscription.id.clone()).collect();
         // A drill would never empty its queue.
         if !waiting.is_empty() && !self.is_drill() {
             let (uid, home, topic) = (self.allocate_uid(), topic.home.clone(), topic.name.clone());

@@ -17,7 +17,7 @@ pub struct Topic {
     pub home: Namespace,
     /// Unique within the account and region.
     pub name: Arc<str>,
-    pub terms: TopicSettings,
+    pub settings: TopicSettings,
     /// The log index of the last change.
     pub changed_at: u64,
 }
@@ -58,7 +58,7 @@ pub struct PutTopic {
     /// The [`Topic::changed_at`] that the proposer saw, or 0 if the topic did not exist.
     pub decided_on: u64,
     /// `None` deletes the topic.
-    pub terms: Option<TopicSettings>,
+    pub settings: Option<TopicSettings>,
 }
 
 impl Topic {
@@ -72,12 +72,12 @@ impl Topic {
     }
 
     pub fn subscription(&self, id: &str) -> Option<&Subscription> {
-        self.terms.subscriptions.iter().find(|subscription| *subscription.id == *id)
+        self.settings.subscriptions.iter().find(|subscription| *subscription.id == *id)
     }
 
     /// Returns a command that updates or deletes this topic only if it has not changed in the meantime.
-    pub fn with(&self, terms: Option<TopicSettings>) -> PutTopic {
-        PutTopic { home: self.home.clone(), name: self.name.clone(), decided_on: self.changed_at, terms }
+    pub fn with(&self, settings: Option<TopicSettings>) -> PutTopic {
+        PutTopic { home: self.home.clone(), name: self.name.clone(), decided_on: self.changed_at, settings }
     }
 }
 
@@ -103,12 +103,12 @@ impl Monitoring {
 
 impl State {
     pub(crate) fn put_topic(&mut self, index: u64, command: PutTopic) -> Outcome {
-        let PutTopic { home, name, decided_on, terms } = command;
+        let PutTopic { home, name, decided_on, settings } = command;
         let known = self.monitoring.topic(&home, &name).map(|topic| (topic.uid, topic.changed_at));
         if !self.is_open(home.account) || known.map_or(0, |(_, changed_at)| changed_at) != decided_on {
             return Err(Refusal::Conflict);
         }
-        let Some(terms) = terms else {
+        let Some(settings) = settings else {
             self.monitoring.topics.remove(&(home, name));
             return Ok(Applied::Noted);
         };
@@ -116,7 +116,7 @@ impl State {
             return Err(self.errors().regional_limit("topics", limits::TOPICS_PER_REGION).into());
         }
         let uid = known.map_or_else(|| self.allocate_uid(), |(uid, _)| uid);
-        self.monitoring.topics.put(Topic { uid, home, name, terms, changed_at: index });
+        self.monitoring.topics.put(Topic { uid, home, name, settings, changed_at: index });
         Ok(Applied::Noted)
     }
 }
@@ -133,7 +133,7 @@ impl Stored for Topic {
     }
 
     fn level(&self) -> Level {
-        self.terms.level()
+        self.settings.level()
     }
 }
 

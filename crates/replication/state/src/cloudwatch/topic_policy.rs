@@ -44,10 +44,10 @@ impl Monitoring {
 
     /// Returns the topics that an alarm notifies on entering the state `next`, excluding those without a policy.
     pub fn topics_to_authorize(&self, alarm: &Alarm, next: AlarmState) -> Vec<&Arc<Topic>> {
-        let publishes = alarm.terms.actions_enabled && alarm.status.value != next;
-        let actions = alarm.terms.actions(next).iter().filter(|_| publishes);
+        let publishes = alarm.settings.actions_enabled && alarm.status.value != next;
+        let actions = alarm.settings.actions(next).iter().filter(|_| publishes);
         let topics = actions.filter_map(|arn| self.topic_by_arn(&alarm.home, arn));
-        topics.filter(|topic| topic.terms.policy.is_some()).collect()
+        topics.filter(|topic| topic.settings.policy.is_some()).collect()
     }
 
     /// Returns `true` if `edit` carries a decision for the current version of every topic policy that applies to it.
@@ -69,7 +69,7 @@ impl TopicSettings {
 
 impl PutTopic {
     pub(crate) fn level(&self) -> Level {
-        self.terms.as_ref().map_or(SINCE, TopicSettings::level)
+        self.settings.as_ref().map_or(SINCE, TopicSettings::level)
     }
 }
 

@@ -61,7 +61,7 @@ pub struct UsageAmounts {
 
 /// The start of a secret's open billing interval. Stored only if it differs from the secret's creation time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Stretch {
+pub struct BillingInterval {
     /// The secret or replica.
     pub secret: SecretUid,
     pub since: Timestamp,
@@ -141,7 +141,8 @@ impl State {
         if secret.is_scheduled_for_deletion() {
             return UsageAmounts::default();
         }
-        let since = self.monitoring.stretches.get(&secret.uid).map_or(secret.created, |stretch| stretch.since);
+        let since =
+            self.monitoring.billing_intervals.get(&secret.uid).map_or(secret.created, |interval| interval.since);
         let after_trial = |began: Timestamp| month.overlap_ms(since.max(began.plus_days(limits::TRIAL_DAYS)), until);
         UsageAmounts {
             stored_millis: month.overlap_ms(since, until),
@@ -169,7 +170,7 @@ impl State {
     /// Opens a billing interval for the secret at the current log time.
     pub(crate) fn begin_stretch(&mut self, secret: SecretUid) {
         if self.is_monitored() {
-            self.monitoring.stretches.put(Stretch { secret, since: self.time });
+            self.monitoring.billing_intervals.put(BillingInterval { secret, since: self.time });
         }
     }
 
@@ -194,7 +195,7 @@ impl State {
                 self.add_usage(home, month, UsageGroup::Tag(tag.key.clone()), tag.value.clone(), amounts);
             }
         }
-        self.monitoring.stretches.remove(&secret.uid);
+        self.monitoring.billing_intervals.remove(&secret.uid);
     }
 
     pub(super) fn add_usage(
@@ -237,7 +238,7 @@ impl Stored for Usage {
     }
 }
 
-impl Stored for Stretch {
+impl Stored for BillingInterval {
     type Key = SecretUid;
     const IN_ORDER: bool = true;
 

@@ -20,7 +20,7 @@ const EXTENDED_SETTINGS_SINCE: Level = Level(3);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BackupSchedule {
-    pub terms: BackupSettings,
+    pub settings: BackupSettings,
     /// The log index at which the schedule was set.
     pub since: u64,
     /// The log time at which the schedule was set.
@@ -109,12 +109,12 @@ pub struct RetainedBackups {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SetBackupSchedule {
     /// `None` removes the schedule.
-    pub terms: Option<BackupSettings>,
+    pub settings: Option<BackupSettings>,
 }
 
 impl SetBackupSchedule {
     pub(crate) fn level(&self) -> Level {
-        self.terms.as_ref().map_or(SINCE, BackupSettings::level)
+        self.settings.as_ref().map_or(SINCE, BackupSettings::level)
     }
 }
 
@@ -138,16 +138,16 @@ impl State {
     }
 
     pub(crate) fn set_backup_schedule(&mut self, index: u64, command: SetBackupSchedule) -> Outcome {
-        let before = self.backup_schedule.as_ref().map(|schedule| &schedule.terms.to);
-        if before != command.terms.as_ref().map(|terms| &terms.to) {
+        let before = self.backup_schedule.as_ref().map(|schedule| &schedule.settings.to);
+        if before != command.settings.as_ref().map(|settings| &settings.to) {
             // The stored progress describes the old destination.
             self.backup_progress = None;
         } else if let Some(progress) = &mut self.backup_progress {
             // Clear the failure to retry immediately: the new settings may have fixed it.
             Arc::make_mut(progress).failure = None;
         }
-        let schedule = |terms| Arc::new(BackupSchedule { terms, since: index, at: self.time });
-        self.backup_schedule = command.terms.map(schedule);
+        let schedule = |settings| Arc::new(BackupSchedule { settings, since: index, at: self.time });
+        self.backup_schedule = command.settings.map(schedule);
         Ok(Applied::BootNoted)
     }
 
@@ -166,7 +166,7 @@ impl Stored for BackupSchedule {
     fn key(&self) {}
 
     fn level(&self) -> Level {
-        self.terms.level()
+        self.settings.level()
     }
 }
 

@@ -240,7 +240,7 @@ impl State {
             RecordKind::Alarm => find(&monitoring.alarms, key.id).map(|it| named("alarm", &it.name, &it.home)),
             RecordKind::Topic => find(&monitoring.topics, key.id).map(|it| {
                 let topic = named("topic", &it.name, &it.home);
-                if blocks(it.terms.policy.as_ref()) { format!("{topic} ({SID_REMEDY})") } else { topic }
+                if blocks(it.settings.policy.as_ref()) { format!("{topic} ({SID_REMEDY})") } else { topic }
             }),
             RecordKind::ResourcePolicy => {
                 let secret = self.secrets.get(&find(&self.policies, key.id)?.secret)?;
@@ -309,10 +309,10 @@ impl State {
             }
             RecordKind::Settings => Some("the cluster settings (see `conclave cluster config unset`)".to_owned()),
             RecordKind::BackupProgress => Some("the status of scheduled backups".to_owned()),
-            RecordKind::Founding if self.is_drill() => {
+            RecordKind::LastRestore if self.is_drill() => {
                 Some("the restore drill (a drill cannot be downgraded)".to_owned())
             }
-            RecordKind::Founding => Some("the record of the last restore".to_owned()),
+            RecordKind::LastRestore => Some("the record of the last restore".to_owned()),
             _ => None,
         }
     }
@@ -385,8 +385,14 @@ fn downgrade_blocked(level: Level, records: &[RecordKey], name: impl Fn(&RecordK
 
 /// Returns a readable name for a record: its kind in lower case, followed by its UID unless it is a singleton.
 fn record_name(key: &RecordKey) -> String {
+    // The name is part of a replicated outcome, so it must be the same in every release.
+    let kind = match key.kind {
+        RecordKind::BillingInterval => "Stretch".to_owned(),
+        RecordKind::LastRestore => "Founding".to_owned(),
+        kind => format!("{kind:?}"),
+    };
     let mut name = String::new();
-    for letter in format!("{:?}", key.kind).chars() {
+    for letter in kind.chars() {
         if letter.is_uppercase() && !name.is_empty() {
             name.push(' ');
         }

@@ -190,7 +190,7 @@ fn class(proposal: &Proposal) -> Class {
         Command::ChangeKey(command) => key_class(&command.change),
         Command::PutResourcePolicy(command) => policy_class(&command.policy),
         Command::PutLoginProfile(_) => Class::Reserved,
-        Command::PutTopic(command) if command.terms.as_ref().is_some_and(|settings| settings.policy.is_some()) => {
+        Command::PutTopic(command) if command.settings.as_ref().is_some_and(|settings| settings.policy.is_some()) => {
             Class::Reserved
         }
         Command::UpdateSecretVersionStage(command) => exempt_if(command.label.is_aws_defined()),

@@ -96,7 +96,7 @@ impl Present {
             Record::Notice(notice) => self.cap([&mut Arc::make_mut(notice).at]),
             Record::MetricFilter(filter) => self.cap([&mut Arc::make_mut(filter).created]),
             Record::Series(series) => self.cap([&mut Arc::make_mut(series).last]),
-            Record::Stretch(stretch) => self.cap([&mut Arc::make_mut(stretch).since]),
+            Record::BillingInterval(interval) => self.cap([&mut Arc::make_mut(interval).since]),
             Record::Trial(trial) => self.cap([&mut Arc::make_mut(trial).began]),
             Record::TrailAnchors(trail) => self.cap(Arc::make_mut(trail).anchors.iter_mut().map(|it| &mut it.at)),
             Record::DeviceApproval(approval) => {
@@ -135,7 +135,7 @@ impl Present {
             Record::LoginProfile(profile) => {
                 let profile = Arc::make_mut(profile);
                 self.cap([&mut profile.created]);
-                self.end_frozen_lockout(&mut profile.rests_until, profile.failures);
+                self.end_frozen_lockout(&mut profile.locked_until, profile.failures);
             }
             Record::Settings(settings) => {
                 for reduction in &mut Arc::make_mut(settings).reductions {
@@ -145,7 +145,7 @@ impl Present {
             // A revocation must outlast the sessions that were issued under the wrong clock.
             Record::EndedSession(_) | Record::RevokedSubject(_) => {}
             // These dates must match tombstones, certificates and backup files outside the state.
-            Record::Founding(_) | Record::NodeCertificates(_) | Record::BackupProgress(_) => {}
+            Record::LastRestore(_) | Record::NodeCertificates(_) | Record::BackupProgress(_) => {}
             Record::Version(_)
             | Record::Cluster(_)
             | Record::DeletedIdentity(_)
@@ -188,7 +188,7 @@ impl Present {
     fn rewind_mfa_device(self, device: &mut MfaDevice) {
         self.cap([&mut device.created]);
         self.cap(device.enabled.as_mut().map(|enabled| &mut enabled.at));
-        self.end_frozen_lockout(&mut device.rests_until, device.failures);
+        self.end_frozen_lockout(&mut device.locked_until, device.failures);
         // The code of the next step is already valid, so it may have been used.
         let next_step = (self.0.as_millis() / STEP_MS + 1).saturating_add_signed(device.drift);
         device.last_step = device.last_step.min(next_step);

@@ -43,7 +43,7 @@ pub struct MfaDevice {
     /// The number of failed attempts since the last valid code.
     pub failures: u32,
     /// The log time at which the lockout after too many failed attempts expires.
-    pub rests_until: Timestamp,
+    pub locked_until: Timestamp,
     /// The log index of the last change, not counting code attempts.
     pub changed_at: u64,
 }
@@ -102,7 +102,7 @@ impl MfaDevice {
     /// failure doubles the lockout.
     fn after_failure(&self, now: Timestamp) -> Self {
         let failures = self.failures.saturating_add(1);
-        Self { failures, rests_until: now.plus(lockout_duration(failures)), ..self.clone() }
+        Self { failures, locked_until: now.plus(lockout_duration(failures)), ..self.clone() }
     }
 }
 
@@ -157,7 +157,7 @@ impl State {
             drift: 0,
             last_step: 0,
             failures: 0,
-            rests_until: Timestamp::ZERO,
+            locked_until: Timestamp::ZERO,
             changed_at: index,
         };
         self.identities.put_mfa_device(device);
@@ -196,7 +196,7 @@ impl State {
             }
             MfaChange::Deactivate => MfaDevice { enabled: None, changed_at: index, ..device.clone() },
             MfaChange::Resync { drift, step } => MfaDevice { changed_at: index, ..device.consume_code(drift, step)? },
-            _ if self.time < device.rests_until => return Err(IdentityRefusal::MfaDeviceRests.into()),
+            _ if self.time < device.locked_until => return Err(IdentityRefusal::MfaDeviceRests.into()),
             MfaChange::Use { step, .. } => device.consume_code(device.drift, step)?,
             MfaChange::Fail => device.after_failure(self.time),
         };
@@ -220,7 +220,7 @@ impl MfaDevice {
         if step <= self.last_step {
             return Err(IdentityRefusal::MfaCodeUsed);
         }
-        Ok(Self { drift, last_step: step, failures: 0, rests_until: Timestamp::ZERO, ..self.clone() })
+        Ok(Self { drift, last_step: step, failures: 0, locked_until: Timestamp::ZERO, ..self.clone() })
     }
 }
 

@@ -34,7 +34,7 @@ pub struct LoginProfile {
     /// Failed attempts since the last successful one.
     pub failures: u32,
     /// The user is locked out until this time.
-    pub rests_until: Timestamp,
+    pub locked_until: Timestamp,
     /// Log index at which the password was set. Sessions started with an older password are invalid.
     pub changed_at: u64,
 }
@@ -206,7 +206,7 @@ impl State {
             return Ok(Applied::Noted);
         };
         let (uid, created) = known.map_or_else(|| (self.allocate_uid(), self.time), |known| (known.uid, known.created));
-        let (failures, rests_until) = (0, Timestamp::ZERO);
+        let (failures, locked_until) = (0, Timestamp::ZERO);
         self.sign_ins.profiles.put(LoginProfile {
             uid,
             account,
@@ -214,7 +214,7 @@ impl State {
             password,
             created,
             failures,
-            rests_until,
+            locked_until,
             changed_at: index,
         });
         Ok(Applied::Noted)
@@ -222,11 +222,11 @@ impl State {
 
     pub(crate) fn note_password(&mut self, command: &NotePassword) -> Outcome {
         let known = command.user.and_then(|user| self.login_profile(&user));
-        let known = known.filter(|known| known.changed_at == command.decided_on && known.rests_until <= self.time);
+        let known = known.filter(|known| known.changed_at == command.decided_on && known.locked_until <= self.time);
         let known = known.ok_or(Refusal::Conflict)?;
         let failures = if command.is_right { 0 } else { known.failures.saturating_add(1) };
-        let rests_until = self.time.plus(crate::iam::lockout_duration(failures));
-        self.sign_ins.profiles.put(LoginProfile { failures, rests_until, ..known.as_ref().clone() });
+        let locked_until = self.time.plus(crate::iam::lockout_duration(failures));
+        self.sign_ins.profiles.put(LoginProfile { failures, locked_until, ..known.as_ref().clone() });
         Ok(Applied::Noted)
     }
 

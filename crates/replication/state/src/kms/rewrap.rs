@@ -128,8 +128,8 @@ impl State {
         let RewrapDataKeys { to, cursor, next, secrets, failed, rewraps } = command;
         let key = self.keys.by_id.get(&to.key).ok_or(Refusal::Conflict)?;
         let job = self.keys.rewraps.get(&key.uid).ok_or(Refusal::Conflict)?.as_ref().clone();
-        let goes_on = job.finished.is_none() && job.cursor == cursor && job.material == to.material;
-        if !goes_on || next.is_some_and(|next| next <= cursor) {
+        let continues_job = job.finished.is_none() && job.cursor == cursor && job.material == to.material;
+        if !continues_job || next.is_some_and(|next| next <= cursor) {
             return Err(Refusal::Conflict);
         }
         self.check_key_enabled(&to.key)?;

@@ -52,7 +52,7 @@ impl State {
     /// author alone proves too little, because another rotator can finish a rotation whose login failed.
     fn is_from_built_in_rotator(&self, secret: &Secret, rotation: &Rotation, version: &Version) -> bool {
         let Some(rotator) = self.rotator(&secret.namespace, &rotation.function) else { return false };
-        matches!(rotator.terms.kind, RotatorKind::BuiltIn { .. })
+        matches!(rotator.settings.kind, RotatorKind::BuiltIn { .. })
             && rotator.created <= version.created
             && rotation.function_since.is_none_or(|part| part <= version.part)
             && version.author.as_deref() == Some(CLUSTER_AUTHOR)

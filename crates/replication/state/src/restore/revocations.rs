@@ -211,7 +211,7 @@ impl<'a> RestoreMerge<'a> {
             | RecordKind::Authority
             | RecordKind::NodeCertificates
             | RecordKind::ClientAuthorities
-            | RecordKind::Founding
+            | RecordKind::LastRestore
             | RecordKind::BackupSchedule
             | RecordKind::BackupProgress
             | RecordKind::Alarm
@@ -223,7 +223,7 @@ impl<'a> RestoreMerge<'a> {
             | RecordKind::Points
             | RecordKind::Meter
             | RecordKind::Usage
-            | RecordKind::Stretch
+            | RecordKind::BillingInterval
             | RecordKind::Trial
             | RecordKind::LoginProfile
             | RecordKind::RevokedSubject

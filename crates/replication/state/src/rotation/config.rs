@@ -161,7 +161,7 @@ impl State {
         }
         let function = function.or_else(|| before.map(|rotation| rotation.function.clone()));
         let rules = rules.or_else(|| before.and_then(|rotation| rotation.rules.clone()));
-        let goes_on = before.filter(|rotation| rotation.enabled && rotation.rules == rules);
+        let unchanged = before.filter(|rotation| rotation.enabled && rotation.rules == rules);
         let function = function.ok_or_else(no_rotation_function)?;
         let (function_since, reset_token) = match before {
             Some(before) if before.function == function => (before.function_since, before.reset_token.clone()),
@@ -173,7 +173,7 @@ impl State {
             function,
             function_since,
             reset_token,
-            counted_from: goes_on.map_or(self.stamped, |rotation| rotation.counted_from),
+            counted_from: unchanged.map_or(self.stamped, |rotation| rotation.counted_from),
             last_rotated: before.and_then(|rotation| rotation.last_rotated),
             rules,
         };

@@ -549,8 +549,8 @@ impl State {
         }
         // A rollback may run even after rotation was cancelled.
         let is_enabled = next.rotation.as_ref().is_some_and(|rotation| rotation.enabled);
-        let goes_on = is_enabled || job.task == RotationTask::RollBack;
-        let result = if !goes_on || next.is_scheduled_for_deletion() {
+        let continues_job = is_enabled || job.task == RotationTask::RollBack;
+        let result = if !continues_job || next.is_scheduled_for_deletion() {
             RotationResult::Cancelled
         } else if job.task != RotationTask::Test && is_superseded(before, next, &job.token) {
             RotationResult::Superseded

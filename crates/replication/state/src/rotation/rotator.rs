@@ -19,7 +19,7 @@ pub struct RegisteredRotator {
     pub namespace: Namespace,
     /// Unique within the account and region.
     pub name: Arc<str>,
-    pub terms: RotatorSettings,
+    pub settings: RotatorSettings,
     pub created: Timestamp,
 }
 
@@ -79,7 +79,7 @@ pub struct RotatorAllowlist {
 pub struct CreateRotator {
     pub namespace: Namespace,
     pub name: Arc<str>,
-    pub terms: RotatorSettings,
+    pub settings: RotatorSettings,
 }
 
 /// Changes a rotator's settings, but not its type.
@@ -120,7 +120,7 @@ impl RegisteredRotator {
 
     /// Returns the ARNs of the secrets that the rotator may read in addition to the one being rotated.
     pub fn master_secrets(&self) -> &[Arc<str>] {
-        match &self.terms.kind {
+        match &self.settings.kind {
             RotatorKind::BuiltIn { reach, .. } => &reach.master_secrets,
             RotatorKind::Lambda { .. } | RotatorKind::Grpc { .. } => &[],
         }
@@ -181,14 +181,14 @@ impl State {
     }
 
     pub(crate) fn create_rotator(&mut self, command: CreateRotator) -> Outcome {
-        let CreateRotator { namespace, name, terms } = command;
+        let CreateRotator { namespace, name, settings } = command;
         if self.cluster.is_none() {
             return Err(Refusal::Conflict);
         }
         let key = (namespace.clone(), name.clone());
         if let Some(known) = self.rotations.rotators.get(&key) {
             // A retry of the same request succeeds.
-            return if known.terms == terms {
+            return if known.settings == settings {
                 Ok(Applied::RotatorChanged)
             } else {
                 Err(self.errors().rotator_exists(&name).into())
@@ -197,7 +197,7 @@ impl State {
         if self.rotations.rotators.len() >= limits::ROTATORS {
             return Err(self.errors().too_many_rotators().into());
         }
-        let rotator = RegisteredRotator { uid: self.allocate_uid(), namespace, name, terms, created: self.time };
+        let rotator = RegisteredRotator { uid: self.allocate_uid(), namespace, name, settings, created: self.time };
         self.rotations.index_rotator(&rotator);
         self.rotations.rotators.put(rotator);
         Ok(Applied::RotatorChanged)
@@ -207,10 +207,10 @@ impl State {
         let UpdateRotator { namespace, name, from, to } = command;
         let key = (namespace.clone(), name.clone());
         let known = self.rotations.rotators.get(&key).ok_or_else(|| self.errors().rotator_not_found(&name))?;
-        if known.terms == to {
+        if known.settings == to {
             return Ok(Applied::RotatorChanged);
         }
-        if known.terms != from {
+        if known.settings != from {
             let message = format!("The rotator {name} has changed in the meantime. Check its settings, and try again.");
             return Err(ApiError::new(ErrorCode::InvalidRequest, message).into());
         }
@@ -222,7 +222,7 @@ impl State {
         let created = known.created;
         self.rotations.remove_rotator(&key);
         // Nodes cache rotators by UID.
-        let rotator = RegisteredRotator { uid: self.allocate_uid(), namespace, name, terms: to, created };
+        let rotator = RegisteredRotator { uid: self.allocate_uid(), namespace, name, settings: to, created };
         self.rotations.index_rotator(&rotator);
         self.rotations.rotators.put(rotator);
         Ok(Applied::RotatorChanged)

@@ -7,7 +7,9 @@ use std::sync::Arc;
 
 use types::Timestamp;
 
-use crate::cloudwatch::{Alarm, AlarmEvent, Meter, MetricFilter, Notice, Points, Series, Stretch, Topic, Trial, Usage};
+use crate::cloudwatch::{
+    Alarm, AlarmEvent, BillingInterval, Meter, MetricFilter, Notice, Points, Series, Topic, Trial, Usage,
+};
 use crate::cluster::audit_anchors::TrailAnchors;
 use crate::cluster::backup_schedule::{BackupProgress, BackupSchedule};
 use crate::cluster::boots::NodeBoot;
@@ -192,7 +194,7 @@ records! {
         /// A join token and the progress of its node.
         Join(Join) = 75 in joins;
         /// The most recent bootstrap from a backup. At most one exists.
-        Founding(LastRestore) = 60 in last_restore;
+        LastRestore(LastRestore) = 60 in last_restore;
         /// The backup schedule. At most one exists.
         BackupSchedule(BackupSchedule) = 80 in backup_schedule;
         /// The progress of scheduled backups. At most one exists.
@@ -215,7 +217,7 @@ records! {
         /// Usage totals.
         Usage(Usage) = 98 in monitoring.usage;
         /// The start of a secret's open billing interval.
-        Stretch(Stretch) = 99 in monitoring.stretches;
+        BillingInterval(BillingInterval) = 99 in monitoring.billing_intervals;
         /// The start of an account's trial.
         Trial(Trial) = 100 in monitoring.trials;
         /// A user's console password.
@@ -266,11 +268,11 @@ impl RecordKind {
                 | Self::NodeCertificates
                 | Self::Join
                 | Self::ClientAuthorities
-                | Self::Founding
+                | Self::LastRestore
                 | Self::BackupSchedule
                 | Self::BackupProgress
                 | Self::Meter
-                | Self::Stretch
+                | Self::BillingInterval
                 | Self::Trial
                 | Self::PastRotations
         )

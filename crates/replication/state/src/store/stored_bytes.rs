@@ -179,13 +179,13 @@ fn payer(state: &State, record: &Record) -> Option<Payer> {
         | Record::NodeCertificates(_)
         | Record::ClientAuthorities(_)
         | Record::Join(_)
-        | Record::Founding(_)
+        | Record::LastRestore(_)
         | Record::BackupSchedule(_)
         | Record::BackupProgress(_)
         | Record::Settings(_)
         | Record::Meter(_)
         | Record::Usage(_)
-        | Record::Stretch(_)
+        | Record::BillingInterval(_)
         | Record::Trial(_)
         | Record::EndedSession(_)
         | Record::RevokedSubject(_)
@@ -206,7 +206,7 @@ fn row_size(record: &Record, encoded_len: EncodedLen) -> usize {
         Record::MfaDevice(device) => device.tags.len(),
         Record::EncryptionKey(key) => key.tags.len(),
         Record::Alarm(alarm) => alarm.tags.len(),
-        Record::Topic(topic) => topic.terms.tags.len() + topic.terms.subscriptions.len(),
+        Record::Topic(topic) => topic.settings.tags.len() + topic.settings.subscriptions.len(),
         Record::Grant(grant) => {
             let constraints = &grant.terms.constraints;
             constraints.subset.iter().chain(&constraints.equals).map(BTreeMap::len).sum()

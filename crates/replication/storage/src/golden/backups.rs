@@ -13,7 +13,7 @@ use crate::codec::{decode_envelope, decode_record, encode_envelope, encode_recor
 #[test]
 fn backup_schedule_matches_golden() {
     let golden = Golden::parse(include_str!("../../../../../tests/golden/storage/backup-schedule.txt"));
-    let terms = BackupSettings {
+    let settings = BackupSettings {
         to: "s3://backup/prod".into(),
         endpoint: Some("https://s3.example.com".into()),
         region: Some("eu-central-1".into()),
@@ -36,11 +36,11 @@ fn backup_schedule_matches_golden() {
             opens_with: "keyfile 9f3a".into(),
         }],
     };
-    let extended = BackupSettings { full: Some("30 2 * * *".into()), extended_cron: true, ..terms.clone() };
+    let extended = BackupSettings { full: Some("30 2 * * *".into()), extended_cron: true, ..settings.clone() };
     for (name, command) in [
-        ("set-extended-cron", Command::SetBackupSchedule(SetBackupSchedule { terms: Some(extended) })),
-        ("set-backup-schedule", Command::SetBackupSchedule(SetBackupSchedule { terms: Some(terms.clone()) })),
-        ("end-backup-schedule", Command::SetBackupSchedule(SetBackupSchedule { terms: None })),
+        ("set-extended-cron", Command::SetBackupSchedule(SetBackupSchedule { settings: Some(extended) })),
+        ("set-backup-schedule", Command::SetBackupSchedule(SetBackupSchedule { settings: Some(settings.clone()) })),
+        ("end-backup-schedule", Command::SetBackupSchedule(SetBackupSchedule { settings: None })),
         ("note-backup", Command::NoteBackup(NoteBackup { since: 199, progress: progress.clone() })),
     ] {
         let envelope = envelope_of(command);
@@ -48,7 +48,7 @@ fn backup_schedule_matches_golden() {
         assert_eq!(decode_envelope(golden.bytes(name)), Ok(envelope), "{name}");
     }
 
-    let schedule = BackupSchedule { terms, since: 199, at: at(0) };
+    let schedule = BackupSchedule { settings, since: 199, at: at(0) };
     for (name, kind, record) in [
         ("backup-schedule", RecordKind::BackupSchedule, Record::BackupSchedule(Arc::new(schedule))),
         ("backup-progress", RecordKind::BackupProgress, Record::BackupProgress(Arc::new(progress))),

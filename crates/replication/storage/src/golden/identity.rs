@@ -255,7 +255,7 @@ fn mfa_devices() -> [(&'static str, Arc<MfaDevice>); 2] {
         drift: 0,
         last_step: 0,
         failures: 0,
-        rests_until: Timestamp::ZERO,
+        locked_until: Timestamp::ZERO,
         changed_at: 300,
     };
     let used = MfaDevice {
@@ -264,7 +264,7 @@ fn mfa_devices() -> [(&'static str, Arc<MfaDevice>); 2] {
         drift: -2,
         last_step: 56_666_667,
         failures: 6,
-        rests_until: at(90),
+        locked_until: at(90),
         ..new.clone()
     };
     [("mfa-device", Arc::new(used)), ("new-mfa-device", Arc::new(new))]

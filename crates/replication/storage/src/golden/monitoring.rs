@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use state::{
-    Alarm, AlarmChange, AlarmEdit, AlarmEvent, AlarmEventKind, AlarmSettings, AlarmState, AlarmStatus, Command,
-    Comparison, CountRecords, CountedCalls, Datum, Delivery, Dimension, Document, EditAlarms, FilterSettings,
+    Alarm, AlarmChange, AlarmEdit, AlarmEvent, AlarmEventKind, AlarmSettings, AlarmState, AlarmStatus, BillingInterval,
+    Command, Comparison, CountRecords, CountedCalls, Datum, Delivery, Dimension, Document, EditAlarms, FilterSettings,
     MessageAttribute, Meter, Metric, MetricFilter, MetricWatch, MissingData, NewAlarm, NewAlarmState, NoteDeliveries,
     Notice, NoticeText, Point, Points, Publish, PublishDecision, PutMetricFilter, PutPoints, PutTopic, Record,
-    RecordKey, RecordKind, SecretUid, Series, SeriesKind, Stretch, Subscription, TidyMonitoring, Topic, TopicSettings,
-    Trial, Usage, UsageAmounts, UsageGroup, UsageRow, Watched,
+    RecordKey, RecordKind, SecretUid, Series, SeriesKind, Subscription, TidyMonitoring, Topic, TopicSettings, Trial,
+    Usage, UsageAmounts, UsageGroup, UsageRow, Watched,
 };
 use types::{Decimal, Month, NodeId, Tag, UniqueId};
 
@@ -96,8 +96,8 @@ fn monitoring_commands_match_golden() {
         decisions: Vec::new(),
     };
     let changes = [
-        AlarmChange::Put(NewAlarm { terms: on_metric(), tags: tags() }),
-        AlarmChange::Put(NewAlarm { terms: alarm_settings(Watched::Rule("TRUE".into())), tags: Vec::new() }),
+        AlarmChange::Put(NewAlarm { settings: on_metric(), tags: tags() }),
+        AlarmChange::Put(NewAlarm { settings: alarm_settings(Watched::Rule("TRUE".into())), tags: Vec::new() }),
         AlarmChange::EnableActions(false),
         AlarmChange::Retag { tags: tags() },
         AlarmChange::SetState(state),
@@ -121,13 +121,13 @@ fn monitoring_commands_match_golden() {
         ("edit-alarms", Command::EditAlarms(EditAlarms { home: home(), edits })),
         (
             "put-topic",
-            Command::PutTopic(PutTopic { home: home(), name: name(), decided_on: 5, terms: Some(topic_settings()) }),
+            Command::PutTopic(PutTopic { home: home(), name: name(), decided_on: 5, settings: Some(topic_settings()) }),
         ),
         ("publish", Command::Publish(Publish { home: home(), topic: name(), decided_on: 5, text: text() })),
         ("note-deliveries", Command::NoteDeliveries(NoteDeliveries { deliveries })),
         (
             "put-metric-filter",
-            Command::PutMetricFilter(PutMetricFilter { home: home(), name: name(), terms: Some(filter_settings()) }),
+            Command::PutMetricFilter(PutMetricFilter { home: home(), name: name(), settings: Some(filter_settings()) }),
         ),
         ("put-points", Command::PutPoints(PutPoints { account: home().account, data: data.clone() })),
         ("count-records", Command::CountRecords(CountRecords { node: NodeId(2), after: 3, through: 4, data, calls })),
@@ -153,7 +153,7 @@ fn monitoring_records_match_golden() {
         uid,
         home: home(),
         name: name(),
-        terms: on_metric(),
+        settings: on_metric(),
         tags: tags(),
         configured: at(0),
         status,
@@ -171,9 +171,9 @@ fn monitoring_records_match_golden() {
         summary,
         data,
     };
-    let topic = Topic { uid, home: home(), name: name(), terms: topic_settings(), changed_at: 5 };
+    let topic = Topic { uid, home: home(), name: name(), settings: topic_settings(), changed_at: 5 };
     let notice = Notice { uid, home: home(), topic: name(), text: text(), at: at(1), waiting: vec![name()] };
-    let filter = MetricFilter { uid, home: home(), name: name(), terms: filter_settings(), created: at(0) };
+    let filter = MetricFilter { uid, home: home(), name: name(), settings: filter_settings(), created: at(0) };
     let series = Series {
         uid,
         home: home(),
@@ -197,7 +197,12 @@ fn monitoring_records_match_golden() {
         ("points", RecordKind::Points, uid, Record::Points(points.into())),
         ("meter", RecordKind::Meter, 2, Record::Meter(Meter { node: NodeId(2), through: 4 }.into())),
         ("usage", RecordKind::Usage, uid, Record::Usage(usage.into())),
-        ("stretch", RecordKind::Stretch, uid, Record::Stretch(Stretch { secret: SecretUid(uid), since: at(1) }.into())),
+        (
+            "stretch",
+            RecordKind::BillingInterval,
+            uid,
+            Record::BillingInterval(BillingInterval { secret: SecretUid(uid), since: at(1) }.into()),
+        ),
         ("trial", RecordKind::Trial, account.number(), Record::Trial(Trial { account, began: at(0) }.into())),
     ] {
         golden().check(name, &encode_record(&record));
@@ -210,8 +215,10 @@ fn topic_policies_keep_their_format() {
     let golden = Golden::parse(include_str!("../../../../../tests/golden/storage/topic-policy.txt"));
     let principal =
         (Arc::from("arn:aws:iam::123456789012:user/ann"), UniqueId::parse("AIDAAAAAAAAAAAAAAAAAA").unwrap());
-    let terms = TopicSettings { policy: Some(Document::of_resource("{}".into(), vec![principal])), ..topic_settings() };
-    let record = Record::Topic(Topic { uid: UID, home: namespace(), name: "name".into(), terms, changed_at: 5 }.into());
+    let settings =
+        TopicSettings { policy: Some(Document::of_resource("{}".into(), vec![principal])), ..topic_settings() };
+    let record =
+        Record::Topic(Topic { uid: UID, home: namespace(), name: "name".into(), settings, changed_at: 5 }.into());
     let state = NewAlarmState {
         value: AlarmState::Alarm,
         reason: "reason".into(),

@@ -69,7 +69,7 @@ fn login_and_session_records_match_golden() {
         password: password(),
         created: at(1),
         failures: 6,
-        rests_until: at(2),
+        locked_until: at(2),
         changed_at: 5,
     };
     let version = Version {

@@ -52,7 +52,7 @@ fn epoch_records_match_golden() {
     let with_ancestors = LastRestore { ancestors, ..again.clone() };
     let drill = LastRestore { drill: true, ..again.clone() };
     let recovered = LastRestore { recovered: true, ..again.clone() };
-    let key = RecordKey { kind: RecordKind::Founding, id: 0, part: 0 };
+    let key = RecordKey { kind: RecordKind::LastRestore, id: 0, part: 0 };
     for (name, restore) in [
         ("founding-held", held),
         ("founding-of-a-founded-one", again),
@@ -60,7 +60,7 @@ fn epoch_records_match_golden() {
         ("founding-drill", drill),
         ("founding-recovered", recovered),
     ] {
-        let record = Record::Founding(Arc::new(restore));
+        let record = Record::LastRestore(Arc::new(restore));
         golden.check(name, &encode_record(&record));
         assert_eq!(decode_record(key, golden.bytes(name)), Ok(record), "{name}");
     }

@@ -33,8 +33,9 @@ fn external_rotator(kind: RotatorKind) -> RotatorSettings {
 
 pub(super) fn commands() -> Vec<(&'static str, Command)> {
     let change = |change| Command::ChangeRotation(ChangeRotation { target: arn(), token: version_id('d'), change });
-    let create =
-        |name: &str, terms| Command::CreateRotator(CreateRotator { namespace: namespace(), name: name.into(), terms });
+    let create = |name: &str, settings| {
+        Command::CreateRotator(CreateRotator { namespace: namespace(), name: name.into(), settings })
+    };
     let (step, reason) = (RotationStep::SetSecret, Arc::from("the database does not answer"));
     vec![
         ("begin-rotation", change(RotationChange::Begin { counted_from: at(1), until: at(2) })),
@@ -62,7 +63,7 @@ fn rotator(tls_mode: Option<TlsMode>) -> Record {
         uid: 30,
         namespace: namespace(),
         name: "postgres".into(),
-        terms: built_in(tls_mode),
+        settings: built_in(tls_mode),
         created: at(1),
     }))
 }

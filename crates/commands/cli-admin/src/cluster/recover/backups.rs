@@ -28,8 +28,8 @@ pub(super) enum BackupCheck {
 impl BackupCheck {
     pub(super) async fn run(stored: &StoredNode, barrier: &Arc<Barrier>) -> Self {
         let Some(schedule) = stored.state.backup_schedule() else { return Self::NoSchedule };
-        let destination = schedule.terms.to.clone();
-        let listing = Box::pin(list(&schedule.terms, stored, barrier)).await;
+        let destination = schedule.settings.to.clone();
+        let listing = Box::pin(list(&schedule.settings, stored, barrier)).await;
         match listing.and_then(|listing| find_newer(&listing, stored, barrier.cluster())) {
             Ok(Some(backup)) => Self::Newer { destination, backup },
             Ok(None) => Self::NoneNewer { destination },

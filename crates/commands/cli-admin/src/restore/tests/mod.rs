@@ -202,7 +202,7 @@ async fn new_cluster_has_new_id_and_no_access_keys() {
     let (restored, _) = lost.restore(&lost.backup, &keyfile, &["--as-new-cluster"]).await.unwrap();
     assert_ne!(restored.cluster, lost.cluster);
     assert!(!restored.state.sealed_keys().any(|(key, _)| matches!(key, state::SealedKey::AccessKey(_))));
-    assert!(restored.remains.members().next().is_none() && restored.state.is_paused_after_restore());
+    assert!(restored.prior.members().next().is_none() && restored.state.is_paused_after_restore());
 }
 
 #[tokio::test]

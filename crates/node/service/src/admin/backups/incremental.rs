@@ -55,7 +55,7 @@ impl LastFull {
 
 /// Decides whether the next backup is full or incremental, and how long its base must be remembered.
 pub(super) fn series(schedule: &BackupSchedule, full: Option<&LastFull>, now: Timestamp) -> Series {
-    let Ok(times) = Times::of(&schedule.terms) else { return Series::default() };
+    let Ok(times) = Times::of(&schedule.settings) else { return Series::default() };
     let Some(every) = times.incremental_interval() else { return Series::default() };
     let is_current = |full: &&LastFull| {
         full.schedule == schedule.since

@@ -207,7 +207,7 @@ pub(crate) struct RetainedBackupFields<'a>(pub(crate) &'a RetainedBackups);
 
 responses! {
     DescribeBackupsOutput: |output| {
-        "Schedule": output.schedule.as_ref().map(|schedule| ScheduleFields(&schedule.terms)),
+        "Schedule": output.schedule.as_ref().map(|schedule| ScheduleFields(&schedule.settings)),
         "Status": output.status,
         "Kept": Entries(&output.kept, |retained, to| to(Value::Object(&RetainedBackupFields(retained)))),
     }
@@ -291,7 +291,7 @@ impl Administration for ListBackups {
         let schedule = schedule.ok_or_else(|| {
             failed("No backup schedule is configured. Set one with `conclave backup schedule set`.".to_owned())
         })?;
-        let destination = destination::open_destination(&service.pipeline, &schedule.terms).await.map_err(failed)?;
+        let destination = destination::open_destination(&service.pipeline, &schedule.settings).await.map_err(failed)?;
         let listed =
             try_join(destination.list_of(service.replica().cluster()), destination::unlisted_versions(&destination));
         let listed = tokio::time::timeout(limits::REQUEST_DEADLINE, Box::pin(listed));
@@ -299,7 +299,7 @@ impl Administration for ListBackups {
         let (listed, unlisted_storage) = tokio::join!(listed, unshared);
         let slow = format!(
             "Listing the backups in {} timed out. Check that the node can reach the destination.",
-            schedule.terms.to
+            schedule.settings.to
         );
         let listed = listed.map_err(|_| ApiError::new(ErrorCode::ServiceUnavailable, slow))?;
         let (listing, unlisted_versions) = listed.map_err(|error| failed(error.with_causes()))?;
@@ -357,7 +357,7 @@ impl Administration for RewrapBackup {
 #[derive(Debug)]
 pub(crate) struct SetBackupScheduleRequest {
     /// The schedule's settings, excluding the credentials.
-    terms: BackupSettings,
+    settings: BackupSettings,
     credentials: Option<SecretTarget>,
 }
 
@@ -376,12 +376,12 @@ fn parse_put_backup_schedule(
     let mut input = input.schedule.unwrap_or_default();
     let credentials =
         input.credentials_secret.take().map(|id| crate::pipeline::resource_id::secret_target(Some(id), namespace));
-    Ok(SetBackupScheduleRequest { terms: parse_schedule(input)?, credentials: credentials.transpose()? })
+    Ok(SetBackupScheduleRequest { settings: parse_schedule(input)?, credentials: credentials.transpose()? })
 }
 
 impl Write for PutBackupSchedule {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        let mut settings = request.terms.clone();
+        let mut settings = request.settings.clone();
         if settings.extended_cron && Times::of(&settings).is_ok_and(|times| times.next_full(ctx.now).is_none()) {
             return Err(ApiError::validation("full: the expression matches no time in the future"));
         }
@@ -390,11 +390,11 @@ impl Write for PutBackupSchedule {
             may_read(secret, ctx)?;
             settings.credentials = Some(ctx.live_secret(secret)?.arn.clone());
         }
-        Ok(Plan::Propose(Command::SetBackupSchedule(SetBackupSchedule { terms: Some(settings) })))
+        Ok(Plan::Propose(Command::SetBackupSchedule(SetBackupSchedule { settings: Some(settings) })))
     }
 
     fn output(applied: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
-        administration(Self::ACTION, ctx, &request.terms.to);
+        administration(Self::ACTION, ctx, &request.settings.to);
         (applied == Applied::BootNoted).then_some(())
     }
 }
@@ -407,7 +407,7 @@ use_case! {
 impl Write for RemoveBackupSchedule {
     fn plan(_: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
         Ok(match ctx.state().backup_schedule() {
-            Some(_) => Plan::Propose(Command::SetBackupSchedule(SetBackupSchedule { terms: None })),
+            Some(_) => Plan::Propose(Command::SetBackupSchedule(SetBackupSchedule { settings: None })),
             None => Plan::Respond(()),
         })
     }

@@ -76,7 +76,8 @@ pub(super) async fn run(ticker: Ticker<Pipeline<Replica>>) {
             probed = Instant::now();
             continue;
         };
-        let interval = match (BackupDestination::is_bucket(&schedule.terms.to), last_fault.current(&published.state)) {
+        let interval = match (BackupDestination::is_bucket(&schedule.settings.to), last_fault.current(&published.state))
+        {
             // A newer backup clears the fault only if this node can see it.
             (_, Some(DestinationFault::Missing(name))) if *name != *last.name => Duration::ZERO,
             (false, _) => DIRECTORY_INTERVAL,
@@ -111,7 +112,7 @@ async fn probe(
     schedule: &BackupSchedule,
     last: &CompletedBackup,
 ) -> Option<DestinationFault> {
-    let listing = match destination::open_destination(pipeline, &schedule.terms).await {
+    let listing = match destination::open_destination(pipeline, &schedule.settings).await {
         Ok(destination) => {
             destination.list_of(pipeline.replicated.cluster()).await.map_err(|error| error.with_causes())
         }

@@ -72,7 +72,7 @@ impl Times {
 
 /// Returns whether a backup should start now.
 pub(super) fn is_due(schedule: &BackupSchedule, progress: Option<&BackupProgress>, now: Timestamp) -> bool {
-    let Ok(times) = Times::of(&schedule.terms) else { return false };
+    let Ok(times) = Times::of(&schedule.settings) else { return false };
     if has_just_failed(progress, now) {
         return false;
     }
@@ -122,7 +122,7 @@ fn has_succeeded_since(progress: &BackupProgress, index: u64) -> bool {
 /// records grow with the time since the last backup, and the next backup must not be delayed.
 pub(super) fn audit_copy_time(schedule: &BackupSchedule, before: &BackupProgress, now: Timestamp) -> Duration {
     let Some(last) = &before.last else { return Duration::ZERO };
-    let next = Times::of(&schedule.terms).ok().and_then(|times| times.after(now)).unwrap_or(now);
+    let next = Times::of(&schedule.settings).ok().and_then(|times| times.after(now)).unwrap_or(now);
     (now.since(last.at) / 20).min(next.since(now) / 2)
 }
 
@@ -140,7 +140,7 @@ fn has_just_failed(progress: Option<&BackupProgress>, now: Timestamp) -> bool {
 ///
 /// The age of a future-dated backup is unknown, so it counts as overdue after one failed attempt to replace it.
 pub(super) fn is_overdue(schedule: &BackupSchedule, progress: Option<&BackupProgress>, now: Timestamp) -> bool {
-    let Ok(times) = Times::of(&schedule.terms) else { return true };
+    let Ok(times) = Times::of(&schedule.settings) else { return true };
     let last = progress.and_then(|progress| progress.last.as_ref()).map_or(schedule.at, |last| last.at);
     let failure = progress.and_then(|progress| progress.failure.as_ref());
     if is_future_dated(last, now) && failure.is_some_and(|failure| !is_future_dated(failure.at, now)) {
@@ -164,7 +164,7 @@ pub(crate) mod tests {
     }
 
     pub(in crate::admin::backups) fn schedule(every_seconds: Option<u64>, full: Option<&str>) -> BackupSchedule {
-        let terms = BackupSettings {
+        let settings = BackupSettings {
             to: "/backup".into(),
             endpoint: None,
             region: None,
@@ -176,7 +176,7 @@ pub(crate) mod tests {
             keep_seconds: 86_400,
             extended_cron: false,
         };
-        BackupSchedule { terms, since: 1, at: before(60) }
+        BackupSchedule { settings, since: 1, at: before(60) }
     }
 
     fn progress(last: Option<Timestamp>, failed: Option<Timestamp>) -> BackupProgress {
@@ -190,8 +190,8 @@ pub(crate) mod tests {
     #[tokio::test]
     async fn restored_cluster_needs_older_terms_until_a_backup_succeeds() {
         let world = World::new();
-        let terms = Some(schedule(Some(60), None).terms);
-        world.cluster.lock().commit(Command::SetBackupSchedule(SetBackupSchedule { terms })).unwrap();
+        let settings = Some(schedule(Some(60), None).settings);
+        world.cluster.lock().commit(Command::SetBackupSchedule(SetBackupSchedule { settings })).unwrap();
         assert!(!needs_older_terms(&world.state()));
         world.cluster.lock().start_epoch();
         let since = world.state().backup_schedule().unwrap().since;

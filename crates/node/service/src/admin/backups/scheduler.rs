@@ -72,7 +72,7 @@ pub(super) async fn run(ticker: Ticker<Pipeline<Replica>>) {
         let overdue = is_overdue(schedule, progress, now);
         if overdue && !was_overdue {
             let why = progress.and_then(|progress| progress.failure.as_ref()).map(|failure| &*failure.reason);
-            tracing::warn!(place = &*schedule.terms.to, why, "two scheduled backups were missed");
+            tracing::warn!(place = &*schedule.settings.to, why, "two scheduled backups were missed");
         }
         was_overdue = overdue;
         if is_due_early || is_due(schedule, progress, now) {
@@ -105,7 +105,7 @@ async fn run_backup(
             progress
         }
         Err(reason) => {
-            tracing::warn!(place = &*schedule.terms.to, reason, "scheduled backup failed");
+            tracing::warn!(place = &*schedule.settings.to, reason, "scheduled backup failed");
             BackupProgress { failure: Some(failure(&reason, now)), ..before }
         }
     };
@@ -120,7 +120,7 @@ async fn create_and_verify(
     copier: &mut AuditCopier,
     now: Timestamp,
 ) -> Result<BackupProgress, String> {
-    let destination = destination::open_destination(pipeline, &schedule.terms).await?;
+    let destination = destination::open_destination(pipeline, &schedule.settings).await?;
     if !copier.is_unfinished() {
         // If the failure persists, the second copy reports it.
         let _failed = Box::pin(copy_audit(pipeline, &destination, copier, u32::MAX, None, AUDIT_TIME_SLICE)).await;
@@ -220,7 +220,7 @@ async fn retry_audit(
     copier: &mut AuditCopier,
     now: Timestamp,
 ) {
-    let copied = match destination::open_destination(pipeline, &schedule.terms).await {
+    let copied = match destination::open_destination(pipeline, &schedule.settings).await {
         Ok(destination) => Box::pin(copy_audit(pipeline, &destination, copier, u32::MAX, None, AUDIT_TIME_SLICE)).await,
         Err(reason) => Err(reason),
     };
@@ -242,7 +242,7 @@ async fn apply_retention(
     let cluster = pipeline.replicated.cluster();
     // Deletion is permanent, so do not trust a single node's clock.
     let left = match pipeline.agreed_cutoff().map(Cutoff::for_deletion) {
-        Some(now) => destination.prune(&history(pipeline), retention_period(&schedule.terms), verified, now).await,
+        Some(now) => destination.prune(&history(pipeline), retention_period(&schedule.settings), verified, now).await,
         None => {
             tracing::warn!("skipping backup retention: too few nodes' clocks agree with the leader's");
             destination.list_of(cluster).await

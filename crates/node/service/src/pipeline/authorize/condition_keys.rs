@@ -99,7 +99,7 @@ pub(super) fn of<'v>(ctx: &'v RequestContext<'_>, object: &'v Object<'v>) -> Con
         Object::Role(role) => conditions.tags("aws:ResourceTag/", role.role.map_or(&[], |role| role.tags.as_slice())),
         Object::Secret(secret) => set_secret_keys(&mut conditions, secret, ctx),
         Object::Key(key) => set_kms_keys(&mut conditions, key, ctx),
-        Object::Topic { topic, .. } => conditions.tags("aws:ResourceTag/", &topic.terms.tags),
+        Object::Topic { topic, .. } => conditions.tags("aws:ResourceTag/", &topic.settings.tags),
         Object::Named { tags, .. } => conditions.tags("aws:ResourceTag/", tags),
     }
     context

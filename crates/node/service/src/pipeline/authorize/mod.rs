@@ -477,7 +477,7 @@ fn bypasses_policies(ctx: &RequestContext<'_>, action: Action, object: &Object<'
         (Principal::Root(_), Object::Key(_) | Object::Role(_)) => false,
         (Principal::Root(_), _) if !ctx.is_in_own_account() => false,
         // Root can always read and replace a topic policy, so that no policy locks the account out.
-        (Principal::Root(_), Object::Topic { topic, .. }) if topic.terms.policy.is_some() => {
+        (Principal::Root(_), Object::Topic { topic, .. }) if topic.settings.policy.is_some() => {
             matches!(action, Action::GetTopicAttributes | Action::SetTopicAttributes | Action::AddTopicPermission)
         }
         (Principal::Root(_), _) | (_, Object::Nothing) => true,
@@ -573,7 +573,7 @@ fn resource_layer(ctx: &RequestContext<'_>, object: &Object<'_>) -> Option<Owned
             Some(OwnedResourceLayer { owner, rule: Rule::Trust, name: TRUST_POLICY, policy })
         }
         Object::Topic { topic, .. } => {
-            let policy = Some(topic.terms.policy.as_ref()?.parsed());
+            let policy = Some(topic.settings.policy.as_ref()?.parsed());
             Some(OwnedResourceLayer { owner: topic.home.account, rule: Rule::Topic, name: TOPIC_POLICY, policy })
         }
         Object::Any | Object::Secret(_) | Object::Key(_) | Object::Named { .. } | Object::Nothing => None,

@@ -29,13 +29,13 @@ pub(crate) fn authorize_alarm(
 }
 
 fn may_publish(alarm: &Alarm, topic: &Topic, now: Timestamp, spent: &Steps) -> bool {
-    let Some(document) = &topic.terms.policy else { return true };
+    let Some(document) = &topic.settings.policy else { return true };
     let (alarm_arn, topic_arn) = (alarm.arn(), topic.arn());
     let mut context = Context::new();
     let mut conditions = Conditions::new(&mut context);
     conditions.set_time_keys(now);
     conditions.set("aws:RequestedRegion", topic.home.region.as_str());
-    conditions.tags("aws:ResourceTag/", &topic.terms.tags);
+    conditions.tags("aws:ResourceTag/", &topic.settings.tags);
     let message = AlarmMessage { account: topic.home.account, alarm_arn: &alarm_arn, topic_arn: &topic_arn };
     let steps = Steps::new(limits::DECISION_STEPS);
     let is_allowed = document.parsed().allows_alarm(message, context, &steps);

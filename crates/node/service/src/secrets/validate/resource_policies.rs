@@ -62,7 +62,7 @@ pub(crate) struct ValidateResourcePolicyRequest {
 pub(crate) struct ListResourcePoliciesRequest {
     pub(crate) secret: SecretTarget,
     /// Whether the request has a NextToken.
-    pub(crate) goes_on: bool,
+    pub(crate) is_later_page: bool,
 }
 
 pub(crate) fn put_resource_policy(
@@ -129,7 +129,7 @@ pub(crate) fn list_resource_policies(
     let _max_results = take_max_results(&mut constraints, input.max_results, limits::PAGE_ENTRIES);
     let next_token = take_next_token(&mut constraints, input.next_token);
     constraints.finish()?;
-    Ok(ListResourcePoliciesRequest { secret: target(secret_id, namespace)?, goes_on: next_token.is_some() })
+    Ok(ListResourcePoliciesRequest { secret: target(secret_id, namespace)?, is_later_page: next_token.is_some() })
 }
 
 /// Validates the policy name and returns whether it is `default` or omitted.

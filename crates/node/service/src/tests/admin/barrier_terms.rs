@@ -190,9 +190,9 @@ impl Leader {
 
     /// Runs one iteration, after which every responsive node has loaded the applied keyring.
     async fn turn(&mut self) -> bool {
-        let goes_on = self.turns.tick(&self.pipeline).await;
+        let has_more_work = self.turns.tick(&self.pipeline).await;
         self.settle();
-        goes_on
+        has_more_work
     }
 
     fn settle(&self) {

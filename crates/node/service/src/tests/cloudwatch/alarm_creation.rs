@@ -21,7 +21,7 @@ async fn alarm_creation_is_atomic() {
     create("first").await.unwrap();
     assert_eq!(create("first").await.unwrap_err().code, ErrorCode::PreconditionNotMet);
 
-    let terms = AlarmSettings {
+    let settings = AlarmSettings {
         description: None,
         actions_enabled: true,
         ok_actions: Vec::new(),
@@ -29,7 +29,7 @@ async fn alarm_creation_is_atomic() {
         insufficient_data_actions: Vec::new(),
         watched: Watched::Rule("FALSE".into()),
     };
-    let change = AlarmChange::Put(NewAlarm { terms, tags: Vec::new() });
+    let change = AlarmChange::Put(NewAlarm { settings, tags: Vec::new() });
     let edits = vec![AlarmEdit { name: "raced".into(), decided_on: 0, change }];
     let rival = Command::EditAlarms(EditAlarms { home: home(), edits });
     world.before_next_proposal(move |cluster| drop(cluster.commit(rival).unwrap()));

@@ -106,8 +106,8 @@ async fn stored_cycle_is_not_evaluated() {
     chain(&world, 2).await;
     // Two concurrent requests can store a cycle that a single request could not.
     let base = world.state().monitoring().alarm(&home(), "base").unwrap().clone();
-    let terms = AlarmSettings { watched: Watched::Rule("NOT ALARM(link-01)".into()), ..base.terms.clone() };
-    let edits = vec![base.edit(AlarmChange::Put(NewAlarm { terms, tags: Vec::new() }))];
+    let settings = AlarmSettings { watched: Watched::Rule("NOT ALARM(link-01)".into()), ..base.settings.clone() };
+    let edits = vec![base.edit(AlarmChange::Put(NewAlarm { settings, tags: Vec::new() }))];
     world.cluster.lock().commit(Command::EditAlarms(EditAlarms { home: home(), edits })).unwrap();
     put_rule(&world, "outside", "NOT ALARM(base)").await.unwrap();
 
@@ -123,9 +123,9 @@ async fn alarm_evicts_only_as_many_messages_as_it_needs() {
     let world = World::new();
     let (id, protocol, endpoint) = ("id".into(), "email".into(), "ann@example.com".into());
     let subscription = Subscription { id, protocol, endpoint, is_raw: false, filter_policy: None, filters_body: false };
-    let terms = Some(TopicSettings { subscriptions: vec![subscription], ..TopicSettings::default() });
+    let settings = Some(TopicSettings { subscriptions: vec![subscription], ..TopicSettings::default() });
     let decided_on = world.cluster.lock().next_index();
-    let topic = PutTopic { home: home(), name: "topic".into(), decided_on: 0, terms };
+    let topic = PutTopic { home: home(), name: "topic".into(), decided_on: 0, settings };
     world.cluster.lock().commit(Command::PutTopic(topic)).unwrap();
     let publish = |bytes: usize| {
         let text =

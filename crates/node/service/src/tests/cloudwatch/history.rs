@@ -21,9 +21,9 @@ pub(crate) fn put_topic(world: &World, endpoints: &[&str]) {
         filter_policy: None,
         filters_body: false,
     };
-    let terms =
+    let settings =
         Some(TopicSettings { subscriptions: endpoints.iter().map(subscription).collect(), ..Default::default() });
-    let topic = PutTopic { home: home(), name: "topic".into(), decided_on: 0, terms };
+    let topic = PutTopic { home: home(), name: "topic".into(), decided_on: 0, settings };
     world.cluster.lock().commit(Command::PutTopic(topic)).unwrap();
 }
 

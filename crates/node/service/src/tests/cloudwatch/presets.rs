@@ -331,7 +331,7 @@ async fn firing(world: &World) -> Vec<String> {
     world.pass_minutes(2);
     let (state, now) = (world.state(), world.pipeline.clock.now());
     let firing = state.monitoring().all_alarms().filter(|alarm| {
-        let Watched::Metric(watch) = &alarm.terms.watched else { return false };
+        let Watched::Metric(watch) = &alarm.settings.watched else { return false };
         let next = evaluate(state.monitoring(), alarm, watch, now, &Steps::default()).unwrap();
         next.is_some_and(|next| next.value == AlarmState::Alarm)
     });

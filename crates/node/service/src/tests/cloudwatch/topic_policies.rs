@@ -164,7 +164,7 @@ async fn default_policy_admits_alarms_and_grants_users_nothing() {
         assert!(alarm_publishes(&people.world, alarm).await);
         assert!(is_denied(people.write::<Publish>(message()).await));
     }
-    assert!(people.world.state().monitoring().topic(&home(), "alerts").unwrap().terms.policy.is_none());
+    assert!(people.world.state().monitoring().topic(&home(), "alerts").unwrap().settings.policy.is_none());
 }
 
 #[tokio::test]
@@ -199,7 +199,7 @@ async fn alarm_is_authorized_again_when_the_policy_changes_concurrently() {
         let (state, deny) = (cluster.committed_state(), document(&[statement("Deny", json!("*"), "sns:Publish")]));
         let policy = Some(state.topic_policy_document(home().account, deny.into()).unwrap());
         let topic = state.monitoring().topic(&home(), "alerts").unwrap();
-        let change = topic.with(Some(TopicSettings { policy, ..topic.terms.clone() }));
+        let change = topic.with(Some(TopicSettings { policy, ..topic.settings.clone() }));
         cluster.commit(Command::PutTopic(change)).unwrap();
     });
     world.write::<SetAlarmState>(set_state("ALARM")).await.unwrap();
@@ -270,7 +270,7 @@ async fn restore_keeps_the_newest_policy() {
     let (earlier, newest) = (world.state(), document(&[alarms_may_publish()]));
     set_policy(&world, &newest).await.unwrap();
     let restored = world.state().with_secrets_of(&earlier).unwrap();
-    let policy = restored.monitoring().topic(&home(), "alerts").unwrap().terms.policy.clone().unwrap();
+    let policy = restored.monitoring().topic(&home(), "alerts").unwrap().settings.policy.clone().unwrap();
     assert_eq!(**policy.text(), *newest);
 }
 

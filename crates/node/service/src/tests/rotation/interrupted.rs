@@ -55,8 +55,8 @@ async fn put_or_cancel_interrupts_rotation() {
     assert_eq!(stage.rotator.steps().len(), calls, "a cancelled rotation continued");
 
     // The value that the rotation set is not discarded: the next request resumes with it.
-    let taken_up = stage.world.write::<RotateSecret>(RotationFixture::input("four")).await.unwrap();
-    assert_eq!(taken_up.version_id.unwrap().as_str(), token("three"));
+    let resumed = stage.world.write::<RotateSecret>(RotationFixture::input("four")).await.unwrap();
+    assert_eq!(resumed.version_id.unwrap().as_str(), token("three"));
     assert_eq!(stage.wait_for_result().await, RotationResult::Succeeded);
     assert_eq!(stage.world.get("a").await.unwrap().version_id.as_str(), token("three"));
 }

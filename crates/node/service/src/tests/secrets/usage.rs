@@ -40,8 +40,12 @@ fn register(world: &World, namespace: Namespace, master: &str) {
         master_secrets: vec![master.into()],
     };
     let kind = RotatorKind::BuiltIn { database: Database::Postgres, reach, tls_mode: None };
-    let terms = RotatorSettings { kind, ca: None, timeout_ms: 30_000, at_once: 1 };
-    world.cluster.lock().commit(Command::CreateRotator(CreateRotator { namespace, name: "pg".into(), terms })).unwrap();
+    let settings = RotatorSettings { kind, ca: None, timeout_ms: 30_000, at_once: 1 };
+    world
+        .cluster
+        .lock()
+        .commit(Command::CreateRotator(CreateRotator { namespace, name: "pg".into(), settings }))
+        .unwrap();
 }
 
 /// Creates the secrets `app` and `master`, and grants the latter to a rotator.
@@ -149,7 +153,7 @@ async fn deletion_names_only_dependents_that_the_caller_may_list() {
         .world
         .cluster
         .lock()
-        .commit(Command::SetBackupSchedule(SetBackupSchedule { terms: Some(settings) }))
+        .commit(Command::SetBackupSchedule(SetBackupSchedule { settings: Some(settings) }))
         .unwrap();
     for (action, expected) in [
         ("secretsmanager:*", &[HIDDEN][..]),

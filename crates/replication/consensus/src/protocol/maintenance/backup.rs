@@ -92,11 +92,11 @@ impl RetainedBase {
         let Some(until) = Instant::now().checked_add(time).filter(|_| !time.is_zero()) else { return };
         // Drop the previous state, which may be large, outside the lock.
         let _before = self.0.lock().replace((full, until));
-        let remembered = Arc::downgrade(&self.0);
+        let retained = Arc::downgrade(&self.0);
         tasks::spawn(async move {
             tokio::time::sleep(time).await;
-            let Some(remembered) = remembered.upgrade() else { return };
-            let _ended = remembered.lock().take_if(|(_, kept_until)| *kept_until == until);
+            let Some(retained) = retained.upgrade() else { return };
+            let _ended = retained.lock().take_if(|(_, kept_until)| *kept_until == until);
         });
     }
 }
@@ -144,7 +144,7 @@ impl Backup {
 pub(crate) struct Backups {
     /// Limits concurrent backups.
     pub(crate) permits: Arc<Semaphore>,
-    remembered: RetainedBase,
+    retained: RetainedBase,
 
     // Shared with other parts.
     id: NodeId,
@@ -160,7 +160,7 @@ impl Backups {
     pub(crate) fn new(handles: &Handles) -> Arc<Self> {
         Arc::new(Self {
             permits: Arc::new(Semaphore::new(limits::CONCURRENT_BACKUPS)),
-            remembered: RetainedBase::default(),
+            retained: RetainedBase::default(),
             id: handles.id,
             raft: handles.raft.clone(),
             publisher: handles.publisher.clone(),
@@ -212,9 +212,9 @@ impl Backups {
         let (meta, state) = whole.await.map_err(|error| aborted(&error))?;
         let secrets = u64::try_from(state.secret_count()).unwrap_or(u64::MAX);
         let head = head_of(&meta).map_err(|error| aborted(&error))?;
-        let since = since.and_then(|index| self.remembered.at(index)).filter(|full| full.can_be_followed_by(&state));
+        let since = since.and_then(|index| self.retained.at(index)).filter(|full| full.can_be_followed_by(&state));
         let full = since.clone().unwrap_or_else(|| FullBackup { index: head.last.index, state: state.clone() });
-        self.remembered.retain(full, Duration::from_millis(remember_ms));
+        self.retained.retain(full, Duration::from_millis(remember_ms));
         let (barrier, custody, at) = (self.barrier.clone(), self.custody.clone(), self.clock.settled());
         let started = tasks::blocking(move || {
             let keyring = keyring_of(&state, &*custody)?;
@@ -314,16 +314,16 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn unused_incremental_base_expires() {
-        let (remembered, minute) = (RetainedBase::default(), Duration::from_mins(1));
+        let (retained, minute) = (RetainedBase::default(), Duration::from_mins(1));
         let full = |index| FullBackup { index, state: State::default() };
-        remembered.retain(full(7), minute);
-        remembered.retain(full(7), 3 * minute);
+        retained.retain(full(7), minute);
+        retained.retain(full(7), 3 * minute);
         // A standalone backup does not replace the base.
-        remembered.retain(full(9), Duration::ZERO);
+        retained.retain(full(9), Duration::ZERO);
         tokio::time::sleep(2 * minute).await;
-        assert!(remembered.at(7).is_some() && remembered.at(9).is_none());
+        assert!(retained.at(7).is_some() && retained.at(9).is_none());
         tokio::time::sleep(2 * minute).await;
-        assert!(remembered.at(7).is_none());
+        assert!(retained.at(7).is_none());
     }
 
     #[test]

@@ -136,10 +136,10 @@ pub fn create_first_node(
     barrier: &Arc<Barrier>,
     state: &State,
     member: Member,
-    remains: &PriorMembership,
+    prior: &PriorMembership,
 ) -> Result<NodeId, FirstNodeError> {
-    let node = remains.next_id();
-    create_node(dir, barrier, state, (node, member), remains, state.level())?;
+    let node = prior.next_id();
+    create_node(dir, barrier, state, (node, member), prior, state.level())?;
     Ok(node)
 }
 
@@ -149,7 +149,7 @@ pub(crate) fn create_node(
     barrier: &Arc<Barrier>,
     state: &State,
     (node, member): (NodeId, Member),
-    remains: &PriorMembership,
+    prior: &PriorMembership,
     level: Level,
 ) -> Result<(), FirstNodeError> {
     state.last_restore().ok_or(FirstNodeError::NotRestored)?;
@@ -159,7 +159,7 @@ pub(crate) fn create_node(
     let mut owner = Claim::check(dir, cluster, node)?.finalize(loaded.is_some())?;
     owner.record_level(level.max(state.level()))?;
 
-    let head = first_head(state, (node, member), owner.id(), remains)?;
+    let head = first_head(state, (node, member), owner.id(), prior)?;
     let last = head.last;
     store.checkpoint(state, head)?;
     log.purge(last)?;
@@ -172,17 +172,17 @@ pub(crate) fn first_head(
     state: &State,
     (node, member): (NodeId, Member),
     data: DataId,
-    remains: &PriorMembership,
+    prior: &PriorMembership,
 ) -> Result<Head, FirstNodeError> {
     let index = state.last_restore().ok_or(FirstNodeError::NotRestored)?.index;
     // A recovered node retires the new epoch's first ID, so that the membership shows which IDs the epoch uses.
-    let mut removed = remains.retired_ids();
-    removed.insert(remains.next_id());
+    let mut removed = prior.retired_ids();
+    removed.insert(prior.next_id());
     removed.remove(&node);
     let entry = Node { member, data: Some(data), removed: Arc::new(removed) };
     let membership = Membership::new(vec![BTreeSet::from([node])], BTreeMap::from([(node, entry)]));
     let membership = membership.map_err(|error| FirstNodeError::Members(error.into()))?;
-    let last = LogId { term: remains.term.saturating_add(1), leader: node, index };
+    let last = LogId { term: prior.term.saturating_add(1), leader: node, index };
     let membership = membership_codec::encode(&membership);
     Ok(Head { last, membership_log_id: Some(last), membership })
 }
@@ -198,7 +198,7 @@ fn save_vote(log: &SegmentLog, vote: Vote) -> io::Result<()> {
 mod tests {
     use super::*;
 
-    fn remains(members: &[u64], removed: &[u64], term: u64) -> PriorMembership {
+    fn prior(members: &[u64], removed: &[u64], term: u64) -> PriorMembership {
         let member = |id: &u64| (NodeId(*id), Member { peer_address: format!("{id}:{term}"), ..Member::default() });
         PriorMembership {
             members: members.iter().map(member).collect(),
@@ -213,9 +213,9 @@ mod tests {
         let cases: [(&[u64], &[u64], u64); 5] =
             [(&[], &[], 101), (&[1, 3], &[2], 101), (&[100], &[], 101), (&[102], &[1], 201), (&[7], &[350], 401)];
         for (members, removed, next) in cases {
-            let remains = remains(members, removed, 1);
-            assert_eq!(remains.next_id(), NodeId(next), "{members:?} {removed:?}");
-            let ids = remains.retired_ids();
+            let prior = prior(members, removed, 1);
+            assert_eq!(prior.next_id(), NodeId(next), "{members:?} {removed:?}");
+            let ids = prior.retired_ids();
             assert!(members.iter().chain(removed).all(|id| ids.contains(&NodeId(*id))));
             assert!(ids.contains(&NodeId(next - 1)) && !ids.contains(&NodeId(next)));
         }
@@ -223,14 +223,14 @@ mod tests {
 
     #[test]
     fn unreadable_epochs_keep_their_ids() {
-        let remains = remains(&[1, 2, 3], &[], 1).with_history(&State::default(), 3);
-        assert_eq!(remains.next_id(), NodeId(301));
-        assert!([101, 250, 300].iter().all(|id| remains.retired_ids().contains(&NodeId(*id))));
+        let prior = prior(&[1, 2, 3], &[], 1).with_history(&State::default(), 3);
+        assert_eq!(prior.next_id(), NodeId(301));
+        assert!([101, 250, 300].iter().all(|id| prior.retired_ids().contains(&NodeId(*id))));
     }
 
     #[test]
     fn merged_backups_cover_all_nodes() {
-        let both = remains(&[1, 4], &[2], 5).merge(remains(&[1, 2, 3], &[], 9));
+        let both = prior(&[1, 4], &[2], 5).merge(prior(&[1, 2, 3], &[], 9));
         assert_eq!(both.members().map(|(id, _)| id.0).collect::<Vec<_>>(), [1, 3, 4]);
         assert_eq!((both.members[&NodeId(1)].peer_address.as_str(), both.term), ("1:5", 9));
         assert_eq!(both.former().len(), 3);

@@ -14,7 +14,7 @@ fn node() -> Node {
     node
 }
 
-fn terms(to: &str) -> BackupSettings {
+fn settings(to: &str) -> BackupSettings {
     BackupSettings {
         to: to.into(),
         endpoint: None,
@@ -29,8 +29,8 @@ fn terms(to: &str) -> BackupSettings {
     }
 }
 
-fn set(node: &mut Node, terms: Option<BackupSettings>) {
-    assert_eq!(node.run(Command::SetBackupSchedule(SetBackupSchedule { terms })), Ok(Applied::BootNoted));
+fn set(node: &mut Node, settings: Option<BackupSettings>) {
+    assert_eq!(node.run(Command::SetBackupSchedule(SetBackupSchedule { settings })), Ok(Applied::BootNoted));
 }
 
 fn note(node: &mut Node, since: u64) -> Outcome {
@@ -41,13 +41,13 @@ fn note(node: &mut Node, since: u64) -> Outcome {
 
 #[test]
 fn virtual_hosted_bucket_needs_level_3() {
-    let terms = || Some(BackupSettings { virtual_hosted: true, ..terms("s3://backup") });
+    let settings = || Some(BackupSettings { virtual_hosted: true, ..settings("s3://backup") });
     let mut node = node();
-    let rejected = node.run(Command::SetBackupSchedule(SetBackupSchedule { terms: terms() })).unwrap_err();
+    let rejected = node.run(Command::SetBackupSchedule(SetBackupSchedule { settings: settings() })).unwrap_err();
     assert!(matches!(rejected, Refusal::Api(error) if error.message.contains("needs level 3")));
 
     node.run(Command::SetLevel(SetLevel { from: Level(2), to: Level(3), held: false })).unwrap();
-    set(&mut node, terms());
+    set(&mut node, settings());
     node.run(Command::SetLevel(SetLevel { from: Level(3), to: Level(2), held: true })).unwrap_err();
 }
 
@@ -55,18 +55,18 @@ fn virtual_hosted_bucket_needs_level_3() {
 fn progress_belongs_to_current_schedule() {
     let mut node = node();
     assert_eq!(note(&mut node, 0), Err(Refusal::Conflict));
-    set(&mut node, Some(terms("/backup")));
+    set(&mut node, Some(settings("/backup")));
     let since = node.state.backup_schedule().unwrap().since;
     assert_eq!(since, node.index);
     assert_eq!(note(&mut node, since), Ok(Applied::BootNoted));
     assert!(node.state.backup_progress().is_some());
 
     // A different interval with the same destination.
-    set(&mut node, Some(BackupSettings { every_seconds: Some(60), ..terms("/backup") }));
+    set(&mut node, Some(BackupSettings { every_seconds: Some(60), ..settings("/backup") }));
     assert!(node.state.backup_progress().is_some());
     assert_eq!(note(&mut node, since), Err(Refusal::Conflict));
 
-    set(&mut node, Some(terms("/elsewhere")));
+    set(&mut node, Some(settings("/elsewhere")));
     assert!(node.state.backup_progress().is_none());
     set(&mut node, None);
     assert!(node.state.backup_schedule().is_none());
@@ -74,12 +74,12 @@ fn progress_belongs_to_current_schedule() {
 
 #[test]
 fn schedule_needs_level_2_and_blocks_downgrade() {
-    let terms = || Some(terms("/backup"));
-    let rejected = Node::new().run(Command::SetBackupSchedule(SetBackupSchedule { terms: terms() })).unwrap_err();
+    let settings = || Some(settings("/backup"));
+    let rejected = Node::new().run(Command::SetBackupSchedule(SetBackupSchedule { settings: settings() })).unwrap_err();
     assert!(matches!(rejected, Refusal::Api(error) if error.message.contains("needs level 2")));
 
     let mut node = node();
-    set(&mut node, terms());
+    set(&mut node, settings());
     let fall = SetLevel { from: Level(2), to: Level::FIRST, held: true };
     let rejected = node.run(Command::SetLevel(fall)).unwrap_err();
     assert!(matches!(rejected, Refusal::Api(error) if error.message.contains("backup schedule")));
@@ -89,9 +89,10 @@ fn schedule_needs_level_2_and_blocks_downgrade() {
 
 #[test]
 fn extended_cron_expression_needs_level_3() {
-    let extended = || Some(BackupSettings { full: Some("30 2 * * *".into()), extended_cron: true, ..terms("/backup") });
+    let extended =
+        || Some(BackupSettings { full: Some("30 2 * * *".into()), extended_cron: true, ..settings("/backup") });
     let mut node = node();
-    let rejected = node.run(Command::SetBackupSchedule(SetBackupSchedule { terms: extended() })).unwrap_err();
+    let rejected = node.run(Command::SetBackupSchedule(SetBackupSchedule { settings: extended() })).unwrap_err();
     assert!(matches!(rejected, Refusal::Api(error) if error.message.contains("needs level 3")));
 
     node.run(Command::SetLevel(SetLevel { from: Level(2), to: Level(3), held: false })).unwrap();
@@ -99,6 +100,6 @@ fn extended_cron_expression_needs_level_3() {
     let downgrade = SetLevel { from: Level(3), to: Level(2), held: true };
     let rejected = node.run(Command::SetLevel(downgrade)).unwrap_err();
     assert!(matches!(rejected, Refusal::Api(error) if error.message.contains("backup schedule")));
-    set(&mut node, Some(terms("/backup")));
+    set(&mut node, Some(settings("/backup")));
     assert_eq!(node.run(Command::SetLevel(downgrade)), Ok(Applied::BootNoted));
 }

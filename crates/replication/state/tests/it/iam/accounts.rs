@@ -398,8 +398,8 @@ fn records_are_sorted_by_key() {
     node.change_identity(IdentityChange::CreateMfaDevice(device)).unwrap();
     node.run(Command::SetQuota(SetQuota { quota: Quota::TagsPerSecret, value: 7 })).unwrap();
     let kind = RotatorKind::Lambda { url: "http://a".into() };
-    let terms = RotatorSettings { kind, ca: None, timeout_ms: 1_000, at_once: 1 };
-    node.run(Command::CreateRotator(CreateRotator { namespace: namespace(), name: "mine".into(), terms })).unwrap();
+    let settings = RotatorSettings { kind, ca: None, timeout_ms: 1_000, at_once: 1 };
+    node.run(Command::CreateRotator(CreateRotator { namespace: namespace(), name: "mine".into(), settings })).unwrap();
     let (target, function) = (node.secret("a").arn.clone(), Some("arn:aws:lambda:::function:mine".into()));
     let rotate = RotateSecret { target, token: token("2"), function, rules: None, immediately: true };
     node.run(Command::RotateSecret(rotate)).unwrap();

@@ -156,7 +156,7 @@ fn wrong_mfa_codes_increase_lockout() {
     device(&mut node, SERIAL);
     node.change_identity(of_device(MfaChange::Enable { user: anna, drift: 0, step: 100 })).unwrap();
     let rest = |node: &Node| {
-        let until = node.state.mfa_device(SERIAL).unwrap().rests_until;
+        let until = node.state.mfa_device(SERIAL).unwrap().locked_until;
         until.since(node.state.time())
     };
     for _ in 0..limits::MFA_FAILURES_BEFORE_LOCKOUT {

@@ -207,14 +207,14 @@ fn rotator_lookup_is_regional() {
     use crate::support::node::{namespace, namespace_of};
 
     let mut node = node();
-    let terms = |url: &str| RotatorSettings {
+    let settings = |url: &str| RotatorSettings {
         kind: RotatorKind::Lambda { url: url.into() },
         ca: None,
         timeout_ms: 1_000,
         at_once: 1,
     };
     let create = |name: &str, url: &str| {
-        Command::CreateRotator(CreateRotator { namespace: namespace(), name: name.into(), terms: terms(url) })
+        Command::CreateRotator(CreateRotator { namespace: namespace(), name: name.into(), settings: settings(url) })
     };
     let before = node.state.rotations();
     node.run(create("one", "http://a")).unwrap();

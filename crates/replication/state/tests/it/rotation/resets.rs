@@ -26,8 +26,8 @@ fn register(node: &mut Node, name: &str) {
     } else {
         RotatorKind::Lambda { url: "https://example.com".into() }
     };
-    let terms = RotatorSettings { kind, ca: None, timeout_ms: 1_000, at_once: 1 };
-    node.run(Command::CreateRotator(CreateRotator { namespace: namespace(), name: name.into(), terms })).unwrap();
+    let settings = RotatorSettings { kind, ca: None, timeout_ms: 1_000, at_once: 1 };
+    node.run(Command::CreateRotator(CreateRotator { namespace: namespace(), name: name.into(), settings })).unwrap();
     node.pass(1_000);
 }
 
@@ -129,7 +129,7 @@ fn recreated_rotator_inherits_no_proof() {
 }
 
 fn settings(node: &Node, name: &str) -> RotatorSettings {
-    node.state.rotators(&namespace()).find(|rotator| &*rotator.name == name).unwrap().terms.clone()
+    node.state.rotators(&namespace()).find(|rotator| &*rotator.name == name).unwrap().settings.clone()
 }
 
 fn update(name: &str, from: &RotatorSettings, to: &RotatorSettings) -> Command {

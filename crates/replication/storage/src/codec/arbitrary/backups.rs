@@ -16,7 +16,7 @@ fn some_text() -> impl Strategy<Value = Arc<str>> {
     "\\PC{0,100}".prop_map(Arc::from)
 }
 
-fn terms() -> impl Strategy<Value = BackupSettings> {
+fn settings() -> impl Strategy<Value = BackupSettings> {
     let texts = (some_text(), text(), text(), text(), text());
     (texts, option::of(arn()), any::<(Option<u64>, u64, bool)>()).prop_map(
         |((to, endpoint, region, authorities, full), credentials, (every_seconds, keep_seconds, extended_cron))| {
@@ -48,15 +48,18 @@ fn progress() -> impl Strategy<Value = BackupProgress> {
 
 pub(super) fn command() -> impl Strategy<Value = Command> {
     prop_oneof![
-        option::of(terms()).prop_map(|terms| Command::SetBackupSchedule(SetBackupSchedule { terms })),
+        option::of(settings()).prop_map(|settings| Command::SetBackupSchedule(SetBackupSchedule { settings })),
         (any::<u64>(), progress()).prop_map(|(since, progress)| Command::NoteBackup(NoteBackup { since, progress })),
     ]
 }
 
 pub(super) fn records() -> impl Strategy<Value = (RecordKey, Record)> {
     let key = |kind| RecordKey { kind, id: 0, part: 0 };
-    let schedule =
-        (terms(), any::<u64>(), timestamp()).prop_map(|(terms, since, at)| BackupSchedule { terms, since, at });
+    let schedule = (settings(), any::<u64>(), timestamp()).prop_map(|(settings, since, at)| BackupSchedule {
+        settings,
+        since,
+        at,
+    });
     prop_oneof![
         schedule.prop_map(move |schedule| {
             (key(RecordKind::BackupSchedule), Record::BackupSchedule(Arc::new(schedule)))

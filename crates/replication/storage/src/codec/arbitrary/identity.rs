@@ -204,7 +204,7 @@ fn mfa_device() -> impl Strategy<Value = MfaDevice> {
     let codes = (any::<i64>(), any::<u64>(), any::<u32>(), timestamp());
     (any::<(u64, u64)>(), of, enabled, codes).prop_map(
         |((uid, changed_at), (account, serial, seed, tags, created), enabled, codes)| {
-            let (drift, last_step, failures, rests_until) = codes;
+            let (drift, last_step, failures, locked_until) = codes;
             MfaDevice {
                 uid,
                 account,
@@ -216,7 +216,7 @@ fn mfa_device() -> impl Strategy<Value = MfaDevice> {
                 drift,
                 last_step,
                 failures,
-                rests_until,
+                locked_until,
                 changed_at,
             }
         },

@@ -15,7 +15,7 @@ pub(super) fn command() -> impl Strategy<Value = Command> {
 }
 
 pub(super) fn record() -> impl Strategy<Value = (RecordKey, Record)> {
-    let key = RecordKey { kind: RecordKind::Founding, id: 0, part: 0 };
+    let key = RecordKey { kind: RecordKind::LastRestore, id: 0, part: 0 };
     let lineage = || any::<[u8; 16]>().prop_map(Lineage);
     let former = (any::<u64>(), "\\PC{0,30}")
         .prop_map(|(node, address)| FormerMember { node: NodeId(node), peer_address: address.into() });
@@ -39,6 +39,6 @@ pub(super) fn record() -> impl Strategy<Value = (RecordKey, Record)> {
             recovered,
             known_backups,
         };
-        (key, Record::Founding(Arc::new(restore)))
+        (key, Record::LastRestore(Arc::new(restore)))
     })
 }

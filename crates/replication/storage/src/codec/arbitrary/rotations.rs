@@ -39,7 +39,7 @@ fn change() -> impl Strategy<Value = RotationChange> {
     ]
 }
 
-fn terms() -> impl Strategy<Value = RotatorSettings> {
+fn settings() -> impl Strategy<Value = RotatorSettings> {
     let texts = || vec(some_text(), 0..3);
     let reach = (texts(), texts(), texts(), texts())
         .prop_map(|(hosts, cidrs, users, master_secrets)| RotatorAllowlist { hosts, cidrs, users, master_secrets });
@@ -65,11 +65,12 @@ pub(super) fn commands() -> impl Strategy<Value = Command> {
             token,
             change
         })),
-        (namespace(), some_text(), terms())
-            .prop_map(|(namespace, name, terms)| Command::CreateRotator(CreateRotator { namespace, name, terms })),
-        (namespace(), some_text(), terms(), terms()).prop_map(|(namespace, name, from, to)| Command::UpdateRotator(
-            UpdateRotator { namespace, name, from, to }
+        (namespace(), some_text(), settings()).prop_map(|(namespace, name, settings)| Command::CreateRotator(
+            CreateRotator { namespace, name, settings }
         )),
+        (namespace(), some_text(), settings(), settings()).prop_map(|(namespace, name, from, to)| {
+            Command::UpdateRotator(UpdateRotator { namespace, name, from, to })
+        }),
         (namespace(), some_text())
             .prop_map(|(namespace, name)| Command::DeleteRotator(DeleteRotator { namespace, name })),
     ]
@@ -126,8 +127,9 @@ fn job() -> impl Strategy<Value = RotationJob> {
 
 pub(super) fn records() -> impl Strategy<Value = (RecordKey, Record)> {
     let key = |kind, id| RecordKey { kind, id, part: 0 };
-    let rotator = (any::<u64>(), namespace(), some_text(), terms(), timestamp())
-        .prop_map(|(uid, namespace, name, terms, created)| RegisteredRotator { uid, namespace, name, terms, created });
+    let rotator = (any::<u64>(), namespace(), some_text(), settings(), timestamp()).prop_map(
+        |(uid, namespace, name, settings, created)| RegisteredRotator { uid, namespace, name, settings, created },
+    );
     prop_oneof![
         rotator.prop_map(move |rotator| (key(RecordKind::Rotator, rotator.uid), Record::Rotator(Arc::new(rotator)))),
         job().prop_map(move |job| (key(RecordKind::RotationJob, job.secret.0), Record::RotationJob(Arc::new(job)))),

@@ -71,7 +71,7 @@ struct Search {
     request: RecoverRequest,
     namespace: Namespace,
     at: Timestamp,
-    terms: BackupSettings,
+    settings: BackupSettings,
 }
 
 /// The result of searching a backup for a secret.
@@ -142,7 +142,7 @@ impl Service {
         let at = input.at_ms.and_then(|at| u64::try_from(at).ok()).map(Timestamp::from_millis);
         let at = at.ok_or_else(|| ApiError::validation("at_ms: specify the time to recover the value from"))?;
         let schedule = ctx.state().backup_schedule().ok_or_else(|| refused(NO_SCHEDULE.to_owned()))?;
-        Ok(Search { request, namespace: ctx.namespace.clone(), at, terms: schedule.terms.clone() })
+        Ok(Search { request, namespace: ctx.namespace.clone(), at, settings: schedule.settings.clone() })
     }
 
     /// Finds the secret in the last backup at or before the requested time.
@@ -158,7 +158,7 @@ impl Service {
             .searches
             .try_acquire(principal.map(crate::secrets::watch::quota_key), 1);
         let turn = turn.map_err(|_| ApiError::new(ErrorCode::ServiceUnavailable, BUSY))?;
-        let destination = destination::open_destination(&self.pipeline, &search.terms).await.map_err(refused)?;
+        let destination = destination::open_destination(&self.pipeline, &search.settings).await.map_err(refused)?;
         let listing = destination.list_of(self.replica().cluster()).await.map_err(failed)?;
         let found = choose(&listing, &super::history(&self.pipeline), search.at)?;
         let backup = found.file.display().to_string();

@@ -347,7 +347,7 @@ async fn foreign_resources_are_indistinguishable_from_missing() {
         // The resources are unchanged.
         assert_eq!(tenants.get(owner, &there.secret).await.unwrap(), "value");
         assert_eq!(
-            tenants.world.state().monitoring().all_alarms().filter(|alarm| alarm.terms.actions_enabled).count(),
+            tenants.world.state().monitoring().all_alarms().filter(|alarm| alarm.settings.actions_enabled).count(),
             1
         );
     }
@@ -623,7 +623,7 @@ async fn accessible_search_stays_in_own_account() {
     let all = r#""Effect":"Allow","Action":"secretsmanager:DescribeSecret","Resource":"*""#;
     let anna = tenants.user(tenant, "anna", all).await;
     let input = api::console::SearchSecretsInput { accessible_only: Some(true), ..Default::default() };
-    let found = tenants.read::<crate::secrets::SearchSecrets>(&anna, input).await.unwrap();
+    let found = tenants.read::<secrets::SearchSecrets>(&anna, input).await.unwrap();
     assert_eq!(found.secrets.iter().map(|row| row.secret.name.as_str()).collect::<Vec<_>>(), ["own"]);
 }
 
