@@ -101,6 +101,24 @@ mod tests {
         line.split(' ').map(OsString::from).collect()
     }
 
+    fn secret_command(line: &str) -> SecretCommand {
+        let Command::Secret(group) = read(&words(line)).unwrap().command else { panic!("{line}") };
+        group.command
+    }
+
+    #[test]
+    fn connection_options_may_follow_the_group_or_the_command() {
+        for line in [
+            "conclave iam --endpoints a:1 --region r mfa list anna",
+            "conclave iam mfa --endpoints a:1 list anna --region r",
+            "conclave iam mfa list --user-name anna --region r --endpoints a:1",
+        ] {
+            let Command::Iam(group) = read(&words(line)).unwrap().command else { panic!("{line}") };
+            assert_eq!(group.connection.endpoints.as_deref(), Some("a:1"), "{line}");
+            assert_eq!(group.connection.region.as_deref(), Some("r"), "{line}");
+        }
+    }
+
     #[test]
     fn aws_options_map_to_positionals() {
         for line in [
@@ -108,13 +126,11 @@ mod tests {
             "conclave secret get --version-stage AWSCURRENT --secret-id=prod/db",
             "conclave --output json secret get --secret-id prod/db",
         ] {
-            let Command::Secret(SecretCommand::Get { secret_id, .. }) = read(&words(line)).unwrap().command else {
-                panic!("{line}");
-            };
+            let SecretCommand::Get { secret_id, .. } = secret_command(line) else { panic!("{line}") };
             assert_eq!(secret_id, "prod/db");
         }
-        let tagged = read(&words("conclave secret tag --secret-id prod/db a=b")).unwrap().command;
-        let Command::Secret(SecretCommand::Tag { secret_id, tags, .. }) = tagged else { panic!("{tagged:?}") };
+        let tagged = secret_command("conclave secret tag --secret-id prod/db a=b");
+        let SecretCommand::Tag { secret_id, tags } = tagged else { panic!("{tagged:?}") };
         assert_eq!((secret_id.as_str(), tags), ("prod/db", vec!["a=b".to_owned()]));
         assert!(read(&words("conclave secret create --name prod/db")).is_ok());
         for line in ["conclave secret get --secret-id", "conclave secret get x --nothing y"] {

@@ -1,9 +1,9 @@
 //! Adds usage examples to the help output, and tab completion for secret and cluster names.
 
 use clap::builder::styling::{AnsiColor, Styles};
-use clap::{Arg, Command};
+use clap::{Arg, Args, Command};
 use clap_complete::{ArgValueCandidates, ArgValueCompleter};
-use cli::connection::HEADING;
+use cli::connection::{ConnectionOptions, HEADING};
 
 use super::tree;
 use crate::completions::names;
@@ -15,8 +15,20 @@ pub(super) const STYLES: Styles = Styles::styled()
     .literal(AnsiColor::Cyan.on_default().bold())
     .placeholder(AnsiColor::Cyan.on_default());
 
-/// Help layout that puts examples before the options. Connection options come last.
+/// Help layout that puts examples before the options.
 const TEMPLATE: &str = "{before-help}{about-with-newline}\n{usage-heading} {usage}{examples}\n\n{all-args}";
+
+/// The help topic that describes the connection options.
+const CONNECTION_TOPIC: &str = "connection";
+const CONNECTION_POINTER: &str = "For the connection options: `conclave help connection`";
+const CONNECTION_ABOUT: &str = "\
+Every command that contacts a cluster accepts these options.
+
+The cluster comes from the first of: --cluster; --endpoints or CONCLAVE_ENDPOINTS; CONCLAVE_CLUSTER; the endpoint of \
+the AWS tools; the only saved cluster.
+
+Without a login or a certificate, a command uses the access key that `aws` would use, and without that, the web \
+identity in the AWS variables.";
 
 /// Examples, keyed by subcommand path. A test checks that each one parses.
 const EXAMPLES: &[(&str, &[&str])] = &[
@@ -405,7 +417,13 @@ const EXAMPLES: &[(&str, &[&str])] = &[
 
 /// Builds the full command definition, with examples and completers.
 pub(crate) fn command() -> Command {
-    decorate(tree().styles(STYLES), "")
+    let topic = ConnectionOptions::augment_args(Command::new(CONNECTION_TOPIC));
+    let topic = topic
+        .about(CONNECTION_ABOUT)
+        .hide(true)
+        .arg_required_else_help(true)
+        .override_usage("conclave COMMAND [OPTIONS]");
+    decorate(tree().subcommand(topic).styles(STYLES), "", false)
 }
 
 /// Returns the examples of a command, such as `"secret get"`.
@@ -413,18 +431,26 @@ pub(super) fn examples(words: &str) -> &'static [&'static str] {
     EXAMPLES.iter().find(|(of, _)| *of == words).map_or(&[], |(_, lines)| lines)
 }
 
-fn decorate(command: Command, words: &str) -> Command {
-    let template = TEMPLATE.replace("{examples}", &examples_section(words));
-    // `login` is mainly about the connection options, so its short help keeps them.
+/// `inherits_connection` says whether a parent command declares the connection options.
+fn decorate(command: Command, words: &str, inherits_connection: bool) -> Command {
+    // `login` is mainly about the connection options, so its help keeps them.
+    let hides_connection = !["login", CONNECTION_TOPIC].contains(&words)
+        && (inherits_connection || command.get_arguments().any(is_connection_option));
+    let mut template = TEMPLATE.replace("{examples}", &examples_section(words));
+    if hides_connection {
+        template = format!("{template}\n\n{CONNECTION_POINTER}");
+    }
     let command = command.help_template(template).mut_args(|argument| {
         // A variable for a path may hold the key itself.
         let has_variable = argument.get_env().is_some();
         let argument = with_completer(argument).hide_env_values(has_variable);
-        if words != "login" && is_connection_detail(&argument) { argument.hide_short_help(true) } else { argument }
+        // Unlike `hide`, these leave the option to shell completion.
+        let is_hidden = hides_connection && is_connection_option(&argument);
+        if is_hidden { argument.hide_short_help(true).hide_long_help(true) } else { argument }
     });
     command.mut_subcommands(|command| {
         let words = format!("{words} {}", command.get_name());
-        decorate(command, words.trim_start())
+        decorate(command, words.trim_start(), hides_connection)
     })
 }
 
@@ -438,9 +464,8 @@ pub(super) fn examples_section(words: &str) -> String {
     }
 }
 
-/// Returns whether an option usually comes from the environment or from a saved cluster, so that `-h` can omit it.
-fn is_connection_detail(argument: &Arg) -> bool {
-    argument.get_help_heading() == Some(HEADING) && !matches!(argument.get_id().as_str(), "cluster" | "output")
+pub(super) fn is_connection_option(argument: &Arg) -> bool {
+    argument.get_help_heading() == Some(HEADING) && argument.get_id() != "output"
 }
 
 /// Attaches a dynamic completer to arguments whose values come from the cluster or the user's files.
@@ -485,21 +510,6 @@ mod tests {
         }
     }
 
-    #[test]
-    fn help_lists_global_options_last() {
-        let mut command = command();
-        command.build();
-        let get = command.find_subcommand_mut("secret").unwrap().find_subcommand_mut("get").unwrap();
-        let help = get.render_long_help().to_string();
-        let index_of = |text: &str| help.find(text).unwrap_or_else(|| panic!("no {text} in {help}"));
-        assert!(
-            index_of("Examples:") < index_of("Options:") && index_of("--field") < index_of("Connection and output:")
-        );
-        for last in ["--cluster", "--endpoints", "--region", "--output"] {
-            assert!(index_of(last) > index_of("Connection and output:"), "{last}");
-        }
-    }
-
     /// Returns the output of `conclave WORDS FLAG` on a terminal with 60 columns.
     fn narrow_help(words: &str, flag: &str) -> clap::builder::StyledStr {
         let line = ["conclave"].into_iter().chain(words.split_whitespace()).chain([flag]);
@@ -507,10 +517,18 @@ mod tests {
     }
 
     #[test]
-    fn short_help_omits_connection_details() {
-        let help = narrow_help("secret get", "-h").to_string();
-        assert!(help.contains("--cluster <") && !help.contains("--endpoints <"), "{help}");
-        assert!(narrow_help("login", "-h").to_string().contains("--endpoints <"));
+    fn help_points_to_the_connection_options() {
+        for words in ["secret get", "iam mfa list", "cluster status", "whoami"] {
+            for flag in ["-h", "--help"] {
+                let help = narrow_help(words, flag).to_string();
+                assert!(help.contains(CONNECTION_POINTER), "{help}");
+                assert!(!help.contains("--endpoints <"), "{help}");
+            }
+        }
+        assert!(!narrow_help("policy lint", "--help").to_string().contains(CONNECTION_POINTER));
+        for help in [narrow_help("help", CONNECTION_TOPIC), narrow_help("login", "-h")] {
+            assert!(help.to_string().contains("--endpoints <"), "{help}");
+        }
     }
 
     #[test]

@@ -14,7 +14,7 @@ mod synonyms;
 
 use std::path::PathBuf;
 
-use clap::{CommandFactory, Parser, Subcommand};
+use clap::{Args, CommandFactory, Parser, Subcommand};
 use clap_complete::Shell;
 use cli::commands::access::args::AccessCommand;
 use cli::commands::agent::AgentArgs;
@@ -115,8 +115,7 @@ pub(crate) enum Command {
     /// With `--config`, it also covers the node on this machine, even if that node is stopped.
     SupportBundle(Box<SupportBundleArgs>),
     /// Read and write secrets.
-    #[command(subcommand)]
-    Secret(SecretCommand),
+    Secret(Box<Group<SecretCommand>>),
     /// Run a command with secrets in its environment.
     ///
     /// The command replaces this process, so it receives signals directly and its exit code is its own. Exits 125 if
@@ -139,35 +138,28 @@ pub(crate) enum Command {
     /// SIGINT or SIGTERM.
     Agent(Box<AgentArgs>),
     /// Manage and use KMS keys.
-    #[command(subcommand)]
-    Key(KeyCommand),
+    Key(Box<Group<KeyCommand>>),
     /// Manage tenant accounts.
-    #[command(subcommand)]
-    Account(AccountCommand),
+    Account(Box<Group<AccountCommand>>),
     /// Search and verify the audit trail.
     #[command(subcommand)]
     Audit(AuditCommand),
     /// Manage alarms and their notifications.
-    #[command(subcommand)]
-    Alarm(Box<AlarmCommand>),
+    Alarm(Box<Group<AlarmCommand>>),
     /// Report usage and cost.
     #[command(subcommand)]
     Usage(UsageCommand),
     /// Manage rotators and their allowed hosts and users.
-    #[command(subcommand)]
-    Rotator(RotatorCommand),
+    Rotator(Box<Group<RotatorCommand>>),
     /// Add and remove people and services, and grant them secrets and folders.
-    #[command(subcommand)]
-    Access(Box<AccessCommand>),
+    Access(Box<Group<AccessCommand>>),
     /// Manage users, groups, roles and policies.
-    #[command(subcommand)]
-    Iam(Box<IamCommand>),
+    Iam(Box<Group<IamCommand>>),
     /// Explain access decisions and check policies.
     #[command(subcommand)]
     Policy(IamPolicyCommand),
     /// Get temporary credentials and show the caller's identity.
-    #[command(subcommand)]
-    Sts(Box<StsCommand>),
+    Sts(Box<Group<StsCommand>>),
     /// Save a cluster's connection settings or start a session.
     ///
     /// Subsequent commands use the session. A session can use an MFA code, a role, or both. With `--user`, it starts from
@@ -242,9 +234,18 @@ pub(crate) enum Command {
 #[derive(Debug, Subcommand)]
 pub(crate) enum AuditCommand {
     #[command(flatten)]
-    Events(EventCommand),
+    Events(Box<EventCommand>),
     #[command(flatten)]
     Trail(TrailCommand),
+}
+
+/// A group whose commands all contact a cluster, and therefore share its connection options.
+#[derive(Debug, Args)]
+pub(crate) struct Group<C: Subcommand> {
+    #[command(subcommand)]
+    pub(crate) command: C,
+    #[command(flatten)]
+    pub(crate) connection: Connection,
 }
 
 #[cfg(test)]

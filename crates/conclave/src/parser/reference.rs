@@ -6,6 +6,7 @@ use std::path::Path;
 use clap::{Arg, ArgAction, Command};
 use cli::connection::HEADING;
 
+use super::help::is_connection_option;
 use super::positionals::SUFFIX;
 use super::{groups, tree};
 
@@ -42,7 +43,7 @@ fn page() -> String {
         lines(root.get_arguments().map(argument_entry)),
         "## Connection options".to_owned(),
         "Every command that contacts a cluster accepts these options.".to_owned(),
-        lines(connection.filter(|argument| is_shared(argument) && !argument.is_global_set()).map(argument_entry)),
+        lines(connection.filter(|argument| is_connection_option(argument)).map(argument_entry)),
     ];
     for command in groups.iter().flat_map(|(_, commands)| commands) {
         describe(command, "##", &mut blocks);

@@ -1,7 +1,6 @@
 //! Arguments of `conclave account`.
 
 use clap::Subcommand;
-use cli::connection::Connection;
 
 #[derive(Debug, Subcommand)]
 pub enum AccountCommand {
@@ -17,14 +16,9 @@ pub enum AccountCommand {
         /// Skip the confirmation prompt that appears on a terminal if the name is already in use.
         #[arg(long)]
         yes: bool,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// List tenant accounts, including purged ones. The cluster's first account is not listed.
-    List {
-        #[command(flatten)]
-        connection: Connection,
-    },
+    List,
     /// Close an account.
     ///
     /// All users, including the root user, lose access immediately. The account's data is destroyed at the end of the
@@ -36,15 +30,11 @@ pub enum AccountCommand {
         /// Number of days during which the account can be reopened (the recovery window), 7 to 90 [default: 90].
         #[arg(long, value_name = "DAYS")]
         window_in_days: Option<i64>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Reopen a closed account, with all its data, during its recovery window.
     Reopen {
         /// Account ID, or account name if it is unique.
         #[arg(value_name = "ACCOUNT")]
         account: String,
-        #[command(flatten)]
-        connection: Connection,
     },
 }

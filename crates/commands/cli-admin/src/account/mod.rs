@@ -5,6 +5,7 @@ pub mod args;
 use std::time::SystemTime;
 
 use cli::commands::{block_on, connect};
+use cli::connection::Connection;
 use cli::output::format::format_seconds;
 use cli::output::{Output, Table};
 use cli::prompt;
@@ -19,11 +20,11 @@ const OPEN: &str = "OPEN";
 /// Status of an account whose data has been destroyed; only its ID remains.
 const PURGED: &str = "PURGED";
 
-pub fn run(command: AccountCommand, output: Output) -> anyhow::Result<()> {
+pub fn run(command: AccountCommand, connection: &Connection, output: Output) -> anyhow::Result<()> {
     block_on(Box::pin(async move {
         match command {
-            AccountCommand::Create { name, account_id, yes, connection } => {
-                let client = connect(&connection)?;
+            AccountCommand::Create { name, account_id, yes } => {
+                let client = connect(connection)?;
                 if !yes && prompt::is_interactive() {
                     confirm_duplicate_name(&name, &client).await?;
                 }
@@ -40,8 +41,8 @@ pub fn run(command: AccountCommand, output: Output) -> anyhow::Result<()> {
                     writeln!(out, "  AWS_SECRET_ACCESS_KEY={}", created.secret_access_key)
                 })
             }
-            AccountCommand::List { connection } => {
-                let listed = list(&connect(&connection)?).await?;
+            AccountCommand::List => {
+                let listed = list(&connect(connection)?).await?;
                 let json: Vec<Value> = listed.iter().map(account_json).collect();
                 output.print_table(
                     &json!({ "accounts": json }),
@@ -49,14 +50,14 @@ pub fn run(command: AccountCommand, output: Output) -> anyhow::Result<()> {
                     |out| listed.iter().try_for_each(|account| line(out, account)),
                 )
             }
-            AccountCommand::Close { account, window_in_days, connection } => {
-                let client = connect(&connection)?;
+            AccountCommand::Close { account, window_in_days } => {
+                let client = connect(connection)?;
                 let account_id = resolve_account_id(account, &client).await?;
                 let request = CloseAccountRequest { account_id, window_in_days };
                 show(client.accounts().close_account(request).await?.account, output)
             }
-            AccountCommand::Reopen { account, connection } => {
-                let client = connect(&connection)?;
+            AccountCommand::Reopen { account } => {
+                let client = connect(connection)?;
                 let account_id = resolve_account_id(account, &client).await?;
                 let request = ReopenAccountRequest { account_id };
                 show(client.accounts().reopen_account(request).await?.account, output)

@@ -22,6 +22,7 @@ pub(crate) mod warnings;
 pub(crate) mod web_identity;
 
 use std::ffi::OsString;
+use std::fmt;
 use std::path::{Path, PathBuf};
 
 use clap::builder::{OsStringValueParser, TypedValueParser};
@@ -46,23 +47,23 @@ pub const HEADING: &str = "Connection and output";
 #[derive(Clone, Debug, Default, Args)]
 pub struct ConnectionOptions {
     /// Cluster saved by `conclave login --cluster NAME` [env: CONCLAVE_CLUSTER].
-    #[arg(long, value_name = "NAME", help_heading = HEADING)]
-    pub(crate) cluster: Option<String>,
+    #[arg(long, global = true, value_name = "NAME", help_heading = HEADING)]
+    pub cluster: Option<String>,
     /// Comma-separated client addresses of the nodes [env: CONCLAVE_ENDPOINTS].
-    #[arg(long, value_name = "HOST:PORT,...", help_heading = HEADING)]
-    pub(crate) endpoints: Option<String>,
+    #[arg(long, global = true, value_name = "HOST:PORT,...", help_heading = HEADING)]
+    pub endpoints: Option<String>,
     /// CA certificate for verifying the nodes (PEM) [env: CONCLAVE_CA].
-    #[arg(long, value_name = "FILE", help_heading = HEADING, value_parser = path())]
-    pub(crate) ca: Option<PathBuf>,
+    #[arg(long, global = true, value_name = "FILE", help_heading = HEADING, value_parser = path())]
+    pub ca: Option<PathBuf>,
     /// Client certificate (PEM) [env: CONCLAVE_CERT] [default: none; authenticate with the AWS CLI's access key].
-    #[arg(long, value_name = "FILE", help_heading = HEADING, value_parser = path())]
-    pub(crate) cert: Option<PathBuf>,
+    #[arg(long, global = true, value_name = "FILE", help_heading = HEADING, value_parser = path())]
+    pub cert: Option<PathBuf>,
     /// Private key of the client certificate (PEM) [env: CONCLAVE_KEY].
-    #[arg(long, value_name = "FILE", help_heading = HEADING, value_parser = path())]
-    pub(crate) key: Option<PathBuf>,
+    #[arg(long, global = true, value_name = "FILE", help_heading = HEADING, value_parser = path())]
+    pub key: Option<PathBuf>,
     /// Region [env: AWS_REGION] [default: the cluster's default region].
-    #[arg(long, value_name = "R", help_heading = HEADING)]
-    pub(crate) region: Option<String>,
+    #[arg(long, global = true, value_name = "R", help_heading = HEADING)]
+    pub region: Option<String>,
 }
 
 /// Parses a path, allowing an empty one, which is treated as unset.
@@ -89,8 +90,14 @@ impl ConnectionOptions {
 #[derive(Clone, Copy)]
 pub struct Environment<'a>(&'a dyn Fn(&str) -> Option<OsString>);
 
+impl fmt::Debug for Environment<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Environment").finish_non_exhaustive()
+    }
+}
+
 impl Environment<'static> {
-    pub(crate) fn from_process() -> Self {
+    pub fn from_process() -> Self {
         Self(&|name| std::env::var_os(name))
     }
 }
@@ -109,21 +116,21 @@ impl Environment<'_> {
 #[derive(Clone, Debug, Default)]
 pub struct Connection {
     /// Comma-separated client addresses of the nodes.
-    pub(crate) endpoints: Option<String>,
+    pub endpoints: Option<String>,
     /// CA that signs the nodes' server certificates.
-    pub(crate) ca: Option<PathBuf>,
-    pub(crate) cert: Option<PathBuf>,
-    pub(crate) key: Option<PathBuf>,
-    pub(crate) region: Option<String>,
-    /// Boxed because every command embeds a connection, and these fields are rarely set.
-    pub(crate) details: Box<Details>,
+    pub ca: Option<PathBuf>,
+    pub cert: Option<PathBuf>,
+    pub key: Option<PathBuf>,
+    pub region: Option<String>,
+    /// Boxed because many commands embed a connection, and these fields are rarely set.
+    pub details: Box<Details>,
 }
 
 /// Rarely used parts of a connection.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Details {
+pub struct Details {
     /// Name of the saved cluster, if one is used.
-    pub(crate) cluster: Option<String>,
+    pub cluster: Option<String>,
     /// Used when the caller has no certificate.
     pub(crate) access_key: Option<AccessKey>,
     /// Used when the caller has neither a certificate nor an access key.
@@ -154,7 +161,7 @@ pub(crate) enum Caller<'a> {
 
 impl Connection {
     /// Resolves the connection from the options, the environment and the saved clusters.
-    pub(crate) fn find(options: ConnectionOptions, environment: Environment<'_>) -> Self {
+    pub fn find(options: ConnectionOptions, environment: Environment<'_>) -> Self {
         let options = options.without_empty();
         if let Some(name) = options.cluster.clone() {
             return Self::remembered(&name, options, environment);
@@ -333,7 +340,7 @@ impl Connection {
     ///
     /// # Errors
     /// Returns [`Usage`] listing the missing settings.
-    pub(crate) fn endpoints_and_ca(&self) -> Result<(&str, &Path), Usage> {
+    pub fn endpoints_and_ca(&self) -> Result<(&str, &Path), Usage> {
         if let Some(problem) = self.details.problem.as_ref().filter(|_| self.endpoints.is_none() || self.ca.is_none()) {
             return Err(Usage(problem.clone()));
         }

@@ -5,7 +5,6 @@ use std::path::PathBuf;
 use clap::{ArgGroup, Args, Subcommand};
 
 use crate::commands::iam::sessions::args::KeyArgs;
-use crate::connection::Connection;
 
 #[derive(Debug, Subcommand)]
 pub enum AccessCommand {
@@ -27,8 +26,6 @@ pub enum AccessCommand {
         /// Also allow creating, changing, rolling back, recoverable deletion, restoring and setting the expiry date.
         #[arg(long)]
         write: bool,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Revoke grants, and warn if access remains through other policies.
     Revoke {
@@ -38,15 +35,11 @@ pub enum AccessCommand {
         /// User, group or role. If the name is ambiguous, write user/NAME, group/NAME or role/NAME.
         #[arg(long, value_name = "NAME")]
         from: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// List all grants, or who can read or change a path through any policy.
     List {
         /// Secret name, or a folder with a trailing slash.
         path: Option<String>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Revoke all sessions of a person, service or group, delete it, and list the secrets to change.
     ///
@@ -58,13 +51,11 @@ pub enum AccessCommand {
         /// Do not ask for confirmation. Required without a terminal.
         #[arg(long)]
         yes: bool,
-        #[command(flatten)]
-        connection: Connection,
     },
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct PersonArgs {
+pub struct PersonArgs {
     /// User name.
     pub(super) name: String,
     /// Group to join, which is created if necessary (repeatable).
@@ -73,14 +64,12 @@ pub(crate) struct PersonArgs {
     /// Let the person operate the cluster and search the audit trail of all accounts, but never read a secret's value.
     #[arg(long)]
     pub(super) operator: bool,
-    #[command(flatten)]
-    pub(super) connection: Connection,
 }
 
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("credential").args(["out", "issuer"]).required(true).multiple(true)))]
 #[command(group(ArgGroup::new("token").args(["subject", "audience", "jwks", "jwks_url", "authorities"]).multiple(true).requires("issuer")))]
-pub(crate) struct ServiceArgs {
+pub struct ServiceArgs {
     /// Name of the new user or, with --issuer, role.
     pub(super) name: String,
     /// New or empty directory for `env` and `ca.pem`.
@@ -103,6 +92,4 @@ pub(crate) struct ServiceArgs {
     pub(super) audience: Option<String>,
     #[command(flatten)]
     pub(super) keys: KeyArgs,
-    #[command(flatten)]
-    pub(super) connection: Connection,
 }

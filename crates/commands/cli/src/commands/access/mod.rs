@@ -14,30 +14,25 @@ use types::ErrorCode;
 
 use self::args::AccessCommand;
 use super::{block_on, connect};
+use crate::connection::Connection;
 use crate::error::with_hint;
 use crate::output::Output;
 
-pub fn run(command: AccessCommand, output: Output) -> anyhow::Result<()> {
-    block_on(Box::pin(execute(command, output))).map_err(add_advice)
+pub fn run(command: AccessCommand, connection: &Connection, output: Output) -> anyhow::Result<()> {
+    block_on(Box::pin(execute(command, connection, output))).map_err(add_advice)
 }
 
-async fn execute(command: AccessCommand, output: Output) -> anyhow::Result<()> {
+async fn execute(command: AccessCommand, connection: &Connection, output: Output) -> anyhow::Result<()> {
     match command {
-        AccessCommand::AddPerson(args) => Box::pin(person::add(&args, output)).await,
-        AccessCommand::AddService(args) => Box::pin(service::add(&args, output)).await,
-        AccessCommand::Grant { paths, to, write, connection } => {
-            grants::grant(&connect(&connection)?, paths, to, write, output).await
+        AccessCommand::AddPerson(args) => Box::pin(person::add(&args, connection, output)).await,
+        AccessCommand::AddService(args) => Box::pin(service::add(&args, connection, output)).await,
+        AccessCommand::Grant { paths, to, write } => {
+            grants::grant(&connect(connection)?, paths, to, write, output).await
         }
-        AccessCommand::Revoke { paths, from, connection } => {
-            grants::revoke(&connect(&connection)?, paths, from, output).await
-        }
-        AccessCommand::List { path: None, connection } => grants::list(&connect(&connection)?, output).await,
-        AccessCommand::List { path: Some(path), connection } => {
-            grants::list_path(&connect(&connection)?, path, output).await
-        }
-        AccessCommand::Remove { name, yes, connection } => {
-            Box::pin(remove::remove(&connect(&connection)?, name, yes, output)).await
-        }
+        AccessCommand::Revoke { paths, from } => grants::revoke(&connect(connection)?, paths, from, output).await,
+        AccessCommand::List { path: None } => grants::list(&connect(connection)?, output).await,
+        AccessCommand::List { path: Some(path) } => grants::list_path(&connect(connection)?, path, output).await,
+        AccessCommand::Remove { name, yes } => Box::pin(remove::remove(&connect(connection)?, name, yes, output)).await,
     }
 }
 

@@ -12,14 +12,15 @@ use super::args::PersonArgs;
 use super::created::Created;
 use super::settings;
 use crate::commands::connect;
+use crate::connection::Connection;
 use crate::output::{Output, warn};
 
 /// The remedies of alerts need the auditor's access to metadata and audit records. That policy also denies values.
 const OPERATOR_POLICIES: [&str; 2] = ["ConclaveAuditor", "ConclaveOperator"];
 
-pub(super) async fn add(args: &PersonArgs, output: Output) -> anyhow::Result<()> {
-    let client = connect(&args.connection)?;
-    let cluster = settings::find(&client, &args.connection).await?;
+pub(super) async fn add(args: &PersonArgs, connection: &Connection, output: Output) -> anyhow::Result<()> {
+    let client = connect(connection)?;
+    let cluster = settings::find(&client, connection).await?;
     let password = access::one_time_password();
     let mut created = Created::default();
     if let Err(error) = create(&client, args, &password, &mut created).await {
@@ -30,7 +31,7 @@ pub(super) async fn add(args: &PersonArgs, output: Output) -> anyhow::Result<()>
     if let Err(error) = allow_own_credentials(&client, name, &cluster.account).await {
         warn(&format!("after the first login, {name} cannot change the password or add an MFA device: {error}"));
     }
-    let login = cluster.login_command(args.connection.details.cluster.as_deref(), Login::Password(name));
+    let login = cluster.login_command(connection.details.cluster.as_deref(), Login::Password(name));
     let json = json!({
         "identity": format!("user/{name}"),
         "groups": args.groups,

@@ -18,7 +18,7 @@ use super::created::Created;
 use super::job;
 use super::settings::{self, CA_FILE, Variables, needs_quotes};
 use crate::commands::{builder_for, connect};
-use crate::connection::web_identity;
+use crate::connection::{Connection, web_identity};
 use crate::input::read_certificates;
 use crate::operator_dir::{OperatorDir, discard, ensure_empty_dir, issue_client};
 use crate::output::{Output, stdio};
@@ -28,12 +28,12 @@ const TOKEN_FILE: &str = "oidc-token";
 const CERTIFICATE_FILE: &str = "client.pem";
 const KEY_FILE: &str = "client.key";
 
-pub(super) async fn add(args: &ServiceArgs, output: Output) -> anyhow::Result<()> {
+pub(super) async fn add(args: &ServiceArgs, connection: &Connection, output: Output) -> anyhow::Result<()> {
     let directory = installed_directory(args)?;
-    let client = connect(&args.connection)?;
-    let cluster = settings::find(&client, &args.connection).await?;
+    let client = connect(connection)?;
+    let cluster = settings::find(&client, connection).await?;
     let variables = settings::variables(&cluster, &directory)?;
-    let mut service = Service { args, client, cluster, directory, variables, created: Created::default() };
+    let mut service = Service { args, connection, client, cluster, directory, variables, created: Created::default() };
     let existed = args.out.as_deref().is_some_and(Path::exists);
     if let Some(out) = &args.out {
         ensure_empty_dir(out)?;
@@ -80,6 +80,7 @@ enum Credential {
 
 struct Service<'a> {
     args: &'a ServiceArgs,
+    connection: &'a Connection,
     client: Client,
     cluster: access::Connection,
     /// Where the files are on the service's machine.
@@ -125,8 +126,7 @@ impl Service<'_> {
             ..Default::default()
         };
         self.client.identity().bind_certificate(request).await?;
-        let builder =
-            builder_for(&self.args.connection)?.identity_files(out.join(CERTIFICATE_FILE), out.join(KEY_FILE))?;
+        let builder = builder_for(self.connection)?.identity_files(out.join(CERTIFICATE_FILE), out.join(KEY_FILE))?;
         let accepted = builder.connect()?.sessions().get_caller_identity(GetCallerIdentityRequest {}).await;
         accepted.context("the new certificate does not work. Check that --operator-dir belongs to this cluster")?;
         self.variables.set("CONCLAVE_CERT", &self.installed(CERTIFICATE_FILE))?;
@@ -194,7 +194,7 @@ impl Service<'_> {
         let installed = self.directory.display();
         writeln!(out, "Wrote {}. The service's user must be able to read it as {installed}:", directory.display())?;
         // The administrator's certificate would take precedence over the service's credential.
-        let unset = if self.args.connection.cert.is_some() { "unset CONCLAVE_CERT CONCLAVE_KEY; " } else { "" };
+        let unset = if self.connection.cert.is_some() { "unset CONCLAVE_CERT CONCLAVE_KEY; " } else { "" };
         writeln!(out, "  shell:    {unset}set -a; . {env}; set +a")?;
         writeln!(out, "  systemd:  EnvironmentFile={env}")?;
         writeln!(out, "  Docker:   --env-file {env} --volume {installed}:{installed}:ro")?;

@@ -2,8 +2,6 @@
 
 use clap::{Args, Subcommand, ValueEnum};
 
-use crate::connection::Connection;
-
 #[derive(Debug, Subcommand)]
 pub enum AlarmCommand {
     /// List alarms and their states.
@@ -13,15 +11,11 @@ pub enum AlarmCommand {
         /// Filter by state.
         #[arg(long, value_enum, ignore_case = true)]
         state: Option<AlarmState>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Show an alarm's definition and state.
     Describe {
         /// Alarm name.
         alarm_name: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Create or replace an alarm on a metric.
     ///
@@ -31,15 +25,11 @@ pub enum AlarmCommand {
     Delete {
         /// Alarm name.
         alarm_name: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Show state changes and notifications from the last 14 days, newest first.
     History {
         /// Alarm name [default: all alarms].
         alarm_name: Option<String>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Set an alarm's state until its next evaluation, to test its notifications.
     SetState {
@@ -51,22 +41,16 @@ pub enum AlarmCommand {
         /// Reason to include in the notifications and the history.
         #[arg(long, value_name = "TEXT", default_value = "Set from the command line")]
         reason: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Stop an alarm's notifications. The alarm is still evaluated.
     Mute {
         /// Alarm name.
         alarm_name: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Resume an alarm's notifications.
     Unmute {
         /// Alarm name.
         alarm_name: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Send a topic's notifications to an email address or a webhook. Creates the topic if needed.
     Subscribe {
@@ -75,25 +59,18 @@ pub enum AlarmCommand {
         /// Email address or `https://` URL. Pass `-` to read it from a prompt or stdin, as a URL with a password
         /// requires.
         endpoint: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// List the subscriptions of all topics.
-    Subscriptions {
-        #[command(flatten)]
-        connection: Connection,
-    },
+    Subscriptions,
     /// Delete a subscription.
     Unsubscribe {
         /// Subscription ARN, as shown by `alarm subscriptions`.
         subscription_arn: String,
-        #[command(flatten)]
-        connection: Connection,
     },
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct PutArgs {
+pub struct PutArgs {
     /// Alarm name.
     pub(super) alarm_name: String,
     /// Metric name, such as AccessDenied or RotationFailed.
@@ -136,13 +113,11 @@ pub(crate) struct PutArgs {
     /// Alarm description.
     #[arg(long, value_name = "TEXT")]
     pub(super) description: Option<String>,
-    #[command(flatten)]
-    pub(super) connection: Connection,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 #[value(rename_all = "SCREAMING_SNAKE_CASE")]
-pub(crate) enum AlarmState {
+pub enum AlarmState {
     Ok,
     Alarm,
     InsufficientData,

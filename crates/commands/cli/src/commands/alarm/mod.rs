@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 
 use self::args::{AlarmCommand, PutArgs};
 use super::{block_on, connect};
+use crate::connection::Connection;
 use crate::error::not_found;
 use crate::output::fields::{label, text};
 use crate::output::{Output, Table, stdio};
@@ -23,65 +24,65 @@ use crate::values::parse_key_value;
 
 const ALARM_TYPES: [&str; 2] = ["MetricAlarm", "CompositeAlarm"];
 
-pub fn run(command: AlarmCommand, output: Output) -> anyhow::Result<()> {
-    block_on(Box::pin(execute(command, output)))
+pub fn run(command: AlarmCommand, connection: &Connection, output: Output) -> anyhow::Result<()> {
+    block_on(Box::pin(execute(command, connection, output)))
 }
 
-async fn execute(command: AlarmCommand, output: Output) -> anyhow::Result<()> {
+async fn execute(command: AlarmCommand, connection: &Connection, output: Output) -> anyhow::Result<()> {
     let done = |name: &str, how: &str| output.print_done(&json!({}), &format!("{name}: {how}"), "");
     match command {
-        AlarmCommand::List { prefix, state, connection } => {
+        AlarmCommand::List { prefix, state } => {
             let state_value = state.map(|state| state.aws_name().to_owned());
             let request = DescribeAlarmsRequest { alarm_name_prefix: prefix, state_value, ..Default::default() };
-            list(&connect(&connection)?, request, output).await
+            list(&connect(connection)?, request, output).await
         }
-        AlarmCommand::Describe { alarm_name, connection } => {
-            let alarm = find(&connect(&connection)?, &alarm_name).await?;
+        AlarmCommand::Describe { alarm_name } => {
+            let alarm = find(&connect(connection)?, &alarm_name).await?;
             let fields = alarm.as_object().into_iter().flatten().map(|(name, value)| [label(name), text(name, value)]);
             output.print(&alarm, |out| Table::new([""; 2]).with(fields).write_rows(out))
         }
         AlarmCommand::Put(args) => {
             let name = args.alarm_name.clone();
-            put(*args).await?;
+            put(*args, connection).await?;
             done(&name, "saved")
         }
-        AlarmCommand::Delete { alarm_name, connection } => {
-            let client = connect(&connection)?;
+        AlarmCommand::Delete { alarm_name } => {
+            let client = connect(connection)?;
             client
                 .alarms()
                 .delete_alarms(DeleteAlarmsRequest { alarm_names: existing(&client, &alarm_name).await? })
                 .await?;
             done(&alarm_name, "deleted")
         }
-        AlarmCommand::History { alarm_name, connection } => history(&connect(&connection)?, alarm_name, output).await,
-        AlarmCommand::SetState { alarm_name, state, reason, connection } => {
+        AlarmCommand::History { alarm_name } => history(&connect(connection)?, alarm_name, output).await,
+        AlarmCommand::SetState { alarm_name, state, reason } => {
             let request = SetAlarmStateRequest {
                 alarm_name: alarm_name.clone(),
                 state_value: state.aws_name().to_owned(),
                 state_reason: Some(reason),
                 state_reason_data: None,
             };
-            connect(&connection)?.alarms().set_alarm_state(request).await?;
+            connect(connection)?.alarms().set_alarm_state(request).await?;
             done(&alarm_name, state.aws_name())
         }
-        AlarmCommand::Mute { alarm_name, connection } => {
-            let client = connect(&connection)?;
+        AlarmCommand::Mute { alarm_name } => {
+            let client = connect(connection)?;
             let request = DisableAlarmActionsRequest { alarm_names: existing(&client, &alarm_name).await? };
             client.alarms().disable_alarm_actions(request).await?;
             done(&alarm_name, "muted")
         }
-        AlarmCommand::Unmute { alarm_name, connection } => {
-            let client = connect(&connection)?;
+        AlarmCommand::Unmute { alarm_name } => {
+            let client = connect(connection)?;
             let request = EnableAlarmActionsRequest { alarm_names: existing(&client, &alarm_name).await? };
             client.alarms().enable_alarm_actions(request).await?;
             done(&alarm_name, "unmuted")
         }
-        AlarmCommand::Subscribe { topic, endpoint, connection } => {
-            topics::subscribe(&connect(&connection)?, topic, endpoint, output).await
+        AlarmCommand::Subscribe { topic, endpoint } => {
+            topics::subscribe(&connect(connection)?, topic, endpoint, output).await
         }
-        AlarmCommand::Subscriptions { connection } => topics::list(&connect(&connection)?, output).await,
-        AlarmCommand::Unsubscribe { subscription_arn, connection } => {
-            topics::unsubscribe(&connect(&connection)?, subscription_arn, output).await
+        AlarmCommand::Subscriptions => topics::list(&connect(connection)?, output).await,
+        AlarmCommand::Unsubscribe { subscription_arn } => {
+            topics::unsubscribe(&connect(connection)?, subscription_arn, output).await
         }
     }
 }
@@ -146,12 +147,12 @@ async fn existing(client: &Client, name: &str) -> Result<Vec<String>, client::Er
     }
 }
 
-async fn put(args: PutArgs) -> anyhow::Result<()> {
+async fn put(args: PutArgs, connection: &Connection) -> anyhow::Result<()> {
     let dimension = |text: &String| {
         parse_key_value(text).map(|(name, value)| Dimension { name: name.to_owned(), value: value.to_owned() })
     };
     let dimensions = args.dimensions.iter().map(dimension).collect::<anyhow::Result<_>>()?;
-    let client = connect(&args.connection)?;
+    let client = connect(connection)?;
     let mut alarm_actions = Vec::new();
     for topic in args.topics {
         alarm_actions.push(topics::resolve(&client, topic).await?);

@@ -45,10 +45,10 @@ use crate::input::policy_from_argument;
 use crate::output::{Output, stdio};
 use crate::values::parse_key_value;
 
-pub fn run(command: IamCommand, output: Output) -> anyhow::Result<()> {
+pub fn run(command: IamCommand, connection: &Connection, output: Output) -> anyhow::Result<()> {
     // A wrong password or MFA code is also reported as a denial.
     let checks_credentials = matches!(command, IamCommand::Passwords(_) | IamCommand::Mfa(_));
-    let response = block_on(Box::pin(execute(command)))
+    let response = block_on(Box::pin(execute(command, connection)))
         .map_err(|error| if checks_credentials { error } else { with_denial_hint(error) })?;
     print(&response, output)
 }
@@ -64,117 +64,113 @@ fn print(response: &Value, output: Output) -> anyhow::Result<()> {
 }
 
 /// Executes the command and returns the response, merging all pages of a listing.
-async fn execute(mut command: IamCommand) -> anyhow::Result<Value> {
-    policy_names::resolve(&mut command).await?;
+async fn execute(mut command: IamCommand, connection: &Connection) -> anyhow::Result<Value> {
+    policy_names::resolve(&mut command, connection).await?;
     match command {
-        IamCommand::Users(command) => users(command).await,
-        IamCommand::Passwords(command) => passwords::run(command).await,
-        IamCommand::Groups(command) => groups(command).await,
-        IamCommand::Roles(command) => roles(command).await,
-        IamCommand::InlinePolicies(command) => inline_policies(command).await,
-        IamCommand::ManagedPolicies(command) => managed_policies(command).await,
-        IamCommand::Attachments(command) => attachments(command).await,
-        IamCommand::Certificates(command) => certificates(command).await,
-        IamCommand::Account(command) => account(command).await,
-        IamCommand::RevokeSessions(args) => sessions::revoke(args).await,
-        IamCommand::Mfa(command) => sessions::mfa(command).await,
-        IamCommand::OidcProvider(command) => sessions::oidc_provider(command).await,
+        IamCommand::Users(command) => users(command, connection).await,
+        IamCommand::Passwords(command) => passwords::run(command, connection).await,
+        IamCommand::Groups(command) => groups(command, connection).await,
+        IamCommand::Roles(command) => roles(command, connection).await,
+        IamCommand::InlinePolicies(command) => inline_policies(command, connection).await,
+        IamCommand::ManagedPolicies(command) => managed_policies(command, connection).await,
+        IamCommand::Attachments(command) => attachments(command, connection).await,
+        IamCommand::Certificates(command) => certificates(command, connection).await,
+        IamCommand::Account(command) => account(command, connection).await,
+        IamCommand::RevokeSessions(args) => sessions::revoke(args, connection).await,
+        IamCommand::Mfa(command) => sessions::mfa(command, connection).await,
+        IamCommand::OidcProvider(command) => sessions::oidc_provider(command, connection).await,
     }
 }
 
-async fn users(command: UserCommand) -> anyhow::Result<Value> {
+async fn users(command: UserCommand, connection: &Connection) -> anyhow::Result<Value> {
     Ok(match command {
-        UserCommand::CreateUser { path, user_name, permissions_boundary, tags, connection } => {
+        UserCommand::CreateUser { path, user_name, permissions_boundary, tags } => {
             let request = CreateUserRequest { path, user_name, permissions_boundary, tags: parsed_tags(&tags)? };
-            identity(&connection)?.create_user(request).await?.json()
+            identity(connection)?.create_user(request).await?.json()
         }
-        UserCommand::GetUser { user_name, connection } => {
+        UserCommand::GetUser { user_name } => {
             let request = GetUserRequest { user_name };
-            identity(&connection)?.get_user(request).await?.json()
+            identity(connection)?.get_user(request).await?.json()
         }
-        UserCommand::ListUsers { path_prefix, connection } => {
+        UserCommand::ListUsers { path_prefix } => {
             let request = ListUsersRequest { path_prefix, max_items: None, marker: None };
-            list(&connect(&connection)?, "Users", request).await?
+            list(&connect(connection)?, "Users", request).await?
         }
-        UserCommand::UpdateUser { user_name, new_path, new_user_name, connection } => {
+        UserCommand::UpdateUser { user_name, new_path, new_user_name } => {
             let request = UpdateUserRequest { user_name, new_path, new_user_name };
-            identity(&connection)?.update_user(request).await?.json()
+            identity(connection)?.update_user(request).await?.json()
         }
-        UserCommand::DeleteUser { user_name, connection } => {
-            deletion::delete_user(&connect(&connection)?, user_name).await?
-        }
-        UserCommand::TagUser { user_name, tags, connection } => {
+        UserCommand::DeleteUser { user_name } => deletion::delete_user(&connect(connection)?, user_name).await?,
+        UserCommand::TagUser { user_name, tags } => {
             let request = TagUserRequest { user_name, tags: parsed_tags(&tags)? };
-            identity(&connection)?.tag_user(request).await?.json()
+            identity(connection)?.tag_user(request).await?.json()
         }
-        UserCommand::UntagUser { user_name, tag_keys, connection } => {
+        UserCommand::UntagUser { user_name, tag_keys } => {
             let request = UntagUserRequest { user_name, tag_keys };
-            identity(&connection)?.untag_user(request).await?.json()
+            identity(connection)?.untag_user(request).await?.json()
         }
-        UserCommand::ListUserTags { user_name, connection } => {
+        UserCommand::ListUserTags { user_name } => {
             let request = ListUserTagsRequest { user_name, max_items: None, marker: None };
-            list(&connect(&connection)?, "Tags", request).await?
+            list(&connect(connection)?, "Tags", request).await?
         }
-        UserCommand::CreateAccessKey { user_name, connection } => {
+        UserCommand::CreateAccessKey { user_name } => {
             let request = CreateAccessKeyRequest { user_name };
-            identity(&connection)?.create_access_key(request).await?.json()
+            identity(connection)?.create_access_key(request).await?.json()
         }
-        UserCommand::ListAccessKeys { user_name, connection } => {
+        UserCommand::ListAccessKeys { user_name } => {
             let request = ListAccessKeysRequest { user_name, max_items: None, marker: None };
-            list(&connect(&connection)?, "AccessKeyMetadata", request).await?
+            list(&connect(connection)?, "AccessKeyMetadata", request).await?
         }
-        UserCommand::UpdateAccessKey { user_name, access_key_id, status, connection } => {
+        UserCommand::UpdateAccessKey { user_name, access_key_id, status } => {
             let request = UpdateAccessKeyRequest { user_name, access_key_id, status };
-            identity(&connection)?.update_access_key(request).await?.json()
+            identity(connection)?.update_access_key(request).await?.json()
         }
-        UserCommand::DeleteAccessKey { user_name, access_key_id, connection } => {
+        UserCommand::DeleteAccessKey { user_name, access_key_id } => {
             let request = DeleteAccessKeyRequest { user_name, access_key_id };
-            identity(&connection)?.delete_access_key(request).await?.json()
+            identity(connection)?.delete_access_key(request).await?.json()
         }
-        UserCommand::GetAccessKeyLastUsed { access_key_id, connection } => {
+        UserCommand::GetAccessKeyLastUsed { access_key_id } => {
             let request = GetAccessKeyLastUsedRequest { access_key_id };
-            identity(&connection)?.get_access_key_last_used(request).await?.json()
+            identity(connection)?.get_access_key_last_used(request).await?.json()
         }
     })
 }
 
-async fn groups(command: GroupCommand) -> anyhow::Result<Value> {
+async fn groups(command: GroupCommand, connection: &Connection) -> anyhow::Result<Value> {
     Ok(match command {
-        GroupCommand::CreateGroup { path, group_name, connection } => {
+        GroupCommand::CreateGroup { path, group_name } => {
             let request = CreateGroupRequest { path, group_name };
-            identity(&connection)?.create_group(request).await?.json()
+            identity(connection)?.create_group(request).await?.json()
         }
-        GroupCommand::GetGroup { group_name, connection } => {
-            group_with_members(&identity(&connection)?, group_name).await?.json()
-        }
-        GroupCommand::ListGroups { path_prefix, connection } => {
+        GroupCommand::GetGroup { group_name } => group_with_members(&identity(connection)?, group_name).await?.json(),
+        GroupCommand::ListGroups { path_prefix } => {
             let request = ListGroupsRequest { path_prefix, max_items: None, marker: None };
-            list(&connect(&connection)?, "Groups", request).await?
+            list(&connect(connection)?, "Groups", request).await?
         }
-        GroupCommand::UpdateGroup { group_name, new_path, new_group_name, connection } => {
+        GroupCommand::UpdateGroup { group_name, new_path, new_group_name } => {
             let request = UpdateGroupRequest { group_name, new_path, new_group_name };
-            identity(&connection)?.update_group(request).await?.json()
+            identity(connection)?.update_group(request).await?.json()
         }
-        GroupCommand::DeleteGroup { group_name, connection } => {
+        GroupCommand::DeleteGroup { group_name } => {
             let request = DeleteGroupRequest { group_name };
-            identity(&connection)?.delete_group(request).await?.json()
+            identity(connection)?.delete_group(request).await?.json()
         }
-        GroupCommand::AddUserToGroup { group_name, user_name, connection } => {
+        GroupCommand::AddUserToGroup { group_name, user_name } => {
             let request = AddUserToGroupRequest { group_name, user_name };
-            identity(&connection)?.add_user_to_group(request).await?.json()
+            identity(connection)?.add_user_to_group(request).await?.json()
         }
-        GroupCommand::RemoveUserFromGroup { group_name, user_name, connection } => {
+        GroupCommand::RemoveUserFromGroup { group_name, user_name } => {
             let request = RemoveUserFromGroupRequest { group_name, user_name };
-            identity(&connection)?.remove_user_from_group(request).await?.json()
+            identity(connection)?.remove_user_from_group(request).await?.json()
         }
-        GroupCommand::ListGroupsForUser { user_name, connection } => {
+        GroupCommand::ListGroupsForUser { user_name } => {
             let request = ListGroupsForUserRequest { user_name, max_items: None, marker: None };
-            list(&connect(&connection)?, "Groups", request).await?
+            list(&connect(connection)?, "Groups", request).await?
         }
     })
 }
 
-async fn roles(command: RoleCommand) -> anyhow::Result<Value> {
+async fn roles(command: RoleCommand, connection: &Connection) -> anyhow::Result<Value> {
     Ok(match command {
         RoleCommand::CreateRole {
             path,
@@ -184,7 +180,6 @@ async fn roles(command: RoleCommand) -> anyhow::Result<Value> {
             max_session_duration,
             permissions_boundary,
             tags,
-            connection,
         } => {
             let request = CreateRoleRequest {
                 path,
@@ -195,106 +190,104 @@ async fn roles(command: RoleCommand) -> anyhow::Result<Value> {
                 permissions_boundary,
                 tags: parsed_tags(&tags)?,
             };
-            identity(&connection)?.create_role(request).await?.json()
+            identity(connection)?.create_role(request).await?.json()
         }
-        RoleCommand::GetRole { role_name, connection } => {
+        RoleCommand::GetRole { role_name } => {
             let request = GetRoleRequest { role_name };
-            identity(&connection)?.get_role(request).await?.json()
+            identity(connection)?.get_role(request).await?.json()
         }
-        RoleCommand::ListRoles { path_prefix, connection } => {
+        RoleCommand::ListRoles { path_prefix } => {
             let request = ListRolesRequest { path_prefix, max_items: None, marker: None };
-            list(&connect(&connection)?, "Roles", request).await?
+            list(&connect(connection)?, "Roles", request).await?
         }
-        RoleCommand::UpdateRole { role_name, description, max_session_duration, connection } => {
+        RoleCommand::UpdateRole { role_name, description, max_session_duration } => {
             let request = UpdateRoleRequest { role_name, description, max_session_duration };
-            identity(&connection)?.update_role(request).await?.json()
+            identity(connection)?.update_role(request).await?.json()
         }
-        RoleCommand::UpdateRoleDescription { role_name, description, connection } => {
+        RoleCommand::UpdateRoleDescription { role_name, description } => {
             let request = UpdateRoleDescriptionRequest { role_name, description };
-            identity(&connection)?.update_role_description(request).await?.json()
+            identity(connection)?.update_role_description(request).await?.json()
         }
-        RoleCommand::DeleteRole { role_name, connection } => {
-            deletion::delete_role(&connect(&connection)?, role_name).await?
-        }
-        RoleCommand::UpdateAssumeRolePolicy { role_name, policy_document, connection } => {
+        RoleCommand::DeleteRole { role_name } => deletion::delete_role(&connect(connection)?, role_name).await?,
+        RoleCommand::UpdateAssumeRolePolicy { role_name, policy_document } => {
             let policy_document = load_and_lint_policy(&policy_document, Kind::Trust)?;
             let request = UpdateAssumeRolePolicyRequest { role_name, policy_document };
-            identity(&connection)?.update_assume_role_policy(request).await?.json()
+            identity(connection)?.update_assume_role_policy(request).await?.json()
         }
-        RoleCommand::TagRole { role_name, tags, connection } => {
+        RoleCommand::TagRole { role_name, tags } => {
             let request = TagRoleRequest { role_name, tags: parsed_tags(&tags)? };
-            identity(&connection)?.tag_role(request).await?.json()
+            identity(connection)?.tag_role(request).await?.json()
         }
-        RoleCommand::UntagRole { role_name, tag_keys, connection } => {
+        RoleCommand::UntagRole { role_name, tag_keys } => {
             let request = UntagRoleRequest { role_name, tag_keys };
-            identity(&connection)?.untag_role(request).await?.json()
+            identity(connection)?.untag_role(request).await?.json()
         }
-        RoleCommand::ListRoleTags { role_name, connection } => {
+        RoleCommand::ListRoleTags { role_name } => {
             let request = ListRoleTagsRequest { role_name, max_items: None, marker: None };
-            list(&connect(&connection)?, "Tags", request).await?
+            list(&connect(connection)?, "Tags", request).await?
         }
     })
 }
 
-async fn inline_policies(command: InlinePolicyCommand) -> anyhow::Result<Value> {
+async fn inline_policies(command: InlinePolicyCommand, connection: &Connection) -> anyhow::Result<Value> {
     Ok(match command {
-        InlinePolicyCommand::PutUserPolicy { user_name, policy_name, policy_document, connection } => {
+        InlinePolicyCommand::PutUserPolicy { user_name, policy_name, policy_document } => {
             let policy_document = load_and_lint_policy(&policy_document, Kind::Identity)?;
             let request = PutUserPolicyRequest { user_name, policy_name, policy_document };
-            identity(&connection)?.put_user_policy(request).await?.json()
+            identity(connection)?.put_user_policy(request).await?.json()
         }
-        InlinePolicyCommand::GetUserPolicy { user_name, policy_name, connection } => {
+        InlinePolicyCommand::GetUserPolicy { user_name, policy_name } => {
             let request = GetUserPolicyRequest { user_name, policy_name };
-            identity(&connection)?.get_user_policy(request).await?.json()
+            identity(connection)?.get_user_policy(request).await?.json()
         }
-        InlinePolicyCommand::DeleteUserPolicy { user_name, policy_name, connection } => {
+        InlinePolicyCommand::DeleteUserPolicy { user_name, policy_name } => {
             let request = DeleteUserPolicyRequest { user_name, policy_name };
-            identity(&connection)?.delete_user_policy(request).await?.json()
+            identity(connection)?.delete_user_policy(request).await?.json()
         }
-        InlinePolicyCommand::ListUserPolicies { user_name, connection } => {
+        InlinePolicyCommand::ListUserPolicies { user_name } => {
             let request = ListUserPoliciesRequest { user_name, max_items: None, marker: None };
-            list(&connect(&connection)?, "PolicyNames", request).await?
+            list(&connect(connection)?, "PolicyNames", request).await?
         }
-        InlinePolicyCommand::PutGroupPolicy { group_name, policy_name, policy_document, connection } => {
+        InlinePolicyCommand::PutGroupPolicy { group_name, policy_name, policy_document } => {
             let policy_document = load_and_lint_policy(&policy_document, Kind::Identity)?;
             let request = PutGroupPolicyRequest { group_name, policy_name, policy_document };
-            identity(&connection)?.put_group_policy(request).await?.json()
+            identity(connection)?.put_group_policy(request).await?.json()
         }
-        InlinePolicyCommand::GetGroupPolicy { group_name, policy_name, connection } => {
+        InlinePolicyCommand::GetGroupPolicy { group_name, policy_name } => {
             let request = GetGroupPolicyRequest { group_name, policy_name };
-            identity(&connection)?.get_group_policy(request).await?.json()
+            identity(connection)?.get_group_policy(request).await?.json()
         }
-        InlinePolicyCommand::DeleteGroupPolicy { group_name, policy_name, connection } => {
+        InlinePolicyCommand::DeleteGroupPolicy { group_name, policy_name } => {
             let request = DeleteGroupPolicyRequest { group_name, policy_name };
-            identity(&connection)?.delete_group_policy(request).await?.json()
+            identity(connection)?.delete_group_policy(request).await?.json()
         }
-        InlinePolicyCommand::ListGroupPolicies { group_name, connection } => {
+        InlinePolicyCommand::ListGroupPolicies { group_name } => {
             let request = ListGroupPoliciesRequest { group_name, max_items: None, marker: None };
-            list(&connect(&connection)?, "PolicyNames", request).await?
+            list(&connect(connection)?, "PolicyNames", request).await?
         }
-        InlinePolicyCommand::PutRolePolicy { role_name, policy_name, policy_document, connection } => {
+        InlinePolicyCommand::PutRolePolicy { role_name, policy_name, policy_document } => {
             let policy_document = load_and_lint_policy(&policy_document, Kind::Identity)?;
             let request = PutRolePolicyRequest { role_name, policy_name, policy_document };
-            identity(&connection)?.put_role_policy(request).await?.json()
+            identity(connection)?.put_role_policy(request).await?.json()
         }
-        InlinePolicyCommand::GetRolePolicy { role_name, policy_name, connection } => {
+        InlinePolicyCommand::GetRolePolicy { role_name, policy_name } => {
             let request = GetRolePolicyRequest { role_name, policy_name };
-            identity(&connection)?.get_role_policy(request).await?.json()
+            identity(connection)?.get_role_policy(request).await?.json()
         }
-        InlinePolicyCommand::DeleteRolePolicy { role_name, policy_name, connection } => {
+        InlinePolicyCommand::DeleteRolePolicy { role_name, policy_name } => {
             let request = DeleteRolePolicyRequest { role_name, policy_name };
-            identity(&connection)?.delete_role_policy(request).await?.json()
+            identity(connection)?.delete_role_policy(request).await?.json()
         }
-        InlinePolicyCommand::ListRolePolicies { role_name, connection } => {
+        InlinePolicyCommand::ListRolePolicies { role_name } => {
             let request = ListRolePoliciesRequest { role_name, max_items: None, marker: None };
-            list(&connect(&connection)?, "PolicyNames", request).await?
+            list(&connect(connection)?, "PolicyNames", request).await?
         }
     })
 }
 
-async fn managed_policies(command: ManagedPolicyCommand) -> anyhow::Result<Value> {
+async fn managed_policies(command: ManagedPolicyCommand, connection: &Connection) -> anyhow::Result<Value> {
     Ok(match command {
-        ManagedPolicyCommand::CreatePolicy { policy_name, path, policy_document, description, tags, connection } => {
+        ManagedPolicyCommand::CreatePolicy { policy_name, path, policy_document, description, tags } => {
             let request = CreatePolicyRequest {
                 policy_name,
                 path,
@@ -302,13 +295,13 @@ async fn managed_policies(command: ManagedPolicyCommand) -> anyhow::Result<Value
                 description,
                 tags: parsed_tags(&tags)?,
             };
-            identity(&connection)?.create_policy(request).await?.json()
+            identity(connection)?.create_policy(request).await?.json()
         }
-        ManagedPolicyCommand::GetPolicy { policy_arn, connection } => {
+        ManagedPolicyCommand::GetPolicy { policy_arn } => {
             let request = GetPolicyRequest { policy_arn };
-            identity(&connection)?.get_policy(request).await?.json()
+            identity(connection)?.get_policy(request).await?.json()
         }
-        ManagedPolicyCommand::ListPolicies { scope, only_attached, path_prefix, policy_usage_filter, connection } => {
+        ManagedPolicyCommand::ListPolicies { scope, only_attached, path_prefix, policy_usage_filter } => {
             let request = ListPoliciesRequest {
                 scope,
                 only_attached,
@@ -317,52 +310,46 @@ async fn managed_policies(command: ManagedPolicyCommand) -> anyhow::Result<Value
                 max_items: None,
                 marker: None,
             };
-            list(&connect(&connection)?, "Policies", request).await?
+            list(&connect(connection)?, "Policies", request).await?
         }
-        ManagedPolicyCommand::DeletePolicy { policy_arn, connection } => {
+        ManagedPolicyCommand::DeletePolicy { policy_arn } => {
             let request = DeletePolicyRequest { policy_arn };
-            identity(&connection)?.delete_policy(request).await?.json()
+            identity(connection)?.delete_policy(request).await?.json()
         }
-        ManagedPolicyCommand::CreatePolicyVersion { policy_arn, policy_document, set_as_default, connection } => {
+        ManagedPolicyCommand::CreatePolicyVersion { policy_arn, policy_document, set_as_default } => {
             let policy_document = load_and_lint_policy(&policy_document, Kind::Identity)?;
             let request = CreatePolicyVersionRequest { policy_arn, policy_document, set_as_default };
-            identity(&connection)?.create_policy_version(request).await?.json()
+            identity(connection)?.create_policy_version(request).await?.json()
         }
-        ManagedPolicyCommand::GetPolicyVersion { policy_arn, version_id, connection } => {
+        ManagedPolicyCommand::GetPolicyVersion { policy_arn, version_id } => {
             let request = GetPolicyVersionRequest { policy_arn, version_id };
-            identity(&connection)?.get_policy_version(request).await?.json()
+            identity(connection)?.get_policy_version(request).await?.json()
         }
-        ManagedPolicyCommand::ListPolicyVersions { policy_arn, connection } => {
+        ManagedPolicyCommand::ListPolicyVersions { policy_arn } => {
             let request = ListPolicyVersionsRequest { policy_arn, max_items: None, marker: None };
-            list(&connect(&connection)?, "Versions", request).await?
+            list(&connect(connection)?, "Versions", request).await?
         }
-        ManagedPolicyCommand::DeletePolicyVersion { policy_arn, version_id, connection } => {
+        ManagedPolicyCommand::DeletePolicyVersion { policy_arn, version_id } => {
             let request = DeletePolicyVersionRequest { policy_arn, version_id };
-            identity(&connection)?.delete_policy_version(request).await?.json()
+            identity(connection)?.delete_policy_version(request).await?.json()
         }
-        ManagedPolicyCommand::SetDefaultPolicyVersion { policy_arn, version_id, connection } => {
+        ManagedPolicyCommand::SetDefaultPolicyVersion { policy_arn, version_id } => {
             let request = SetDefaultPolicyVersionRequest { policy_arn, version_id };
-            identity(&connection)?.set_default_policy_version(request).await?.json()
+            identity(connection)?.set_default_policy_version(request).await?.json()
         }
-        ManagedPolicyCommand::TagPolicy { policy_arn, tags, connection } => {
+        ManagedPolicyCommand::TagPolicy { policy_arn, tags } => {
             let request = TagPolicyRequest { policy_arn, tags: parsed_tags(&tags)? };
-            identity(&connection)?.tag_policy(request).await?.json()
+            identity(connection)?.tag_policy(request).await?.json()
         }
-        ManagedPolicyCommand::UntagPolicy { policy_arn, tag_keys, connection } => {
+        ManagedPolicyCommand::UntagPolicy { policy_arn, tag_keys } => {
             let request = UntagPolicyRequest { policy_arn, tag_keys };
-            identity(&connection)?.untag_policy(request).await?.json()
+            identity(connection)?.untag_policy(request).await?.json()
         }
-        ManagedPolicyCommand::ListPolicyTags { policy_arn, connection } => {
+        ManagedPolicyCommand::ListPolicyTags { policy_arn } => {
             let request = ListPolicyTagsRequest { policy_arn, max_items: None, marker: None };
-            list(&connect(&connection)?, "Tags", request).await?
+            list(&connect(connection)?, "Tags", request).await?
         }
-        ManagedPolicyCommand::ListEntitiesForPolicy {
-            policy_arn,
-            entity_filter,
-            path_prefix,
-            policy_usage_filter,
-            connection,
-        } => {
+        ManagedPolicyCommand::ListEntitiesForPolicy { policy_arn, entity_filter, path_prefix, policy_usage_filter } => {
             let request = ListEntitiesForPolicyRequest {
                 policy_arn,
                 entity_filter,
@@ -371,90 +358,84 @@ async fn managed_policies(command: ManagedPolicyCommand) -> anyhow::Result<Value
                 max_items: None,
                 marker: None,
             };
-            list(&connect(&connection)?, "Holders", request).await?
+            list(&connect(connection)?, "Holders", request).await?
         }
     })
 }
 
-async fn attachments(command: AttachmentCommand) -> anyhow::Result<Value> {
+async fn attachments(command: AttachmentCommand, connection: &Connection) -> anyhow::Result<Value> {
     Ok(match command {
-        AttachmentCommand::AttachUserPolicy { user_name, policy_arn, connection } => {
+        AttachmentCommand::AttachUserPolicy { user_name, policy_arn } => {
             let request = AttachUserPolicyRequest { user_name, policy_arn };
-            identity(&connection)?.attach_user_policy(request).await?.json()
+            identity(connection)?.attach_user_policy(request).await?.json()
         }
-        AttachmentCommand::DetachUserPolicy { user_name, policy_arn, connection } => {
+        AttachmentCommand::DetachUserPolicy { user_name, policy_arn } => {
             let request = DetachUserPolicyRequest { user_name, policy_arn };
-            identity(&connection)?.detach_user_policy(request).await?.json()
+            identity(connection)?.detach_user_policy(request).await?.json()
         }
-        AttachmentCommand::ListAttachedUserPolicies { user_name, path_prefix, connection } => {
+        AttachmentCommand::ListAttachedUserPolicies { user_name, path_prefix } => {
             let request = ListAttachedUserPoliciesRequest { user_name, path_prefix, max_items: None, marker: None };
-            list(&connect(&connection)?, "AttachedPolicies", request).await?
+            list(&connect(connection)?, "AttachedPolicies", request).await?
         }
-        AttachmentCommand::AttachGroupPolicy { group_name, policy_arn, connection } => {
+        AttachmentCommand::AttachGroupPolicy { group_name, policy_arn } => {
             let request = AttachGroupPolicyRequest { group_name, policy_arn };
-            identity(&connection)?.attach_group_policy(request).await?.json()
+            identity(connection)?.attach_group_policy(request).await?.json()
         }
-        AttachmentCommand::DetachGroupPolicy { group_name, policy_arn, connection } => {
+        AttachmentCommand::DetachGroupPolicy { group_name, policy_arn } => {
             let request = DetachGroupPolicyRequest { group_name, policy_arn };
-            identity(&connection)?.detach_group_policy(request).await?.json()
+            identity(connection)?.detach_group_policy(request).await?.json()
         }
-        AttachmentCommand::ListAttachedGroupPolicies { group_name, path_prefix, connection } => {
+        AttachmentCommand::ListAttachedGroupPolicies { group_name, path_prefix } => {
             let request = ListAttachedGroupPoliciesRequest { group_name, path_prefix, max_items: None, marker: None };
-            list(&connect(&connection)?, "AttachedPolicies", request).await?
+            list(&connect(connection)?, "AttachedPolicies", request).await?
         }
-        AttachmentCommand::AttachRolePolicy { role_name, policy_arn, connection } => {
+        AttachmentCommand::AttachRolePolicy { role_name, policy_arn } => {
             let request = AttachRolePolicyRequest { role_name, policy_arn };
-            identity(&connection)?.attach_role_policy(request).await?.json()
+            identity(connection)?.attach_role_policy(request).await?.json()
         }
-        AttachmentCommand::DetachRolePolicy { role_name, policy_arn, connection } => {
+        AttachmentCommand::DetachRolePolicy { role_name, policy_arn } => {
             let request = DetachRolePolicyRequest { role_name, policy_arn };
-            identity(&connection)?.detach_role_policy(request).await?.json()
+            identity(connection)?.detach_role_policy(request).await?.json()
         }
-        AttachmentCommand::ListAttachedRolePolicies { role_name, path_prefix, connection } => {
+        AttachmentCommand::ListAttachedRolePolicies { role_name, path_prefix } => {
             let request = ListAttachedRolePoliciesRequest { role_name, path_prefix, max_items: None, marker: None };
-            list(&connect(&connection)?, "AttachedPolicies", request).await?
+            list(&connect(connection)?, "AttachedPolicies", request).await?
         }
-        AttachmentCommand::PutUserPermissionsBoundary { user_name, permissions_boundary, connection } => {
+        AttachmentCommand::PutUserPermissionsBoundary { user_name, permissions_boundary } => {
             let request = PutUserPermissionsBoundaryRequest { user_name, permissions_boundary };
-            identity(&connection)?.put_user_permissions_boundary(request).await?.json()
+            identity(connection)?.put_user_permissions_boundary(request).await?.json()
         }
-        AttachmentCommand::DeleteUserPermissionsBoundary { user_name, connection } => {
+        AttachmentCommand::DeleteUserPermissionsBoundary { user_name } => {
             let request = DeleteUserPermissionsBoundaryRequest { user_name };
-            identity(&connection)?.delete_user_permissions_boundary(request).await?.json()
+            identity(connection)?.delete_user_permissions_boundary(request).await?.json()
         }
-        AttachmentCommand::PutRolePermissionsBoundary { role_name, permissions_boundary, connection } => {
+        AttachmentCommand::PutRolePermissionsBoundary { role_name, permissions_boundary } => {
             let request = PutRolePermissionsBoundaryRequest { role_name, permissions_boundary };
-            identity(&connection)?.put_role_permissions_boundary(request).await?.json()
+            identity(connection)?.put_role_permissions_boundary(request).await?.json()
         }
-        AttachmentCommand::DeleteRolePermissionsBoundary { role_name, connection } => {
+        AttachmentCommand::DeleteRolePermissionsBoundary { role_name } => {
             let request = DeleteRolePermissionsBoundaryRequest { role_name };
-            identity(&connection)?.delete_role_permissions_boundary(request).await?.json()
+            identity(connection)?.delete_role_permissions_boundary(request).await?.json()
         }
     })
 }
 
-async fn certificates(command: CertificateCommand) -> anyhow::Result<Value> {
+async fn certificates(command: CertificateCommand, connection: &Connection) -> anyhow::Result<Value> {
     Ok(match command {
-        CertificateCommand::BindCertificate {
-            certificate_uri,
-            user_name,
-            role_name,
-            role_session_name,
-            connection,
-        } => {
+        CertificateCommand::BindCertificate { certificate_uri, user_name, role_name, role_session_name } => {
             let request = BindCertificateRequest { certificate_uri, user_name, role_name, role_session_name };
-            identity(&connection)?.bind_certificate(request).await?.json()
+            identity(connection)?.bind_certificate(request).await?.json()
         }
-        CertificateCommand::UnbindCertificate { certificate_uri, connection } => {
-            identity(&connection)?.unbind_certificate(UnbindCertificateRequest { certificate_uri }).await?.json()
+        CertificateCommand::UnbindCertificate { certificate_uri } => {
+            identity(connection)?.unbind_certificate(UnbindCertificateRequest { certificate_uri }).await?.json()
         }
-        CertificateCommand::ListCertificateBindings { connection } => {
-            list(&connect(&connection)?, "Bindings", ListCertificateBindingsRequest::default()).await?
+        CertificateCommand::ListCertificateBindings => {
+            list(&connect(connection)?, "Bindings", ListCertificateBindingsRequest::default()).await?
         }
     })
 }
 
-async fn account(command: IamAccountCommand) -> anyhow::Result<Value> {
+async fn account(command: IamAccountCommand, connection: &Connection) -> anyhow::Result<Value> {
     Ok(match command {
         IamAccountCommand::SimulateCustomPolicy {
             policy_input_list,
@@ -465,9 +446,8 @@ async fn account(command: IamAccountCommand) -> anyhow::Result<Value> {
             resource_owner,
             caller_arn,
             context,
-            connection,
         } => {
-            let client = connect(&connection)?;
+            let client = connect(connection)?;
             let request = SimulateCustomPolicyRequest {
                 policy_input_list: documents(&policy_input_list)?,
                 permissions_boundary_policy_input_list: documents(&permissions_boundary_policy_input_list)?,
@@ -492,9 +472,8 @@ async fn account(command: IamAccountCommand) -> anyhow::Result<Value> {
             resource_owner,
             caller_arn,
             context,
-            connection,
         } => {
-            let client = connect(&connection)?;
+            let client = connect(connection)?;
             let request = SimulatePrincipalPolicyRequest {
                 policy_source_arn,
                 policy_input_list: documents(&policy_input_list)?,
@@ -510,9 +489,9 @@ async fn account(command: IamAccountCommand) -> anyhow::Result<Value> {
             };
             list(&client, "EvaluationResults", request).await?
         }
-        IamAccountCommand::GetAccountSummary { connection } => {
+        IamAccountCommand::GetAccountSummary => {
             let request = GetAccountSummaryRequest {};
-            identity(&connection)?.get_account_summary(request).await?.json()
+            identity(connection)?.get_account_summary(request).await?.json()
         }
     })
 }

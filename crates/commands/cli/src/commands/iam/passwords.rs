@@ -13,7 +13,7 @@ use crate::connection::Connection;
 use crate::prompt::password::{self, InlinePassword};
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum PasswordCommand {
+pub enum PasswordCommand {
     /// Give a user a password for the console and for `conclave login`.
     ///
     /// Reads the password from a prompt or from stdin.
@@ -26,16 +26,12 @@ pub(crate) enum PasswordCommand {
         password_reset_required: bool,
         #[command(flatten)]
         refused: InlinePassword,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Show whether a user has a password.
     GetLoginProfile {
         /// User name [default: the caller].
         #[arg(long)]
         user_name: Option<String>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Reset a user's password, and revoke the sessions that were started with the old one.
     ///
@@ -55,16 +51,12 @@ pub(crate) enum PasswordCommand {
         keep_password: bool,
         #[command(flatten)]
         refused: InlinePassword,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Delete a user's password, and revoke the sessions that were started with it.
     DeleteLoginProfile {
         /// User name.
         #[arg(long)]
         user_name: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Change your own password, and revoke the sessions that were started with the old one.
     ///
@@ -72,16 +64,14 @@ pub(crate) enum PasswordCommand {
     ChangePassword {
         #[command(flatten)]
         refused: InlinePassword,
-        #[command(flatten)]
-        connection: Connection,
     },
 }
 
-pub(super) async fn run(command: PasswordCommand) -> anyhow::Result<Value> {
+pub(super) async fn run(command: PasswordCommand, connection: &Connection) -> anyhow::Result<Value> {
     match command {
-        PasswordCommand::CreateLoginProfile { user_name, password_reset_required, refused, connection } => {
+        PasswordCommand::CreateLoginProfile { user_name, password_reset_required, refused } => {
             refused.refuse()?;
-            let profiles = connect(&connection)?.login_profiles();
+            let profiles = connect(connection)?.login_profiles();
             let request = CreateLoginProfileRequest {
                 user_name: Some(user_name),
                 password: password::read_new()?.to_string(),
@@ -89,8 +79,8 @@ pub(super) async fn run(command: PasswordCommand) -> anyhow::Result<Value> {
             };
             return Ok(profile_json(profiles.create_login_profile(request).await?.login_profile));
         }
-        PasswordCommand::GetLoginProfile { user_name, connection } => {
-            let profiles = connect(&connection)?.login_profiles();
+        PasswordCommand::GetLoginProfile { user_name } => {
+            let profiles = connect(connection)?.login_profiles();
             return Ok(profile_json(
                 profiles.get_login_profile(GetLoginProfileRequest { user_name }).await?.login_profile,
             ));
@@ -101,10 +91,9 @@ pub(super) async fn run(command: PasswordCommand) -> anyhow::Result<Value> {
             no_password_reset_required: is_withdrawn,
             keep_password,
             refused,
-            connection,
         } => {
             refused.refuse()?;
-            let profiles = connect(&connection)?.login_profiles();
+            let profiles = connect(connection)?.login_profiles();
             let request = UpdateLoginProfileRequest {
                 user_name,
                 password: if keep_password { None } else { Some(password::read_new()?.to_string()) },
@@ -112,13 +101,13 @@ pub(super) async fn run(command: PasswordCommand) -> anyhow::Result<Value> {
             };
             profiles.update_login_profile(request).await?;
         }
-        PasswordCommand::DeleteLoginProfile { user_name, connection } => {
+        PasswordCommand::DeleteLoginProfile { user_name } => {
             let request = DeleteLoginProfileRequest { user_name: Some(user_name) };
-            connect(&connection)?.login_profiles().delete_login_profile(request).await?;
+            connect(connection)?.login_profiles().delete_login_profile(request).await?;
         }
-        PasswordCommand::ChangePassword { refused, connection } => {
+        PasswordCommand::ChangePassword { refused } => {
             refused.refuse()?;
-            let profiles = connect(&connection)?.login_profiles();
+            let profiles = connect(connection)?.login_profiles();
             let (old, new) = (password::read("Current password")?, password::read_new()?);
             let request = ChangePasswordRequest { old_password: old.to_string(), new_password: new.to_string() };
             profiles.change_password(request).await?;

@@ -10,8 +10,8 @@ use crate::connection::Connection;
 use crate::error::{not_found, with_hint};
 
 /// Replaces a policy name in `command` with the policy's ARN.
-pub(super) async fn resolve(command: &mut IamCommand) -> anyhow::Result<()> {
-    let Some((policy, connection)) = policy_argument(command).filter(|(policy, _)| !policy.starts_with("arn:")) else {
+pub(super) async fn resolve(command: &mut IamCommand, connection: &Connection) -> anyhow::Result<()> {
+    let Some(policy) = policy_argument(command).filter(|policy| !policy.starts_with("arn:")) else {
         return Ok(());
     };
     // The default scope includes the built-in policies and those of the caller's account.
@@ -26,35 +26,33 @@ pub(super) async fn resolve(command: &mut IamCommand) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn policy_argument(command: &mut IamCommand) -> Option<(&mut String, &Connection)> {
+fn policy_argument(command: &mut IamCommand) -> Option<&mut String> {
     match command {
         IamCommand::ManagedPolicies(
-            ManagedPolicyCommand::GetPolicy { policy_arn, connection, .. }
-            | ManagedPolicyCommand::DeletePolicy { policy_arn, connection, .. }
-            | ManagedPolicyCommand::CreatePolicyVersion { policy_arn, connection, .. }
-            | ManagedPolicyCommand::GetPolicyVersion { policy_arn, connection, .. }
-            | ManagedPolicyCommand::ListPolicyVersions { policy_arn, connection, .. }
-            | ManagedPolicyCommand::DeletePolicyVersion { policy_arn, connection, .. }
-            | ManagedPolicyCommand::SetDefaultPolicyVersion { policy_arn, connection, .. }
-            | ManagedPolicyCommand::TagPolicy { policy_arn, connection, .. }
-            | ManagedPolicyCommand::UntagPolicy { policy_arn, connection, .. }
-            | ManagedPolicyCommand::ListPolicyTags { policy_arn, connection, .. }
-            | ManagedPolicyCommand::ListEntitiesForPolicy { policy_arn, connection, .. },
+            ManagedPolicyCommand::GetPolicy { policy_arn, .. }
+            | ManagedPolicyCommand::DeletePolicy { policy_arn, .. }
+            | ManagedPolicyCommand::CreatePolicyVersion { policy_arn, .. }
+            | ManagedPolicyCommand::GetPolicyVersion { policy_arn, .. }
+            | ManagedPolicyCommand::ListPolicyVersions { policy_arn, .. }
+            | ManagedPolicyCommand::DeletePolicyVersion { policy_arn, .. }
+            | ManagedPolicyCommand::SetDefaultPolicyVersion { policy_arn, .. }
+            | ManagedPolicyCommand::TagPolicy { policy_arn, .. }
+            | ManagedPolicyCommand::UntagPolicy { policy_arn, .. }
+            | ManagedPolicyCommand::ListPolicyTags { policy_arn, .. }
+            | ManagedPolicyCommand::ListEntitiesForPolicy { policy_arn, .. },
         )
         | IamCommand::Attachments(
-            AttachmentCommand::AttachUserPolicy { policy_arn, connection, .. }
-            | AttachmentCommand::DetachUserPolicy { policy_arn, connection, .. }
-            | AttachmentCommand::AttachGroupPolicy { policy_arn, connection, .. }
-            | AttachmentCommand::DetachGroupPolicy { policy_arn, connection, .. }
-            | AttachmentCommand::AttachRolePolicy { policy_arn, connection, .. }
-            | AttachmentCommand::DetachRolePolicy { policy_arn, connection, .. }
-            | AttachmentCommand::PutUserPermissionsBoundary { permissions_boundary: policy_arn, connection, .. }
-            | AttachmentCommand::PutRolePermissionsBoundary { permissions_boundary: policy_arn, connection, .. },
+            AttachmentCommand::AttachUserPolicy { policy_arn, .. }
+            | AttachmentCommand::DetachUserPolicy { policy_arn, .. }
+            | AttachmentCommand::AttachGroupPolicy { policy_arn, .. }
+            | AttachmentCommand::DetachGroupPolicy { policy_arn, .. }
+            | AttachmentCommand::AttachRolePolicy { policy_arn, .. }
+            | AttachmentCommand::DetachRolePolicy { policy_arn, .. }
+            | AttachmentCommand::PutUserPermissionsBoundary { permissions_boundary: policy_arn, .. }
+            | AttachmentCommand::PutRolePermissionsBoundary { permissions_boundary: policy_arn, .. },
         )
-        | IamCommand::Users(UserCommand::CreateUser { permissions_boundary: Some(policy_arn), connection, .. })
-        | IamCommand::Roles(RoleCommand::CreateRole { permissions_boundary: Some(policy_arn), connection, .. }) => {
-            Some((policy_arn, connection))
-        }
+        | IamCommand::Users(UserCommand::CreateUser { permissions_boundary: Some(policy_arn), .. })
+        | IamCommand::Roles(RoleCommand::CreateRole { permissions_boundary: Some(policy_arn), .. }) => Some(policy_arn),
         _ => None,
     }
 }

@@ -8,7 +8,6 @@ use types::{AliasName, KeySpec, SigningAlgorithm};
 
 use crate::commands::key::policy_reset::ResetArgs;
 use crate::commands::secret::policy::DocumentArgs;
-use crate::connection::Connection;
 use crate::connection::freshness::FreshnessArgs;
 use crate::input::value::InlineValueArgs;
 
@@ -22,15 +21,11 @@ pub enum KeyCommand {
         key_id: String,
         #[command(flatten)]
         freshness: FreshnessArgs,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// List keys.
     List {
         #[command(flatten)]
         freshness: FreshnessArgs,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Change a key's description.
     SetDescription {
@@ -39,8 +34,6 @@ pub enum KeyCommand {
         /// New description; pass an empty string to remove the description.
         #[arg(value_name = "TEXT")]
         description: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Enable a key.
     Enable(SingleKeyArgs),
@@ -57,8 +50,6 @@ pub enum KeyCommand {
         /// Waiting period in days, 7 to 30 [default: 30].
         #[arg(long, value_name = "DAYS")]
         pending_window_in_days: Option<i64>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Cancel a scheduled deletion, leaving the key disabled.
     CancelDeletion(SingleKeyArgs),
@@ -70,8 +61,6 @@ pub enum KeyCommand {
         /// disk space equal to the size of its state. A node that was offline catches up from a snapshot.
         #[arg(long)]
         compact: bool,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Rotate an encryption key now.
     ///
@@ -84,8 +73,6 @@ pub enum KeyCommand {
         /// Rotation period in days, 90 to 2560 [default: 365].
         #[arg(long, value_name = "DAYS")]
         rotation_period_in_days: Option<i64>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Disable automatic key rotation.
     DisableRotation(SingleKeyArgs),
@@ -95,8 +82,6 @@ pub enum KeyCommand {
         key_id: String,
         #[command(flatten)]
         freshness: FreshnessArgs,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// List the versions of a key's material.
     Rotations {
@@ -104,8 +89,6 @@ pub enum KeyCommand {
         key_id: String,
         #[command(flatten)]
         freshness: FreshnessArgs,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Manage key aliases.
     #[command(subcommand)]
@@ -123,8 +106,6 @@ pub enum KeyCommand {
         /// Tags to set; existing values are overwritten.
         #[arg(required = true, value_name = "KEY=VALUE")]
         tags: Vec<String>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Remove tags from a key.
     Untag {
@@ -133,8 +114,6 @@ pub enum KeyCommand {
         /// Tag keys to remove.
         #[arg(required = true, value_name = "KEY")]
         tag_keys: Vec<String>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// List a key's tags.
     Tags {
@@ -142,8 +121,6 @@ pub enum KeyCommand {
         key_id: String,
         #[command(flatten)]
         freshness: FreshnessArgs,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Encrypt up to 4096 bytes and print the ciphertext as base64.
     Encrypt {
@@ -156,8 +133,6 @@ pub enum KeyCommand {
         refused: InlineValueArgs,
         #[command(flatten)]
         context: ContextArgs,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Decrypt a ciphertext and print the plaintext verbatim.
     Decrypt {
@@ -168,8 +143,6 @@ pub enum KeyCommand {
         ciphertext: CiphertextArgs,
         #[command(flatten)]
         context: ContextArgs,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Re-encrypt a ciphertext under another key or encryption context.
     ///
@@ -189,8 +162,6 @@ pub enum KeyCommand {
         /// Key-value pair in the new encryption context (repeatable).
         #[arg(long = "destination-context", value_name = "KEY=VALUE")]
         destination_context: Vec<String>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Generate a data key and print the encrypted key as base64.
     ///
@@ -209,8 +180,6 @@ pub enum KeyCommand {
         without_plaintext: bool,
         #[command(flatten)]
         context: ContextArgs,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Sign a file and print the signature as base64.
     ///
@@ -218,8 +187,6 @@ pub enum KeyCommand {
     Sign {
         #[command(flatten)]
         message: MessageArgs,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Verify a file's signature. Exits 1 if it does not match.
     ///
@@ -231,51 +198,45 @@ pub enum KeyCommand {
         /// Read the base64 signature from a file, or `-` for stdin.
         #[arg(long, value_name = "FILE")]
         signature_file: PathBuf,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Print a signing key's public key as PEM.
     PublicKey {
         /// Key ID, ARN or alias.
         key_id: String,
-        #[command(flatten)]
-        connection: Connection,
     },
 }
 
 impl KeyCommand {
-    /// Returns the key that the command acts on, and the connection.
-    pub(super) const fn key(&self) -> Option<(&String, &Connection)> {
+    /// Returns the key that the command acts on.
+    pub(super) const fn key(&self) -> Option<&String> {
         match self {
-            Self::Enable(SingleKeyArgs { key_id, connection })
-            | Self::Disable(SingleKeyArgs { key_id, connection })
-            | Self::CancelDeletion(SingleKeyArgs { key_id, connection })
-            | Self::Rotate(SingleKeyArgs { key_id, connection })
-            | Self::DisableRotation(SingleKeyArgs { key_id, connection })
-            | Self::Describe { key_id, connection, .. }
-            | Self::SetDescription { key_id, connection, .. }
-            | Self::ScheduleDeletion { key_id, connection, .. }
-            | Self::ShredStatus { key_id, connection, .. }
-            | Self::EnableRotation { key_id, connection, .. }
-            | Self::RotationStatus { key_id, connection, .. }
-            | Self::Rotations { key_id, connection, .. }
-            | Self::Tag { key_id, connection, .. }
-            | Self::Untag { key_id, connection, .. }
-            | Self::Tags { key_id, connection, .. }
-            | Self::Encrypt { key_id, connection, .. }
-            | Self::GenerateDataKey { key_id, connection, .. }
-            | Self::PublicKey { key_id, connection }
-            | Self::Sign { message: MessageArgs { key_id, .. }, connection }
-            | Self::Verify { message: MessageArgs { key_id, .. }, connection, .. }
-            | Self::Policy(
-                KeyPolicyCommand::Put { key_id, connection, .. } | KeyPolicyCommand::Get { key_id, connection },
-            )
+            Self::Enable(SingleKeyArgs { key_id })
+            | Self::Disable(SingleKeyArgs { key_id })
+            | Self::CancelDeletion(SingleKeyArgs { key_id })
+            | Self::Rotate(SingleKeyArgs { key_id })
+            | Self::DisableRotation(SingleKeyArgs { key_id })
+            | Self::Describe { key_id, .. }
+            | Self::SetDescription { key_id, .. }
+            | Self::ScheduleDeletion { key_id, .. }
+            | Self::ShredStatus { key_id, .. }
+            | Self::EnableRotation { key_id, .. }
+            | Self::RotationStatus { key_id, .. }
+            | Self::Rotations { key_id, .. }
+            | Self::Tag { key_id, .. }
+            | Self::Untag { key_id, .. }
+            | Self::Tags { key_id, .. }
+            | Self::Encrypt { key_id, .. }
+            | Self::GenerateDataKey { key_id, .. }
+            | Self::PublicKey { key_id }
+            | Self::Sign { message: MessageArgs { key_id, .. } }
+            | Self::Verify { message: MessageArgs { key_id, .. }, .. }
+            | Self::Policy(KeyPolicyCommand::Put { key_id, .. } | KeyPolicyCommand::Get { key_id })
             | Self::Grant(
-                GrantCommand::Create { key_id, connection, .. }
-                | GrantCommand::List { key_id, connection, .. }
-                | GrantCommand::Revoke { key_id, connection, .. },
+                GrantCommand::Create { key_id, .. }
+                | GrantCommand::List { key_id, .. }
+                | GrantCommand::Revoke { key_id, .. },
             )
-            | Self::Alias(AliasCommand::Create { target_key_id: key_id, connection, .. }) => Some((key_id, connection)),
+            | Self::Alias(AliasCommand::Create { target_key_id: key_id, .. }) => Some(key_id),
             // These name no key, or may fail to find something else.
             Self::Create(_)
             | Self::List { .. }
@@ -289,7 +250,7 @@ impl KeyCommand {
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct CreateArgs {
+pub struct CreateArgs {
     /// Key type, which determines whether the key encrypts, signs or computes MACs [default: SYMMETRIC_DEFAULT].
     #[arg(long, value_name = "SPEC", value_parser = key_spec())]
     pub(crate) key_spec: Option<KeySpec>,
@@ -308,13 +269,11 @@ pub(crate) struct CreateArgs {
     /// Accept the policy even if it would prevent you from changing it later.
     #[arg(long, requires = "policy_file")]
     pub(crate) bypass_policy_lockout_safety_check: bool,
-    #[command(flatten)]
-    pub(crate) connection: Connection,
 }
 
 /// The message to sign or verify, and the key to use.
 #[derive(Debug, Args)]
-pub(crate) struct MessageArgs {
+pub struct MessageArgs {
     /// Key ID, ARN or alias.
     pub(crate) key_id: String,
     /// Read the message verbatim from a file, or `-` for stdin [default: stdin].
@@ -345,23 +304,19 @@ fn new_alias(name: &str) -> Result<String, &'static str> {
 
 /// Arguments of a command that takes only a key.
 #[derive(Debug, Args)]
-pub(crate) struct SingleKeyArgs {
+pub struct SingleKeyArgs {
     /// Key ID or ARN.
     pub(crate) key_id: String,
-    #[command(flatten)]
-    pub(crate) connection: Connection,
 }
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum AliasCommand {
+pub enum AliasCommand {
     /// Create an alias for a key.
     Create {
         /// Alias name, starting with `alias/`.
         alias_name: String,
         /// Target key ID or ARN.
         target_key_id: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Point an alias to a different key.
     Update {
@@ -369,15 +324,11 @@ pub(crate) enum AliasCommand {
         alias_name: String,
         /// Target key ID or ARN.
         target_key_id: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Delete an alias, keeping its key.
     Delete {
         /// Alias name, starting with `alias/`.
         alias_name: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// List aliases.
     List {
@@ -386,13 +337,11 @@ pub(crate) enum AliasCommand {
         key_id: Option<String>,
         #[command(flatten)]
         freshness: FreshnessArgs,
-        #[command(flatten)]
-        connection: Connection,
     },
 }
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum KeyPolicyCommand {
+pub enum KeyPolicyCommand {
     /// Replace a key's policy.
     Put {
         /// Key ID or ARN.
@@ -402,22 +351,18 @@ pub(crate) enum KeyPolicyCommand {
         bypass_policy_lockout_safety_check: bool,
         #[command(flatten)]
         document: DocumentArgs,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Print a key's policy.
     Get {
         /// Key ID or ARN.
         key_id: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Restore the default policy of a locked key. Requires root and an unseal provider.
     Reset(ResetArgs),
 }
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum GrantCommand {
+pub enum GrantCommand {
     /// Grant a principal permission to use a key.
     Create {
         /// Key ID or ARN.
@@ -440,8 +385,6 @@ pub(crate) enum GrantCommand {
         /// Require the encryption context to consist of exactly these key-value pairs (repeatable).
         #[arg(long = "context-equals", value_name = "KEY=VALUE")]
         context_equals: Vec<String>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// List a key's grants.
     List {
@@ -452,8 +395,6 @@ pub(crate) enum GrantCommand {
         grantee_principal: Option<String>,
         #[command(flatten)]
         freshness: FreshnessArgs,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Revoke a grant.
     Revoke {
@@ -461,8 +402,6 @@ pub(crate) enum GrantCommand {
         key_id: String,
         /// Grant ID.
         grant_id: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Retire a grant, as its retiring principal or grantee.
     Retire {
@@ -475,14 +414,12 @@ pub(crate) enum GrantCommand {
         /// Grant ID.
         #[arg(long, value_name = "ID", requires = "key_id")]
         grant_id: Option<String>,
-        #[command(flatten)]
-        connection: Connection,
     },
 }
 
 /// Encryption context options.
 #[derive(Debug, Args)]
-pub(crate) struct ContextArgs {
+pub struct ContextArgs {
     /// Key-value pair in the encryption context (repeatable). The context is not secret.
     #[arg(long = "context", value_name = "KEY=VALUE")]
     pub(crate) context: Vec<String>,
@@ -490,7 +427,7 @@ pub(crate) struct ContextArgs {
 
 /// Ciphertext input options.
 #[derive(Debug, Args)]
-pub(crate) struct CiphertextArgs {
+pub struct CiphertextArgs {
     /// Read the base64 ciphertext from a file, or `-` for stdin [default: stdin].
     #[arg(long, value_name = "FILE")]
     pub(crate) from_file: Option<PathBuf>,

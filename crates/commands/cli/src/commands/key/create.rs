@@ -6,13 +6,14 @@ use client::keys::{CreateKey, KeyMetadata, Keys};
 
 use super::args::CreateArgs;
 use crate::commands::secret::policy::{self, DocumentArgs};
+use crate::connection::Connection;
 use crate::error::with_hint;
 use crate::values::parse_key_value;
 
 /// Creates a key and, if requested, its alias.
-pub(super) async fn create(args: CreateArgs) -> anyhow::Result<KeyMetadata> {
+pub(super) async fn create(args: CreateArgs, connection: &Connection) -> anyhow::Result<KeyMetadata> {
     let request = request(&args)?;
-    let keys = super::keys(&args.connection)?;
+    let keys = super::keys(connection)?;
     let Some(alias) = args.alias else { return Ok(keys.create_key(request).await?) };
     ensure_alias_is_free(&keys, &alias).await?;
     let key = keys.create_key(request).await?;

@@ -17,8 +17,8 @@ pub(super) struct Hints {
 }
 
 impl Hints {
-    pub(super) fn of(command: &KeyCommand) -> Self {
-        let key = command.key().map(|(key_id, connection)| (key_id.clone(), connection.clone()));
+    pub(super) fn of(command: &KeyCommand, connection: &Connection) -> Self {
+        let key = command.key().map(|key_id| (key_id.clone(), connection.clone()));
         Self { wrong_kind: wrong_kind_hint(command), key }
     }
 

@@ -38,37 +38,37 @@ use crate::values::parse_key_value;
 const DESCRIBE_BATCH: usize = 16;
 
 /// Runs a key command. JSON output uses the field names of the AWS API, with RFC 3339 dates.
-pub fn run(command: KeyCommand, output: Output) -> anyhow::Result<()> {
-    let hints = hints::Hints::of(&command);
-    execute(command, output).map_err(|error| with_denial_hint(hints.add_to(error)))
+pub fn run(command: KeyCommand, connection: &Connection, output: Output) -> anyhow::Result<()> {
+    let hints = hints::Hints::of(&command, connection);
+    execute(command, connection, output).map_err(|error| with_denial_hint(hints.add_to(error)))
 }
 
-fn execute(command: KeyCommand, output: Output) -> anyhow::Result<()> {
+fn execute(command: KeyCommand, connection: &Connection, output: Output) -> anyhow::Result<()> {
     block_on(Box::pin(async move {
         match command {
             KeyCommand::Create(args) => {
-                let key = create::create(args).await?;
+                let key = create::create(args, connection).await?;
                 output.print(&json!({ "KeyMetadata": metadata_json(&key) }), |out| writeln!(out, "{}", key.arn))
             }
-            KeyCommand::Describe { key_id, freshness, connection } => {
-                let key = keys_for(&connection, freshness)?.describe_key(key_id).await?;
+            KeyCommand::Describe { key_id, freshness } => {
+                let key = keys_for(connection, freshness)?.describe_key(key_id).await?;
                 output.print(&json!({ "KeyMetadata": metadata_json(&key) }), |out| describe(out, &key))
             }
-            KeyCommand::List { freshness, connection } => list(&connect_for(&connection, freshness)?, output).await,
-            KeyCommand::SetDescription { key_id, description, connection } => {
-                keys(&connection)?.update_key_description(key_id, description).await?;
+            KeyCommand::List { freshness } => list(&connect_for(connection, freshness)?, output).await,
+            KeyCommand::SetDescription { key_id, description } => {
+                keys(connection)?.update_key_description(key_id, description).await?;
                 done(output)
             }
-            KeyCommand::Enable(SingleKeyArgs { key_id, connection }) => {
-                keys(&connection)?.enable_key(key_id).await?;
+            KeyCommand::Enable(SingleKeyArgs { key_id }) => {
+                keys(connection)?.enable_key(key_id).await?;
                 done(output)
             }
-            KeyCommand::Disable(SingleKeyArgs { key_id, connection }) => {
-                keys(&connection)?.disable_key(key_id).await?;
+            KeyCommand::Disable(SingleKeyArgs { key_id }) => {
+                keys(connection)?.disable_key(key_id).await?;
                 done(output)
             }
-            KeyCommand::ScheduleDeletion { key_id, pending_window_in_days, connection } => {
-                let scheduled = keys(&connection)?.schedule_key_deletion(key_id, pending_window_in_days).await?;
+            KeyCommand::ScheduleDeletion { key_id, pending_window_in_days } => {
+                let scheduled = keys(connection)?.schedule_key_deletion(key_id, pending_window_in_days).await?;
                 let json = json!({
                     "KeyId": scheduled.key_id,
                     "DeletionDate": date(scheduled.deletion_date),
@@ -78,62 +78,62 @@ fn execute(command: KeyCommand, output: Output) -> anyhow::Result<()> {
                 let date = format_seconds(scheduled.deletion_date);
                 output.print(&json, |out| writeln!(out, "{}: deletion date {date}", scheduled.key_id))
             }
-            KeyCommand::ShredStatus { key_id, compact, connection } => {
-                let client = connect(&connection)?;
+            KeyCommand::ShredStatus { key_id, compact } => {
+                let client = connect(connection)?;
                 shredding::print(&client, &client.shred_status(&key_id, compact).await?, output).await
             }
-            KeyCommand::CancelDeletion(SingleKeyArgs { key_id, connection }) => {
-                print_key_id(&keys(&connection)?.cancel_key_deletion(key_id).await?, output)
+            KeyCommand::CancelDeletion(SingleKeyArgs { key_id }) => {
+                print_key_id(&keys(connection)?.cancel_key_deletion(key_id).await?, output)
             }
-            KeyCommand::Rotate(SingleKeyArgs { key_id, connection }) => {
-                print_key_id(&keys(&connection)?.rotate_key_on_demand(key_id).await?, output)
+            KeyCommand::Rotate(SingleKeyArgs { key_id }) => {
+                print_key_id(&keys(connection)?.rotate_key_on_demand(key_id).await?, output)
             }
-            KeyCommand::EnableRotation { key_id, rotation_period_in_days, connection } => {
-                keys(&connection)?.enable_key_rotation(key_id, rotation_period_in_days).await?;
+            KeyCommand::EnableRotation { key_id, rotation_period_in_days } => {
+                keys(connection)?.enable_key_rotation(key_id, rotation_period_in_days).await?;
                 done(output)
             }
-            KeyCommand::DisableRotation(SingleKeyArgs { key_id, connection }) => {
-                keys(&connection)?.disable_key_rotation(key_id).await?;
+            KeyCommand::DisableRotation(SingleKeyArgs { key_id }) => {
+                keys(connection)?.disable_key_rotation(key_id).await?;
                 done(output)
             }
-            KeyCommand::RotationStatus { key_id, freshness, connection } => {
-                rotation_status(&keys_for(&connection, freshness)?, key_id, output).await
+            KeyCommand::RotationStatus { key_id, freshness } => {
+                rotation_status(&keys_for(connection, freshness)?, key_id, output).await
             }
-            KeyCommand::Rotations { key_id, freshness, connection } => {
-                rotations(&connect_for(&connection, freshness)?, &key_id, output).await
+            KeyCommand::Rotations { key_id, freshness } => {
+                rotations(&connect_for(connection, freshness)?, &key_id, output).await
             }
-            KeyCommand::Alias(command) => alias(command, output).await,
-            KeyCommand::Policy(command) => policy(command, output).await,
-            KeyCommand::Grant(command) => grant(command, output).await,
-            KeyCommand::Tag { key_id, tags, connection } => {
+            KeyCommand::Alias(command) => alias(command, connection, output).await,
+            KeyCommand::Policy(command) => policy(command, connection, output).await,
+            KeyCommand::Grant(command) => grant(command, connection, output).await,
+            KeyCommand::Tag { key_id, tags } => {
                 let tags = tags.iter().map(|tag| parse_key_value(tag)).collect::<anyhow::Result<Vec<_>>>()?;
-                keys(&connection)?.tag_resource(key_id, tags).await?;
+                keys(connection)?.tag_resource(key_id, tags).await?;
                 done(output)
             }
-            KeyCommand::Untag { key_id, tag_keys, connection } => {
-                keys(&connection)?.untag_resource(key_id, tag_keys).await?;
+            KeyCommand::Untag { key_id, tag_keys } => {
+                keys(connection)?.untag_resource(key_id, tag_keys).await?;
                 done(output)
             }
-            KeyCommand::Tags { key_id, freshness, connection } => {
-                let client = connect_for(&connection, freshness)?;
+            KeyCommand::Tags { key_id, freshness } => {
+                let client = connect_for(connection, freshness)?;
                 let tags = client.list(ListResourceTags::new(key_id)).all().await?;
                 let json = tags.iter().map(|(key, value)| json!({ "TagKey": key, "TagValue": value }));
                 output.print(&json!({ "Tags": json.collect::<Value>() }), |out| {
                     tags.iter().try_for_each(|(key, value)| writeln!(out, "{key}={value}"))
                 })
             }
-            KeyCommand::Encrypt { key_id, from_file, refused, context, connection } => {
+            KeyCommand::Encrypt { key_id, from_file, refused, context } => {
                 let plaintext = value::read(&ValueArgs { from_file, binary: true, trim: false, refused })?;
                 let mut request = Encrypt::new(key_id, SecretValue::binary(plaintext.expose_secret()));
                 for (key, value) in context_pairs(&context.context)? {
                     request = request.context(key, value);
                 }
-                let encrypted = keys(&connection)?.encrypt(request).await?;
+                let encrypted = keys(connection)?.encrypt(request).await?;
                 let blob = BASE64.encode(&encrypted.ciphertext_blob);
                 let json = json!({ "CiphertextBlob": blob, "KeyId": encrypted.key_id });
                 output.print(&json, |out| writeln!(out, "{blob}"))
             }
-            KeyCommand::Decrypt { key_id, ciphertext, context, connection } => {
+            KeyCommand::Decrypt { key_id, ciphertext, context } => {
                 let mut request = Decrypt::new(read_ciphertext(ciphertext.from_file.as_deref())?);
                 for (key, value) in context_pairs(&context.context)? {
                     request = request.context(key, value);
@@ -141,7 +141,7 @@ fn execute(command: KeyCommand, output: Output) -> anyhow::Result<()> {
                 if let Some(key_id) = key_id {
                     request = request.key_id(key_id);
                 }
-                let decrypted = keys(&connection)?.decrypt(request).await?;
+                let decrypted = keys(connection)?.decrypt(request).await?;
                 match output {
                     Output::Text | Output::Table | Output::Csv => print_value(&decrypted.plaintext),
                     Output::Json => output.print(
@@ -160,7 +160,6 @@ fn execute(command: KeyCommand, output: Output) -> anyhow::Result<()> {
                 ciphertext,
                 source_context,
                 destination_context,
-                connection,
             } => {
                 let mut request = ReEncrypt::new(read_ciphertext(ciphertext.from_file.as_deref())?, destination_key_id);
                 for (key, value) in context_pairs(&source_context)? {
@@ -172,7 +171,7 @@ fn execute(command: KeyCommand, output: Output) -> anyhow::Result<()> {
                 if let Some(key_id) = source_key_id {
                     request = request.source_key_id(key_id);
                 }
-                let reencrypted = keys(&connection)?.re_encrypt(request).await?;
+                let reencrypted = keys(connection)?.re_encrypt(request).await?;
                 let blob = BASE64.encode(&reencrypted.ciphertext_blob);
                 let json = json!({
                     "CiphertextBlob": blob,
@@ -183,14 +182,7 @@ fn execute(command: KeyCommand, output: Output) -> anyhow::Result<()> {
                 });
                 output.print(&json, |out| writeln!(out, "{blob}"))
             }
-            KeyCommand::GenerateDataKey {
-                key_id,
-                key_spec,
-                number_of_bytes,
-                without_plaintext,
-                context,
-                connection,
-            } => {
+            KeyCommand::GenerateDataKey { key_id, key_spec, number_of_bytes, without_plaintext, context } => {
                 let mut request = GenerateDataKey::new(key_id);
                 if let Some(key_spec) = key_spec {
                     request = request.key_spec(key_spec);
@@ -201,15 +193,13 @@ fn execute(command: KeyCommand, output: Output) -> anyhow::Result<()> {
                 for (key, value) in context_pairs(&context.context)? {
                     request = request.context(key, value);
                 }
-                data_key(&keys(&connection)?, request, without_plaintext || output != Output::Json, output).await
+                data_key(&keys(connection)?, request, without_plaintext || output != Output::Json, output).await
             }
-            KeyCommand::Sign { message, connection } => signing::sign(&keys(&connection)?, message, output).await,
-            KeyCommand::Verify { message, signature_file, connection } => {
-                signing::verify(&keys(&connection)?, message, &signature_file, output).await
+            KeyCommand::Sign { message } => signing::sign(&keys(connection)?, message, output).await,
+            KeyCommand::Verify { message, signature_file } => {
+                signing::verify(&keys(connection)?, message, &signature_file, output).await
             }
-            KeyCommand::PublicKey { key_id, connection } => {
-                signing::public_key(&keys(&connection)?, key_id, output).await
-            }
+            KeyCommand::PublicKey { key_id } => signing::public_key(&keys(connection)?, key_id, output).await,
         }
     }))
 }
@@ -345,22 +335,22 @@ fn rotation_json(rotation: &KeyRotation) -> Value {
     json
 }
 
-async fn alias(command: AliasCommand, output: Output) -> anyhow::Result<()> {
+async fn alias(command: AliasCommand, connection: &Connection, output: Output) -> anyhow::Result<()> {
     match command {
-        AliasCommand::Create { alias_name, target_key_id, connection } => {
-            keys(&connection)?.create_alias(alias_name, target_key_id).await?;
+        AliasCommand::Create { alias_name, target_key_id } => {
+            keys(connection)?.create_alias(alias_name, target_key_id).await?;
             done(output)
         }
-        AliasCommand::Update { alias_name, target_key_id, connection } => {
-            keys(&connection)?.update_alias(alias_name, target_key_id).await?;
+        AliasCommand::Update { alias_name, target_key_id } => {
+            keys(connection)?.update_alias(alias_name, target_key_id).await?;
             done(output)
         }
-        AliasCommand::Delete { alias_name, connection } => {
-            keys(&connection)?.delete_alias(alias_name).await?;
+        AliasCommand::Delete { alias_name } => {
+            keys(connection)?.delete_alias(alias_name).await?;
             done(output)
         }
-        AliasCommand::List { key_id, freshness, connection } => {
-            let client = connect_for(&connection, freshness)?;
+        AliasCommand::List { key_id, freshness } => {
+            let client = connect_for(connection, freshness)?;
             let mut request = ListAliases::default();
             if let Some(key_id) = key_id {
                 request = request.key_id(key_id);
@@ -391,23 +381,23 @@ fn alias_json(alias: &Alias) -> Value {
     json
 }
 
-async fn policy(command: KeyPolicyCommand, output: Output) -> anyhow::Result<()> {
+async fn policy(command: KeyPolicyCommand, connection: &Connection, output: Output) -> anyhow::Result<()> {
     match command {
-        KeyPolicyCommand::Put { key_id, bypass_policy_lockout_safety_check, document, connection } => {
+        KeyPolicyCommand::Put { key_id, bypass_policy_lockout_safety_check, document } => {
             let policy = policy::read(&document)?;
-            keys(&connection)?.put_key_policy(key_id, policy, bypass_policy_lockout_safety_check).await?;
+            keys(connection)?.put_key_policy(key_id, policy, bypass_policy_lockout_safety_check).await?;
             done(output)
         }
-        KeyPolicyCommand::Reset(args) => super::key::policy_reset::reset(args, output).await,
-        KeyPolicyCommand::Get { key_id, connection } => {
-            let policy = keys(&connection)?.get_key_policy(key_id).await?;
+        KeyPolicyCommand::Reset(args) => policy_reset::reset(args, connection, output).await,
+        KeyPolicyCommand::Get { key_id } => {
+            let policy = keys(connection)?.get_key_policy(key_id).await?;
             output
                 .print(&json!({ "Policy": policy, "PolicyName": "default" }), |out| stdio::write_document(out, &policy))
         }
     }
 }
 
-async fn grant(command: GrantCommand, output: Output) -> anyhow::Result<()> {
+async fn grant(command: GrantCommand, connection: &Connection, output: Output) -> anyhow::Result<()> {
     match command {
         GrantCommand::Create {
             key_id,
@@ -417,7 +407,6 @@ async fn grant(command: GrantCommand, output: Output) -> anyhow::Result<()> {
             name,
             context_subset,
             context_equals,
-            connection,
         } => {
             let mut request = CreateGrant::new(key_id, grantee_principal, operations);
             if let Some(principal) = retiring_principal {
@@ -432,15 +421,15 @@ async fn grant(command: GrantCommand, output: Output) -> anyhow::Result<()> {
             for (key, value) in context_pairs(&context_equals)? {
                 request = request.context_equals(key, value);
             }
-            let created = keys(&connection)?.create_grant(request).await?;
+            let created = keys(connection)?.create_grant(request).await?;
             let json = json!({ "GrantId": created.grant_id, "GrantToken": created.grant_token });
             output.print(&json, |out| {
                 writeln!(out, "id     {}", created.grant_id)?;
                 writeln!(out, "token  {}", created.grant_token)
             })
         }
-        GrantCommand::List { key_id, grantee_principal, freshness, connection } => {
-            let client = connect_for(&connection, freshness)?;
+        GrantCommand::List { key_id, grantee_principal, freshness } => {
+            let client = connect_for(connection, freshness)?;
             let mut request = ListGrants::new(key_id);
             if let Some(principal) = grantee_principal {
                 request = request.grantee_principal(principal);
@@ -453,12 +442,12 @@ async fn grant(command: GrantCommand, output: Output) -> anyhow::Result<()> {
                 })
             })
         }
-        GrantCommand::Revoke { key_id, grant_id, connection } => {
-            keys(&connection)?.revoke_grant(key_id, grant_id).await?;
+        GrantCommand::Revoke { key_id, grant_id } => {
+            keys(connection)?.revoke_grant(key_id, grant_id).await?;
             done(output)
         }
-        GrantCommand::Retire { grant_token, key_id, grant_id, connection } => {
-            let keys = keys(&connection)?;
+        GrantCommand::Retire { grant_token, key_id, grant_id } => {
+            let keys = keys(connection)?;
             match (grant_token, key_id, grant_id) {
                 (Some(token), _, _) => keys.retire_grant(token).await?,
                 (None, Some(key_id), Some(grant_id)) => keys.retire_grant_of(key_id, grant_id).await?,

@@ -14,7 +14,7 @@ use crate::output::{Output, stdio};
 
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("provider").required(true).args(["keyfile", "with_passphrase", "with_shares"])))]
-pub(crate) struct ResetArgs {
+pub struct ResetArgs {
     /// ID or ARN of a key in any account.
     key_id: String,
     /// The cluster's keyfile.
@@ -22,12 +22,10 @@ pub(crate) struct ResetArgs {
     keyfile: Option<PathBuf>,
     #[command(flatten)]
     attended: AttendedArgs,
-    #[command(flatten)]
-    connection: Connection,
 }
 
-pub(crate) async fn reset(args: ResetArgs, output: Output) -> anyhow::Result<()> {
-    let nodes = Nodes::of(&args.connection)?;
+pub(crate) async fn reset(args: ResetArgs, connection: &Connection, output: Output) -> anyhow::Result<()> {
+    let nodes = Nodes::of(connection)?;
     let credentials = credentials(&nodes, args.attended, ShareSets::OneSet).await?;
     let keyfile_key = match args.keyfile {
         Some(path) => Keyfile::open(path)?.key()?.expose_secret().to_vec(),

@@ -7,7 +7,6 @@ use clap::{ArgGroup, Args, Subcommand, ValueEnum};
 use types::TlsMode;
 
 use super::update::RotatorChanges;
-use crate::connection::Connection;
 
 #[derive(Debug, Subcommand)]
 pub enum RotatorCommand {
@@ -20,8 +19,6 @@ pub enum RotatorCommand {
         /// Tenant account that the rotator serves [default: the caller's account].
         #[arg(long, value_name = "ID")]
         account: Option<String>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Change a rotator's settings.
     ///
@@ -34,16 +31,12 @@ pub enum RotatorCommand {
         /// Tenant account that the rotator serves [default: the caller's account].
         #[arg(long, value_name = "ID")]
         account: Option<String>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// List the rotators in the region.
     List {
         /// List the rotators for this tenant account [default: the caller's account].
         #[arg(long, value_name = "ID")]
         account: Option<String>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Test a secret's current value with a rotator.
     ///
@@ -54,8 +47,6 @@ pub enum RotatorCommand {
         name: String,
         /// Secret name or ARN.
         secret_id: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Delete a rotator.
     ///
@@ -69,15 +60,13 @@ pub enum RotatorCommand {
         /// Tenant account that the rotator serves [default: the caller's account].
         #[arg(long, value_name = "ID")]
         account: Option<String>,
-        #[command(flatten)]
-        connection: Connection,
     },
 }
 
 /// Rotator type and access restrictions.
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("kind").required(true))]
-pub(crate) struct NewRotator {
+pub struct NewRotator {
     /// URL of an AWS Lambda rotation function. The function can run in its own container, in the Lambda Runtime
     /// Interface Emulator or on a Lambda-compatible server.
     #[arg(long, value_name = "URL", group = "kind")]

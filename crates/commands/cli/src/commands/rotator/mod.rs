@@ -13,39 +13,38 @@ use types::report::Usage;
 
 use self::args::{NewRotator, RotatorCommand};
 use super::{block_on, connect};
+use crate::connection::Connection;
 use crate::output::format::date;
 use crate::output::{Output, Table, warn};
 use crate::{input, prompt};
 
-pub fn run(command: RotatorCommand, output: Output) -> anyhow::Result<()> {
+pub fn run(command: RotatorCommand, connection: &Connection, output: Output) -> anyhow::Result<()> {
     block_on(Box::pin(async move {
         match command {
-            RotatorCommand::Create { name, rotator, account, connection } => {
+            RotatorCommand::Create { name, rotator, account } => {
                 let mut request = request(name, *rotator)?;
                 if let Some(account) = account {
                     request = request.account_id(account);
                 }
-                let arn = connect(&connection)?.create_rotator(request).await?;
+                let arn = connect(connection)?.create_rotator(request).await?;
                 output.print(&json!({ "arn": arn }), |out| writeln!(out, "{arn}"))
             }
-            RotatorCommand::Update { name, changes, account, connection } => {
-                let rotator = update::update(&connect(&connection)?, &name, *changes, account.as_deref()).await?;
+            RotatorCommand::Update { name, changes, account } => {
+                let rotator = update::update(&connect(connection)?, &name, *changes, account.as_deref()).await?;
                 let kind = rotator.kind.as_ref().map(describe_kind).unwrap_or_default();
                 output.print(&json!({ "arn": rotator.arn }), |out| writeln!(out, "updated {name}: {kind}"))
             }
-            RotatorCommand::List { account, connection } => {
-                list(&connect(&connection)?, account.as_deref(), output).await
-            }
-            RotatorCommand::Test { name, secret_id, connection } => {
-                let failure = connect(&connection)?.test_rotator(&name, &secret_id).await?;
+            RotatorCommand::List { account } => list(&connect(connection)?, account.as_deref(), output).await,
+            RotatorCommand::Test { name, secret_id } => {
+                let failure = connect(connection)?.test_rotator(&name, &secret_id).await?;
                 if let Some(failure) = &failure {
                     output.print(&json!({ "passed": false, "failure": failure }), |_| Ok(()))?;
                     anyhow::bail!("{failure}");
                 }
                 output.print(&json!({ "passed": true }), |out| writeln!(out, "{name} can log in with {secret_id}"))
             }
-            RotatorCommand::Delete { name, yes, account, connection } => {
-                let client = connect(&connection)?;
+            RotatorCommand::Delete { name, yes, account } => {
+                let client = connect(connection)?;
                 confirm_deletion(&client, &name, account.as_deref(), yes).await?;
                 client.delete_rotator(&name, account.as_deref()).await?;
                 output.print(&json!({ "name": name }), |_| Ok(()))

@@ -1,13 +1,10 @@
 //! Arguments of `conclave secret`.
 
 use std::path::PathBuf;
-use std::time::Duration;
 
-use clap::{ArgGroup, Args, Subcommand, ValueEnum};
-use client::Consistency;
+use clap::{ArgGroup, Args, Subcommand};
 use inject::Version;
 use types::Timestamp;
-use types::report::Usage;
 
 use super::compare::DiffArgs;
 use super::copy::CopyArgs;
@@ -16,7 +13,6 @@ use super::expires::ExpiresArgs;
 use super::policy::PolicyCommand;
 use super::rotation::{ProgressArgs, RotationArgs};
 use super::set::SetArgs;
-use crate::connection::Connection;
 use crate::connection::freshness::FreshnessArgs;
 use crate::input::value::{InlineValueArgs, ValueArgs};
 use crate::period::AgeOrTime;
@@ -50,8 +46,6 @@ pub enum SecretCommand {
         expires: ExpiresArgs,
         #[command(flatten)]
         value: ValueArgs,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Print a secret's value.
     Get {
@@ -71,8 +65,6 @@ pub enum SecretCommand {
         field: Option<String>,
         #[command(flatten)]
         freshness: FreshnessArgs,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Store a new value for a secret.
     Put {
@@ -88,8 +80,6 @@ pub enum SecretCommand {
         expires: ExpiresArgs,
         #[command(flatten)]
         value: ValueArgs,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Add, change or remove one key of a JSON secret.
     ///
@@ -107,8 +97,6 @@ pub enum SecretCommand {
         secret_id: String,
         #[command(flatten)]
         freshness: FreshnessArgs,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// List secrets.
     List {
@@ -136,8 +124,6 @@ pub enum SecretCommand {
         accessible: bool,
         #[command(flatten)]
         freshness: FreshnessArgs,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Schedule a secret for deletion.
     ///
@@ -154,8 +140,6 @@ pub enum SecretCommand {
         /// Skip the confirmation prompt.
         #[arg(long)]
         yes: bool,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Change a secret's description, KMS key, expiry date or value.
     Update {
@@ -183,8 +167,6 @@ pub enum SecretCommand {
         expires: ExpiresArgs,
         #[command(flatten)]
         refused: InlineValueArgs,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Stream changes to secrets until interrupted.
     ///
@@ -205,8 +187,6 @@ pub enum SecretCommand {
         /// Also report changes to descriptions, tags, keys, policies and rotation.
         #[arg(long)]
         metadata: bool,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// List a secret's labeled versions by ID; `history` numbers all versions.
     Versions {
@@ -217,15 +197,11 @@ pub enum SecretCommand {
         include_deprecated: bool,
         #[command(flatten)]
         freshness: FreshnessArgs,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Show a secret's numbered versions and their authors.
     History {
         /// Secret name or ARN.
         secret_id: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Compare two versions, secrets or folders, by JSON key or by line.
     ///
@@ -242,8 +218,6 @@ pub enum SecretCommand {
         /// Move the AWSCURRENT label even if rotation is enabled. This does not change the password in the database.
         #[arg(long)]
         label_only: bool,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Move a staging label from one version to another.
     #[command(group = ArgGroup::new("versions").multiple(true).required(true))]
@@ -259,8 +233,6 @@ pub enum SecretCommand {
         /// Version that currently has the label; required if the label is in use.
         #[arg(long, visible_alias = "from", value_name = "VERSION", group = "versions")]
         remove_from_version_id: Option<Version>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Show who has read a secret and who still has an old version.
     ///
@@ -271,16 +243,12 @@ pub enum SecretCommand {
         /// Show only reads since this age or time, such as 12h, 2w or 2027-01-02.
         #[arg(long, value_name = "AGE|TIME", default_value = "90d")]
         since: AgeOrTime,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// List secrets that have not been read recently.
     Unused {
         /// Minimum number of days without a read.
         #[arg(long, value_name = "N", default_value_t = 90)]
         days: u32,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Cancel a secret's scheduled deletion.
     ///
@@ -288,8 +256,6 @@ pub enum SecretCommand {
     Restore {
         /// Secret name or ARN.
         secret_id: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Recover a secret's earlier value from the scheduled backups.
     ///
@@ -303,8 +269,6 @@ pub enum SecretCommand {
         /// Recover into a new secret with this name, leaving the original unchanged.
         #[arg(long = "as", value_name = "NEW")]
         new_name: Option<String>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Add or update a secret's tags.
     Tag {
@@ -313,8 +277,6 @@ pub enum SecretCommand {
         /// Tags to set; existing values are overwritten.
         #[arg(required = true, value_name = "KEY=VALUE")]
         tags: Vec<String>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Remove tags from a secret.
     Untag {
@@ -323,8 +285,6 @@ pub enum SecretCommand {
         /// Tag keys to remove; unknown keys are ignored.
         #[arg(required = true, value_name = "KEY")]
         tag_keys: Vec<String>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Configure and start rotation for a secret.
     ///
@@ -334,8 +294,6 @@ pub enum SecretCommand {
         secret_id: String,
         #[command(flatten)]
         rotation: RotationArgs,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Inspect, retry, cancel or roll back a secret's latest rotation.
     ///
@@ -345,8 +303,6 @@ pub enum SecretCommand {
         secret_id: String,
         #[command(flatten)]
         progress: ProgressArgs,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Disable rotation for a secret.
     ///
@@ -354,8 +310,6 @@ pub enum SecretCommand {
     CancelRotate {
         /// Secret name or ARN.
         secret_id: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Replicate a secret to other regions of the cluster.
     Replicate {
@@ -367,8 +321,6 @@ pub enum SecretCommand {
         /// Immediately delete any secret with the same name in a destination region.
         #[arg(long)]
         force_overwrite: bool,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Delete replicas of a secret immediately.
     RemoveRegions {
@@ -377,8 +329,6 @@ pub enum SecretCommand {
         /// Regions to delete the replicas from.
         #[arg(required = true, value_name = "REGION")]
         regions: Vec<String>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Promote a replica to a standalone secret.
     ///
@@ -386,8 +336,6 @@ pub enum SecretCommand {
     StopReplication {
         /// Secret name or ARN.
         secret_id: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Manage resource policies, which grant other principals access to a secret.
     #[command(subcommand)]
@@ -396,37 +344,35 @@ pub enum SecretCommand {
     RandomPassword {
         #[command(flatten)]
         password: PasswordArgs,
-        #[command(flatten)]
-        connection: Connection,
     },
 }
 
 impl SecretCommand {
     /// Returns the secret that the command targets, if the command expects it to exist.
-    pub(crate) const fn secret(&self) -> Option<(&String, &Connection)> {
+    pub(crate) const fn secret(&self) -> Option<&String> {
         match self {
-            Self::Get { secret_id, connection, .. }
-            | Self::Put { secret_id, connection, .. }
-            | Self::Set(SetArgs { secret_id, connection, .. })
-            | Self::Edit(EditArgs { secret_id, connection, .. })
-            | Self::Describe { secret_id, connection, .. }
-            | Self::Delete { secret_id, connection, .. }
-            | Self::Update { secret_id, connection, .. }
-            | Self::Versions { secret_id, connection, .. }
-            | Self::History { secret_id, connection }
-            | Self::Diff(DiffArgs { secret_id, connection, .. })
-            | Self::Rollback { secret_id, connection, .. }
-            | Self::Access { secret_id, connection, .. }
-            | Self::Stage { secret_id, connection, .. }
-            | Self::Restore { secret_id, connection }
-            | Self::Tag { secret_id, connection, .. }
-            | Self::Untag { secret_id, connection, .. }
-            | Self::Rotate { secret_id, connection, .. }
-            | Self::Rotation { secret_id, connection, .. }
-            | Self::CancelRotate { secret_id, connection }
-            | Self::Replicate { secret_id, connection, .. }
-            | Self::RemoveRegions { secret_id, connection, .. }
-            | Self::StopReplication { secret_id, connection } => Some((secret_id, connection)),
+            Self::Get { secret_id, .. }
+            | Self::Put { secret_id, .. }
+            | Self::Set(SetArgs { secret_id, .. })
+            | Self::Edit(EditArgs { secret_id, .. })
+            | Self::Describe { secret_id, .. }
+            | Self::Delete { secret_id, .. }
+            | Self::Update { secret_id, .. }
+            | Self::Versions { secret_id, .. }
+            | Self::History { secret_id }
+            | Self::Diff(DiffArgs { secret_id, .. })
+            | Self::Rollback { secret_id, .. }
+            | Self::Access { secret_id, .. }
+            | Self::Stage { secret_id, .. }
+            | Self::Restore { secret_id }
+            | Self::Tag { secret_id, .. }
+            | Self::Untag { secret_id, .. }
+            | Self::Rotate { secret_id, .. }
+            | Self::Rotation { secret_id, .. }
+            | Self::CancelRotate { secret_id }
+            | Self::Replicate { secret_id, .. }
+            | Self::RemoveRegions { secret_id, .. }
+            | Self::StopReplication { secret_id } => Some(secret_id),
             // `recover` may target a secret that no longer exists.
             Self::Recover { .. }
             | Self::Create { .. }
@@ -442,7 +388,7 @@ impl SecretCommand {
 
 /// Password generation options.
 #[derive(Debug, Args)]
-pub(crate) struct PasswordArgs {
+pub struct PasswordArgs {
     /// Length in characters, 1 to 4096 [default: 32].
     #[arg(long, value_name = "N")]
     pub(crate) password_length: Option<i64>,

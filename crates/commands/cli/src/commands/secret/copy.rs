@@ -20,7 +20,7 @@ use crate::error::{with_denial_hint_for, with_hint};
 use crate::output::{Output, stdio, warn};
 
 #[derive(Debug, Args)]
-pub(crate) struct CopyArgs {
+pub struct CopyArgs {
     /// Name or ARN of the secret to copy.
     #[arg(value_name = "SOURCE")]
     secret_id: String,
@@ -47,15 +47,13 @@ pub(crate) struct CopyArgs {
     /// KMS key for a newly created copy [default: the account's default key].
     #[arg(long, value_name = "ID")]
     kms_key_id: Option<String>,
-    #[command(flatten)]
-    connection: Connection,
 }
 
-pub(super) async fn copy(args: CopyArgs, output: Output) -> anyhow::Result<()> {
+pub(super) async fn copy(args: CopyArgs, connection: &Connection, output: Output) -> anyhow::Result<()> {
     if args.destination.is_none() && args.to_cluster.is_none() && args.to_region.is_none() {
         return Err(Usage("specify a destination name, --to-cluster or --to-region".to_owned()).into());
     }
-    let from = connect(&args.connection)?;
+    let from = connect(connection)?;
     let source = Source { secret_id: args.secret_id.clone(), version: args.version.clone() };
     let secret = fetch::read(&from, &source).await.with_context(|| format!("cannot read {}", args.secret_id))?;
     let name = match &args.destination {
@@ -64,7 +62,7 @@ pub(super) async fn copy(args: CopyArgs, output: Output) -> anyhow::Result<()> {
     };
     let request = create_request(&args, &from, &secret, &name).await?;
     // Connect last, so that the hint for an authentication error describes the right credential.
-    let to = connect(&destination(&args))?;
+    let to = connect(&destination(&args, connection))?;
     let existing = if args.overwrite { describe(&to, &name).await } else { Ok(None) };
     let copies_tags = args.metadata && matches!(existing, Ok(None));
     let written = match existing {
@@ -89,10 +87,10 @@ fn last_segment(name: &str) -> &str {
     name.rsplit('/').find(|segment| !segment.is_empty()).unwrap_or(name)
 }
 
-fn destination(args: &CopyArgs) -> Connection {
+fn destination(args: &CopyArgs, connection: &Connection) -> Connection {
     let region = args.to_region.clone();
     match args.to_cluster.clone() {
-        None => Connection { region: region.or_else(|| args.connection.region.clone()), ..args.connection.clone() },
+        None => Connection { region: region.or_else(|| connection.region.clone()), ..connection.clone() },
         cluster => {
             let options = ConnectionOptions { cluster, region, ..ConnectionOptions::default() };
             Connection::find(options, Environment::from_process())

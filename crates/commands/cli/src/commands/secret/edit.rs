@@ -21,7 +21,7 @@ use crate::output::{Output, note, stdio, warn};
 use crate::prompt;
 
 #[derive(Debug, Args)]
-pub(crate) struct EditArgs {
+pub struct EditArgs {
     /// Secret name or ARN.
     pub(super) secret_id: String,
     /// Save without asking for confirmation.
@@ -33,12 +33,10 @@ pub(crate) struct EditArgs {
     /// Allow the temporary file to be on disk if no memory-backed directory is available.
     #[arg(long)]
     on_disk: bool,
-    #[command(flatten)]
-    pub(super) connection: Connection,
 }
 
-pub(super) async fn edit(args: EditArgs, output: Output) -> anyhow::Result<()> {
-    let client = connect(&args.connection)?;
+pub(super) async fn edit(args: EditArgs, connection: &Connection, output: Output) -> anyhow::Result<()> {
+    let client = connect(connection)?;
     check_rotation(&client, &args.secret_id, args.force).await?;
     let base = Base::read(&client, &args.secret_id).await?;
     let text = base.text()?.unwrap_or_default();

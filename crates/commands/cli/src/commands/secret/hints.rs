@@ -33,9 +33,9 @@ enum Intent {
 }
 
 impl Target {
-    pub(super) fn of(command: &SecretCommand) -> Option<Self> {
-        let ((secret_id, connection), intent) = match command {
-            SecretCommand::Create { name, connection, .. } => ((name, connection), Intent::Create),
+    pub(super) fn of(command: &SecretCommand, connection: &Connection) -> Option<Self> {
+        let (secret_id, intent) = match command {
+            SecretCommand::Create { name, .. } => (name, Intent::Create),
             SecretCommand::Put { .. } | SecretCommand::Set(_) | SecretCommand::Edit(_) => {
                 (command.secret()?, Intent::StoreValue)
             }

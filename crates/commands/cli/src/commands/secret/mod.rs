@@ -37,6 +37,7 @@ use self::args::{PasswordArgs, SecretCommand};
 use self::expires::{Change, ExpiresArgs};
 use self::json::{description_json, secret_json, version_json};
 use super::{block_on, connect, connect_for};
+use crate::connection::Connection;
 use crate::error::with_denial_hint_for;
 use crate::input::json_field;
 use crate::input::value::{self, ValueArgs};
@@ -51,11 +52,11 @@ const EXPIRY_OF_OTHER_VERSION: &str = "--expires describes the current value, bu
                                        Set the date with `conclave secret update` once it is";
 
 /// Runs a secret command. JSON output uses the field names of the AWS API, with RFC 3339 dates.
-pub fn run(command: SecretCommand, output: Output) -> anyhow::Result<()> {
-    let target = hints::Target::of(&command);
+pub fn run(command: SecretCommand, connection: &Connection, output: Output) -> anyhow::Result<()> {
+    let target = hints::Target::of(&command, connection);
     let need = hints::need_of(&command);
     block_on(async move {
-        match (execute(command, output).await, target) {
+        match (execute(command, connection, output).await, target) {
             (Err(error), Some(target)) => Err(hints::add_secret_hint(error, &target).await),
             (done, _) => done,
         }
@@ -63,7 +64,11 @@ pub fn run(command: SecretCommand, output: Output) -> anyhow::Result<()> {
     .map_err(|error| with_denial_hint_for(error, need))
 }
 
-fn execute(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output = anyhow::Result<()>>>> {
+fn execute(
+    command: SecretCommand,
+    connection: &Connection,
+    output: Output,
+) -> Pin<Box<dyn Future<Output = anyhow::Result<()>> + '_>> {
     Box::pin(async move {
         match command {
             SecretCommand::Create {
@@ -76,7 +81,6 @@ fn execute(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output 
                 expires,
                 client_request_token,
                 value,
-                connection,
             } => {
                 let mut request = CreateSecret::new(&name);
                 if let Some(description) = description {
@@ -108,23 +112,15 @@ fn execute(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output 
                 if let Some(value) = value {
                     request = request.value(value);
                 }
-                create(&connect(&connection)?, request, output).await?;
+                create(&connect(connection)?, request, output).await?;
                 change.report(output);
                 Ok(())
             }
-            SecretCommand::Get { secret_id, version: version @ Some(_), field, freshness, connection, .. } => {
-                let secret = fetch::read(&connect_for(&connection, freshness)?, &Source { secret_id, version }).await?;
+            SecretCommand::Get { secret_id, version: version @ Some(_), field, freshness, .. } => {
+                let secret = fetch::read(&connect_for(connection, freshness)?, &Source { secret_id, version }).await?;
                 print_secret(&secret, field.as_deref(), output)
             }
-            SecretCommand::Get {
-                secret_id,
-                version: None,
-                version_id,
-                version_stage,
-                field,
-                freshness,
-                connection,
-            } => {
+            SecretCommand::Get { secret_id, version: None, version_id, version_stage, field, freshness } => {
                 let mut request = GetSecretValue::new(secret_id);
                 if let Some(version_id) = version_id {
                     request = request.version_id(version_id);
@@ -132,10 +128,10 @@ fn execute(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output 
                 if let Some(version_stage) = version_stage {
                     request = request.version_stage(version_stage);
                 }
-                let secret = connect_for(&connection, freshness)?.get_secret_value(request).await?;
+                let secret = connect_for(connection, freshness)?.get_secret_value(request).await?;
                 print_secret(&secret, field.as_deref(), output)
             }
-            SecretCommand::Put { secret_id, version_stages, client_request_token, expires, value, connection } => {
+            SecretCommand::Put { secret_id, version_stages, client_request_token, expires, value } => {
                 let is_current = version_stages.is_empty() || version_stages.iter().any(|label| label == "AWSCURRENT");
                 if expires.is_given() && !is_current {
                     return Err(Usage(EXPIRY_OF_OTHER_VERSION.to_owned()).into());
@@ -149,13 +145,13 @@ fn execute(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output 
                 if let Some(token) = client_request_token {
                     request = request.client_request_token(token);
                 }
-                put(&connect(&connection)?, request, change, output).await
+                put(&connect(connection)?, request, change, output).await
             }
-            SecretCommand::Set(args) => Box::pin(set::set(args, output)).await,
-            SecretCommand::Edit(args) => Box::pin(edit::edit(args, output)).await,
-            SecretCommand::Copy(args) => Box::pin(copy::copy(args, output)).await,
-            SecretCommand::Describe { secret_id, freshness, connection } => {
-                let description = connect_for(&connection, freshness)?.describe_secret(secret_id).await?;
+            SecretCommand::Set(args) => Box::pin(set::set(args, connection, output)).await,
+            SecretCommand::Edit(args) => Box::pin(edit::edit(args, connection, output)).await,
+            SecretCommand::Copy(args) => Box::pin(copy::copy(args, connection, output)).await,
+            SecretCommand::Describe { secret_id, freshness } => {
+                let description = connect_for(connection, freshness)?.describe_secret(secret_id).await?;
                 output.print(&description_json(&description), |out| describe(out, &description))
             }
             SecretCommand::List {
@@ -167,37 +163,34 @@ fn execute(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output 
                 include_planned_deletion,
                 accessible,
                 freshness,
-                connection,
             } => {
                 let prefix = name.unwrap_or_default();
                 let filter =
                     Filter { prefix, words: search, tags, include_planned_deletion, accessible_only: accessible };
-                list::list(&connect_for(&connection, freshness)?, filter, expiring, long, output).await
+                list::list(&connect_for(connection, freshness)?, filter, expiring, long, output).await
             }
-            SecretCommand::Access { secret_id, since, connection } => {
-                access::access(&connect(&connection)?, &secret_id, since, output).await
+            SecretCommand::Access { secret_id, since } => {
+                access::access(&connect(connection)?, &secret_id, since, output).await
             }
-            SecretCommand::History { secret_id, connection } => {
-                history::list(&connect(&connection)?, secret_id, output).await
+            SecretCommand::History { secret_id } => history::list(&connect(connection)?, secret_id, output).await,
+            SecretCommand::Diff(args) => Box::pin(compare::run(args, connection, output)).await,
+            SecretCommand::Rollback { secret_id, to, label_only } => {
+                history::roll_back(&connect(connection)?, &secret_id, to.as_ref(), label_only, output).await
             }
-            SecretCommand::Diff(args) => Box::pin(compare::run(args, output)).await,
-            SecretCommand::Rollback { secret_id, to, label_only, connection } => {
-                history::roll_back(&connect(&connection)?, &secret_id, to.as_ref(), label_only, output).await
-            }
-            SecretCommand::Unused { days, connection } => unused::unused(&connect(&connection)?, days, output).await,
-            SecretCommand::Watch { secret_ids, prefixes, after, values, metadata, connection } => {
+            SecretCommand::Unused { days } => unused::unused(&connect(connection)?, days, output).await,
+            SecretCommand::Watch { secret_ids, prefixes, after, values, metadata } => {
                 let wanted = watch::WatchOptions { secret_ids, prefixes, after, values, metadata };
-                watch::watch(&connect(&connection)?, wanted, output).await
+                watch::watch(&connect(connection)?, wanted, output).await
             }
-            SecretCommand::Delete { secret_id, recovery_window_in_days, force, yes, connection } => {
+            SecretCommand::Delete { secret_id, recovery_window_in_days, force, yes } => {
                 if force && !yes {
                     if prompt::is_interactive() {
-                        let dependents = delete::dependents(&connect(&connection)?, &secret_id).await?;
+                        let dependents = delete::dependents(&connect(connection)?, &secret_id).await?;
                         delete::warn_about_dependents(&secret_id, &dependents);
                     }
                     prompt::confirm(&format!("This permanently deletes {secret_id} and cannot be undone."), "delete")?;
                 }
-                let client = connect(&connection)?;
+                let client = connect(connection)?;
                 match force {
                     true => delete::force(&client, secret_id, output).await,
                     false => delete::schedule(&client, secret_id, recovery_window_in_days, output).await,
@@ -213,7 +206,6 @@ fn execute(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output 
                 client_request_token,
                 refused,
                 expires,
-                connection,
             } => {
                 value::refuse_on_command_line(&refused)?;
                 let needs_update = description.is_some() || kms_key_id.is_some() || from_file.is_some();
@@ -223,7 +215,7 @@ fn execute(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output 
                 let source = ValueArgs { from_file, binary, trim, refused };
                 let value =
                     source.from_file.is_some().then(|| read_whole_value(&secret_id, &source, expires)).transpose()?;
-                let client = connect(&connection)?;
+                let client = connect(connection)?;
                 let change = if value.is_none() && expires.needs_value() {
                     let current = client.get_secret_value(GetSecretValue::new(&secret_id)).await?;
                     expires.resolve(Some(&current.value))?
@@ -248,17 +240,11 @@ fn execute(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output 
                 }
                 update(&client, request, change, output).await
             }
-            SecretCommand::Versions { secret_id, include_deprecated, freshness, connection } => {
-                versions(&connect_for(&connection, freshness)?, &secret_id, include_deprecated, output).await
+            SecretCommand::Versions { secret_id, include_deprecated, freshness } => {
+                versions(&connect_for(connection, freshness)?, &secret_id, include_deprecated, output).await
             }
-            SecretCommand::Stage {
-                secret_id,
-                version_stage,
-                move_to_version_id,
-                remove_from_version_id,
-                connection,
-            } => {
-                let client = connect(&connection)?;
+            SecretCommand::Stage { secret_id, version_stage, move_to_version_id, remove_from_version_id } => {
+                let client = connect(connection)?;
                 let changes_value = version_stage == "AWSCURRENT";
                 let mut request = UpdateSecretVersionStage::new(&secret_id, version_stage);
                 if let Some(version) = move_to_version_id {
@@ -274,45 +260,45 @@ fn execute(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output 
                 }
                 Ok(())
             }
-            SecretCommand::Restore { secret_id, connection } => {
-                print_changed(&connect(&connection)?.restore_secret(secret_id).await?, "restored", output)
+            SecretCommand::Restore { secret_id } => {
+                print_changed(&connect(connection)?.restore_secret(secret_id).await?, "restored", output)
             }
-            SecretCommand::Recover { secret_id, at, new_name, connection } => {
-                recover(&connect(&connection)?, &secret_id, at.as_millis(), new_name, output).await
+            SecretCommand::Recover { secret_id, at, new_name } => {
+                recover(&connect(connection)?, &secret_id, at.as_millis(), new_name, output).await
             }
-            SecretCommand::Tag { secret_id, tags, connection } => {
+            SecretCommand::Tag { secret_id, tags } => {
                 let tags = tags.iter().map(|tag| parse_key_value(tag)).collect::<anyhow::Result<Vec<_>>>()?;
                 for (key, value) in &tags {
                     expires::check_tag(key, value);
                 }
-                connect(&connection)?.tag_resource(secret_id.as_str(), tags).await?;
+                connect(connection)?.tag_resource(secret_id.as_str(), tags).await?;
                 output.print_done(&json!({}), &format!("{secret_id}: tagged"), "")
             }
-            SecretCommand::Untag { secret_id, tag_keys, connection } => {
-                connect(&connection)?.untag_resource(secret_id.as_str(), tag_keys).await?;
+            SecretCommand::Untag { secret_id, tag_keys } => {
+                connect(connection)?.untag_resource(secret_id.as_str(), tag_keys).await?;
                 output.print_done(&json!({}), &format!("{secret_id}: untagged"), "")
             }
-            SecretCommand::Rotate { secret_id, rotation: args, connection } => {
-                rotation::rotate(&connect(&connection)?, secret_id, args, output).await
+            SecretCommand::Rotate { secret_id, rotation: args } => {
+                rotation::rotate(&connect(connection)?, secret_id, args, output).await
             }
-            SecretCommand::Rotation { secret_id, progress, connection } => {
-                rotation::progress(&connect(&connection)?, secret_id, progress, output).await
+            SecretCommand::Rotation { secret_id, progress } => {
+                rotation::progress(&connect(connection)?, secret_id, progress, output).await
             }
-            SecretCommand::CancelRotate { secret_id, connection } => {
-                rotation::cancel(&connect(&connection)?, secret_id, output).await
+            SecretCommand::CancelRotate { secret_id } => {
+                rotation::cancel(&connect(connection)?, secret_id, output).await
             }
-            SecretCommand::Replicate { secret_id, regions, force_overwrite, connection } => {
-                replication::replicate(&connect(&connection)?, secret_id, regions, force_overwrite, output).await
+            SecretCommand::Replicate { secret_id, regions, force_overwrite } => {
+                replication::replicate(&connect(connection)?, secret_id, regions, force_overwrite, output).await
             }
-            SecretCommand::RemoveRegions { secret_id, regions, connection } => {
-                replication::remove(&connect(&connection)?, secret_id, regions, output).await
+            SecretCommand::RemoveRegions { secret_id, regions } => {
+                replication::remove(&connect(connection)?, secret_id, regions, output).await
             }
-            SecretCommand::StopReplication { secret_id, connection } => {
-                replication::stop(&connect(&connection)?, secret_id, output).await
+            SecretCommand::StopReplication { secret_id } => {
+                replication::stop(&connect(connection)?, secret_id, output).await
             }
-            SecretCommand::Policy(command) => policy::run(command, output).await,
-            SecretCommand::RandomPassword { password, connection } => {
-                random_password(&connect(&connection)?, password, output).await
+            SecretCommand::Policy(command) => policy::run(command, connection, output).await,
+            SecretCommand::RandomPassword { password } => {
+                random_password(&connect(connection)?, password, output).await
             }
         }
     })

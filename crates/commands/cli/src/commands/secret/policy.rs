@@ -14,7 +14,7 @@ use crate::input::read_policy;
 use crate::output::{Output, stdio};
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum PolicyCommand {
+pub enum PolicyCommand {
     /// Set or replace a secret's resource policy.
     Put {
         /// Secret name or ARN.
@@ -24,22 +24,16 @@ pub(crate) enum PolicyCommand {
         block_public_policy: bool,
         #[command(flatten)]
         document: DocumentArgs,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Print a secret's resource policy, if it has one.
     Get {
         /// Secret name or ARN.
         secret_id: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Delete a secret's resource policy.
     Delete {
         /// Secret name or ARN.
         secret_id: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Validate a resource policy without applying it.
     ///
@@ -50,45 +44,41 @@ pub(crate) enum PolicyCommand {
         secret_id: Option<String>,
         #[command(flatten)]
         document: DocumentArgs,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// List the names of a secret's policies.
     List {
         /// Secret name or ARN.
         secret_id: String,
-        #[command(flatten)]
-        connection: Connection,
     },
 }
 
 /// Policy input options.
 #[derive(Debug, Args)]
-pub(crate) struct DocumentArgs {
+pub struct DocumentArgs {
     /// Read the policy (JSON) from a file, or `-` for stdin [default: stdin]. The input can also be AWS CLI output that
     /// contains a policy.
     #[arg(long, value_name = "FILE")]
     pub(crate) from_file: Option<PathBuf>,
 }
 
-pub(crate) async fn run(command: PolicyCommand, output: Output) -> anyhow::Result<()> {
+pub(crate) async fn run(command: PolicyCommand, connection: &Connection, output: Output) -> anyhow::Result<()> {
     match command {
-        PolicyCommand::Put { secret_id, block_public_policy, document, connection } => {
+        PolicyCommand::Put { secret_id, block_public_policy, document } => {
             let mut request = PutResourcePolicy::new(secret_id, read(&document)?);
             if block_public_policy {
                 request = request.block_public_policy();
             }
-            print_changed(&connect(&connection)?.put_resource_policy(request).await?, output)
+            print_changed(&connect(connection)?.put_resource_policy(request).await?, output)
         }
-        PolicyCommand::Get { secret_id, connection } => get(&connect(&connection)?, secret_id, output).await,
-        PolicyCommand::Delete { secret_id, connection } => {
-            print_changed(&connect(&connection)?.delete_resource_policy(secret_id).await?, output)
+        PolicyCommand::Get { secret_id } => get(&connect(connection)?, secret_id, output).await,
+        PolicyCommand::Delete { secret_id } => {
+            print_changed(&connect(connection)?.delete_resource_policy(secret_id).await?, output)
         }
-        PolicyCommand::Validate { secret_id, document, connection } => {
-            validate(&connect(&connection)?, secret_id, read_policy(document.from_file.as_deref())?, output).await
+        PolicyCommand::Validate { secret_id, document } => {
+            validate(&connect(connection)?, secret_id, read_policy(document.from_file.as_deref())?, output).await
         }
-        PolicyCommand::List { secret_id, connection } => {
-            let names = connect(&connection)?.list_resource_policies(secret_id).await?;
+        PolicyCommand::List { secret_id } => {
+            let names = connect(connection)?.list_resource_policies(secret_id).await?;
             let policies = names.iter().map(|name| json!({ "PolicyName": name })).collect::<Value>();
             output.print(&json!({ "ResourcePolicies": policies }), |out| {
                 names.iter().try_for_each(|name| writeln!(out, "{name}"))

@@ -22,7 +22,7 @@ const MAX_ATTEMPTS: usize = 50;
 const EMPTY_HINT: &str = r#"to store an empty string, pass --json and the value "". To delete the key, pass --remove"#;
 
 #[derive(Debug, Args)]
-pub(crate) struct SetArgs {
+pub struct SetArgs {
     /// Secret name or ARN.
     pub(super) secret_id: String,
     /// Key to add or change. If `db` is a nested object, `db.password` is a key within it.
@@ -40,12 +40,10 @@ pub(crate) struct SetArgs {
     force: bool,
     #[command(flatten)]
     value: ValueArgs,
-    #[command(flatten)]
-    pub(super) connection: Connection,
 }
 
 /// Changes one key. After a concurrent write, applies the change again to the new version.
-pub(super) async fn set(args: SetArgs, output: Output) -> anyhow::Result<()> {
+pub(super) async fn set(args: SetArgs, connection: &Connection, output: Output) -> anyhow::Result<()> {
     if args.field.contains('=') && args.value.from_file.is_none() && !args.remove {
         let message = "KEY=VALUE is refused, because arguments are visible in the process list: pass the value on \
                        stdin or at the prompt. If the key really contains `=`, use --from-file";
@@ -61,7 +59,7 @@ pub(super) async fn set(args: SetArgs, output: Output) -> anyhow::Result<()> {
         Some(text) => Change::Text(text),
         None => Change::Remove,
     };
-    let client = connect(&args.connection)?;
+    let client = connect(connection)?;
     check_rotation(&client, &args.secret_id, args.force).await?;
     for _ in 0..MAX_ATTEMPTS {
         let base = Base::read(&client, &args.secret_id).await?;
@@ -180,12 +178,14 @@ pub(super) fn ensure_not_rotated(secret: &SecretDescription) -> anyhow::Result<(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::connection::{ConnectionOptions, Environment};
 
     #[tokio::test]
     async fn empty_value_suggests_json() {
         let command = SetArgs::augment_args(clap::Command::new("set"));
         let matches = command.try_get_matches_from(["set", "db", "key", "--from-file", "/dev/null"]).unwrap();
         let args = clap::FromArgMatches::from_arg_matches(&matches).unwrap();
-        assert_eq!(Box::pin(set(args, Output::Text)).await.unwrap_err().to_string(), EMPTY_HINT);
+        let connection = Connection::find(ConnectionOptions::default(), Environment::from_process());
+        assert_eq!(Box::pin(set(args, &connection, Output::Text)).await.unwrap_err().to_string(), EMPTY_HINT);
     }
 }

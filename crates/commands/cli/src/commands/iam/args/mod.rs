@@ -6,7 +6,6 @@ use clap::Subcommand;
 
 use super::passwords::PasswordCommand;
 use super::sessions::args::{MfaCommand, OidcProviderCommand, RevokeArgs};
-use crate::connection::Connection;
 
 pub(crate) use self::policies::{AttachmentCommand, InlinePolicyCommand, ManagedPolicyCommand};
 
@@ -46,7 +45,7 @@ pub enum IamCommand {
 
 /// User and access key commands.
 #[derive(Debug, Subcommand)]
-pub(crate) enum UserCommand {
+pub enum UserCommand {
     /// Create a user.
     CreateUser {
         /// Path, such as `/team/` [default: /].
@@ -61,24 +60,18 @@ pub(crate) enum UserCommand {
         /// Tag to set (repeatable).
         #[arg(long = "tag", value_name = "KEY=VALUE")]
         tags: Vec<String>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Show a user.
     GetUser {
         /// User name [default: the caller].
         #[arg(long)]
         user_name: Option<String>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// List users.
     ListUsers {
         /// List only entries whose path starts with this prefix.
         #[arg(long)]
         path_prefix: Option<String>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Change a user's name or path.
     UpdateUser {
@@ -91,8 +84,6 @@ pub(crate) enum UserCommand {
         /// New user name.
         #[arg(long)]
         new_user_name: Option<String>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Delete a user and revoke its sessions.
     ///
@@ -101,8 +92,6 @@ pub(crate) enum UserCommand {
         /// User name.
         #[arg(long)]
         user_name: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Add or update a user's tags.
     TagUser {
@@ -112,8 +101,6 @@ pub(crate) enum UserCommand {
         /// Tag to set (repeatable).
         #[arg(long = "tag", value_name = "KEY=VALUE")]
         tags: Vec<String>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Remove tags from a user.
     UntagUser {
@@ -123,32 +110,24 @@ pub(crate) enum UserCommand {
         /// Key of a tag to remove (repeatable).
         #[arg(long = "tag-key", value_name = "KEY", required = true)]
         tag_keys: Vec<String>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// List a user's tags.
     ListUserTags {
         /// User name.
         #[arg(long)]
         user_name: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Create an access key.
     CreateAccessKey {
         /// User name [default: the caller].
         #[arg(long)]
         user_name: Option<String>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// List a user's access keys.
     ListAccessKeys {
         /// User name [default: the caller].
         #[arg(long)]
         user_name: Option<String>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Activate or deactivate an access key.
     UpdateAccessKey {
@@ -161,8 +140,6 @@ pub(crate) enum UserCommand {
         /// New status: `Active` or `Inactive`.
         #[arg(long)]
         status: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Delete an access key.
     DeleteAccessKey {
@@ -172,22 +149,18 @@ pub(crate) enum UserCommand {
         /// Access key ID.
         #[arg(long)]
         access_key_id: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Show when an access key was last used.
     GetAccessKeyLastUsed {
         /// Access key ID.
         #[arg(long)]
         access_key_id: String,
-        #[command(flatten)]
-        connection: Connection,
     },
 }
 
 /// Group commands.
 #[derive(Debug, Subcommand)]
-pub(crate) enum GroupCommand {
+pub enum GroupCommand {
     /// Create a group.
     CreateGroup {
         /// Path, such as `/team/` [default: /].
@@ -196,24 +169,18 @@ pub(crate) enum GroupCommand {
         /// Group name.
         #[arg(long)]
         group_name: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Show a group and its members.
     GetGroup {
         /// Group name.
         #[arg(long)]
         group_name: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// List groups.
     ListGroups {
         /// List only entries whose path starts with this prefix.
         #[arg(long)]
         path_prefix: Option<String>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Change a group's name or path.
     UpdateGroup {
@@ -226,16 +193,12 @@ pub(crate) enum GroupCommand {
         /// New group name.
         #[arg(long)]
         new_group_name: Option<String>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Delete a group.
     DeleteGroup {
         /// Group name.
         #[arg(long)]
         group_name: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Add a user to a group.
     AddUserToGroup {
@@ -245,8 +208,6 @@ pub(crate) enum GroupCommand {
         /// User name.
         #[arg(long)]
         user_name: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Remove a user from a group.
     RemoveUserFromGroup {
@@ -256,22 +217,18 @@ pub(crate) enum GroupCommand {
         /// User name.
         #[arg(long)]
         user_name: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// List a user's groups.
     ListGroupsForUser {
         /// User name.
         #[arg(long)]
         user_name: String,
-        #[command(flatten)]
-        connection: Connection,
     },
 }
 
 /// Role commands.
 #[derive(Debug, Subcommand)]
-pub(crate) enum RoleCommand {
+pub enum RoleCommand {
     /// Create a role.
     CreateRole {
         /// Path, such as `/team/` [default: /].
@@ -295,24 +252,18 @@ pub(crate) enum RoleCommand {
         /// Tag to set (repeatable).
         #[arg(long = "tag", value_name = "KEY=VALUE")]
         tags: Vec<String>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Show a role.
     GetRole {
         /// Role name.
         #[arg(long)]
         role_name: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// List roles.
     ListRoles {
         /// List only entries whose path starts with this prefix.
         #[arg(long)]
         path_prefix: Option<String>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Change a role's description or maximum session duration.
     UpdateRole {
@@ -325,8 +276,6 @@ pub(crate) enum RoleCommand {
         /// Maximum session duration in seconds, 3600 to 43200.
         #[arg(long)]
         max_session_duration: Option<i64>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Change a role's description.
     UpdateRoleDescription {
@@ -336,8 +285,6 @@ pub(crate) enum RoleCommand {
         /// Role description.
         #[arg(long)]
         description: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Delete a role and revoke its sessions.
     ///
@@ -346,8 +293,6 @@ pub(crate) enum RoleCommand {
         /// Role name.
         #[arg(long)]
         role_name: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Replace a role's trust policy.
     UpdateAssumeRolePolicy {
@@ -357,8 +302,6 @@ pub(crate) enum RoleCommand {
         /// Policy document, as JSON or `file://PATH`.
         #[arg(long)]
         policy_document: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Add or update a role's tags.
     TagRole {
@@ -368,8 +311,6 @@ pub(crate) enum RoleCommand {
         /// Tag to set (repeatable).
         #[arg(long = "tag", value_name = "KEY=VALUE")]
         tags: Vec<String>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Remove tags from a role.
     UntagRole {
@@ -379,22 +320,18 @@ pub(crate) enum RoleCommand {
         /// Key of a tag to remove (repeatable).
         #[arg(long = "tag-key", value_name = "KEY", required = true)]
         tag_keys: Vec<String>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// List a role's tags.
     ListRoleTags {
         /// Role name.
         #[arg(long)]
         role_name: String,
-        #[command(flatten)]
-        connection: Connection,
     },
 }
 
 /// Client certificate commands, which have no AWS equivalent.
 #[derive(Debug, Subcommand)]
-pub(crate) enum CertificateCommand {
+pub enum CertificateCommand {
     /// Bind a client certificate to a user or role.
     ///
     /// Clients that present the certificate then authenticate as that user or role. If you specify neither, the
@@ -412,27 +349,20 @@ pub(crate) enum CertificateCommand {
         /// Role session name, shown in the session's ARN and in audit records.
         #[arg(long, requires = "role_name")]
         role_session_name: Option<String>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Remove a client certificate binding.
     UnbindCertificate {
         /// The certificate's URI. The certificate must have exactly one URI.
         #[arg(long)]
         certificate_uri: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// List client certificates and the principals they are bound to.
-    ListCertificateBindings {
-        #[command(flatten)]
-        connection: Connection,
-    },
+    ListCertificateBindings,
 }
 
 /// Policy simulation and account summary commands.
 #[derive(Debug, Subcommand)]
-pub(crate) enum AccountCommand {
+pub enum AccountCommand {
     /// Simulate requests against the given policies.
     SimulateCustomPolicy {
         /// Policy document, as JSON or `file://PATH` (repeatable).
@@ -459,8 +389,6 @@ pub(crate) enum AccountCommand {
         /// Condition key and its string value (repeatable).
         #[arg(long = "context", value_name = "KEY=VALUE")]
         context: Vec<String>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Simulate requests against the policies of a user, group or role.
     SimulatePrincipalPolicy {
@@ -491,12 +419,7 @@ pub(crate) enum AccountCommand {
         /// Condition key and its string value (repeatable).
         #[arg(long = "context", value_name = "KEY=VALUE")]
         context: Vec<String>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Show the account's IAM entity counts.
-    GetAccountSummary {
-        #[command(flatten)]
-        connection: Connection,
-    },
+    GetAccountSummary,
 }

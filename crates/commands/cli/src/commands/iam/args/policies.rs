@@ -2,11 +2,9 @@
 
 use clap::Subcommand;
 
-use crate::connection::Connection;
-
 /// Inline policy commands.
 #[derive(Debug, Subcommand)]
-pub(crate) enum InlinePolicyCommand {
+pub enum InlinePolicyCommand {
     /// Add or replace a user's inline policy.
     PutUserPolicy {
         /// User name.
@@ -18,8 +16,6 @@ pub(crate) enum InlinePolicyCommand {
         /// Policy document, as JSON or `file://PATH`.
         #[arg(long)]
         policy_document: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Show a user's inline policy.
     GetUserPolicy {
@@ -29,8 +25,6 @@ pub(crate) enum InlinePolicyCommand {
         /// Policy name.
         #[arg(long)]
         policy_name: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Delete a user's inline policy.
     DeleteUserPolicy {
@@ -40,16 +34,12 @@ pub(crate) enum InlinePolicyCommand {
         /// Policy name.
         #[arg(long)]
         policy_name: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// List a user's inline policies.
     ListUserPolicies {
         /// User name.
         #[arg(long)]
         user_name: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Add or replace a group's inline policy.
     PutGroupPolicy {
@@ -62,8 +52,6 @@ pub(crate) enum InlinePolicyCommand {
         /// Policy document, as JSON or `file://PATH`.
         #[arg(long)]
         policy_document: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Show a group's inline policy.
     GetGroupPolicy {
@@ -73,8 +61,6 @@ pub(crate) enum InlinePolicyCommand {
         /// Policy name.
         #[arg(long)]
         policy_name: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Delete a group's inline policy.
     DeleteGroupPolicy {
@@ -84,16 +70,12 @@ pub(crate) enum InlinePolicyCommand {
         /// Policy name.
         #[arg(long)]
         policy_name: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// List a group's inline policies.
     ListGroupPolicies {
         /// Group name.
         #[arg(long)]
         group_name: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Add or replace a role's inline policy.
     PutRolePolicy {
@@ -106,8 +88,6 @@ pub(crate) enum InlinePolicyCommand {
         /// Policy document, as JSON or `file://PATH`.
         #[arg(long)]
         policy_document: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Show a role's inline policy.
     GetRolePolicy {
@@ -117,8 +97,6 @@ pub(crate) enum InlinePolicyCommand {
         /// Policy name.
         #[arg(long)]
         policy_name: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Delete a role's inline policy.
     DeleteRolePolicy {
@@ -128,22 +106,18 @@ pub(crate) enum InlinePolicyCommand {
         /// Policy name.
         #[arg(long)]
         policy_name: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// List a role's inline policies.
     ListRolePolicies {
         /// Role name.
         #[arg(long)]
         role_name: String,
-        #[command(flatten)]
-        connection: Connection,
     },
 }
 
 /// Managed policy commands.
 #[derive(Debug, Subcommand)]
-pub(crate) enum ManagedPolicyCommand {
+pub enum ManagedPolicyCommand {
     /// Create a managed policy.
     CreatePolicy {
         /// Policy name.
@@ -161,16 +135,12 @@ pub(crate) enum ManagedPolicyCommand {
         /// Tag to set (repeatable).
         #[arg(long = "tag", value_name = "KEY=VALUE")]
         tags: Vec<String>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Show a managed policy.
     GetPolicy {
         /// Managed policy name or ARN.
         #[arg(long)]
         policy_arn: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// List managed policies.
     ListPolicies {
@@ -186,16 +156,12 @@ pub(crate) enum ManagedPolicyCommand {
         /// Filter by usage: `PermissionsPolicy` or `PermissionsBoundary`.
         #[arg(long)]
         policy_usage_filter: Option<String>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Delete a managed policy.
     DeletePolicy {
         /// Managed policy name or ARN.
         #[arg(long)]
         policy_arn: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Create a new version of a managed policy.
     CreatePolicyVersion {
@@ -208,8 +174,6 @@ pub(crate) enum ManagedPolicyCommand {
         /// Make the new version the default, effective immediately.
         #[arg(long)]
         set_as_default: bool,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Show a version of a managed policy.
     GetPolicyVersion {
@@ -219,16 +183,12 @@ pub(crate) enum ManagedPolicyCommand {
         /// Version ID, such as `v2`.
         #[arg(long)]
         version_id: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// List the versions of a managed policy.
     ListPolicyVersions {
         /// Managed policy name or ARN.
         #[arg(long)]
         policy_arn: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Delete a version of a managed policy.
     DeletePolicyVersion {
@@ -238,8 +198,6 @@ pub(crate) enum ManagedPolicyCommand {
         /// Version ID, such as `v2`.
         #[arg(long)]
         version_id: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Set the default version of a managed policy.
     SetDefaultPolicyVersion {
@@ -249,8 +207,6 @@ pub(crate) enum ManagedPolicyCommand {
         /// Version ID, such as `v2`.
         #[arg(long)]
         version_id: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Add or update a managed policy's tags.
     TagPolicy {
@@ -260,8 +216,6 @@ pub(crate) enum ManagedPolicyCommand {
         /// Tag to set (repeatable).
         #[arg(long = "tag", value_name = "KEY=VALUE")]
         tags: Vec<String>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Remove tags from a managed policy.
     UntagPolicy {
@@ -271,16 +225,12 @@ pub(crate) enum ManagedPolicyCommand {
         /// Key of a tag to remove (repeatable).
         #[arg(long = "tag-key", value_name = "KEY", required = true)]
         tag_keys: Vec<String>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// List a managed policy's tags.
     ListPolicyTags {
         /// Managed policy name or ARN.
         #[arg(long)]
         policy_arn: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// List the users, groups and roles that use a managed policy.
     ListEntitiesForPolicy {
@@ -296,14 +246,12 @@ pub(crate) enum ManagedPolicyCommand {
         /// Filter by usage: `PermissionsPolicy` or `PermissionsBoundary`.
         #[arg(long)]
         policy_usage_filter: Option<String>,
-        #[command(flatten)]
-        connection: Connection,
     },
 }
 
 /// Policy attachment and permissions boundary commands.
 #[derive(Debug, Subcommand)]
-pub(crate) enum AttachmentCommand {
+pub enum AttachmentCommand {
     /// Attach a managed policy to a user.
     AttachUserPolicy {
         /// User name.
@@ -312,8 +260,6 @@ pub(crate) enum AttachmentCommand {
         /// Managed policy name or ARN.
         #[arg(long)]
         policy_arn: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Detach a managed policy from a user.
     DetachUserPolicy {
@@ -323,8 +269,6 @@ pub(crate) enum AttachmentCommand {
         /// Managed policy name or ARN.
         #[arg(long)]
         policy_arn: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// List the managed policies attached to a user.
     ListAttachedUserPolicies {
@@ -334,8 +278,6 @@ pub(crate) enum AttachmentCommand {
         /// List only entries whose path starts with this prefix.
         #[arg(long)]
         path_prefix: Option<String>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Attach a managed policy to a group.
     AttachGroupPolicy {
@@ -345,8 +287,6 @@ pub(crate) enum AttachmentCommand {
         /// Managed policy name or ARN.
         #[arg(long)]
         policy_arn: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Detach a managed policy from a group.
     DetachGroupPolicy {
@@ -356,8 +296,6 @@ pub(crate) enum AttachmentCommand {
         /// Managed policy name or ARN.
         #[arg(long)]
         policy_arn: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// List the managed policies attached to a group.
     ListAttachedGroupPolicies {
@@ -367,8 +305,6 @@ pub(crate) enum AttachmentCommand {
         /// List only entries whose path starts with this prefix.
         #[arg(long)]
         path_prefix: Option<String>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Attach a managed policy to a role.
     AttachRolePolicy {
@@ -378,8 +314,6 @@ pub(crate) enum AttachmentCommand {
         /// Managed policy name or ARN.
         #[arg(long)]
         policy_arn: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Detach a managed policy from a role.
     DetachRolePolicy {
@@ -389,8 +323,6 @@ pub(crate) enum AttachmentCommand {
         /// Managed policy name or ARN.
         #[arg(long)]
         policy_arn: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// List the managed policies attached to a role.
     ListAttachedRolePolicies {
@@ -400,8 +332,6 @@ pub(crate) enum AttachmentCommand {
         /// List only entries whose path starts with this prefix.
         #[arg(long)]
         path_prefix: Option<String>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Set a user's permissions boundary.
     PutUserPermissionsBoundary {
@@ -411,16 +341,12 @@ pub(crate) enum AttachmentCommand {
         /// Name or ARN of the managed policy to use as the permissions boundary.
         #[arg(long)]
         permissions_boundary: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Remove a user's permissions boundary.
     DeleteUserPermissionsBoundary {
         /// User name.
         #[arg(long)]
         user_name: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Set a role's permissions boundary.
     PutRolePermissionsBoundary {
@@ -430,15 +356,11 @@ pub(crate) enum AttachmentCommand {
         /// Name or ARN of the managed policy to use as the permissions boundary.
         #[arg(long)]
         permissions_boundary: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Remove a role's permissions boundary.
     DeleteRolePermissionsBoundary {
         /// Role name.
         #[arg(long)]
         role_name: String,
-        #[command(flatten)]
-        connection: Connection,
     },
 }

@@ -5,24 +5,18 @@ use std::path::PathBuf;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
 
-use crate::connection::Connection;
 use crate::values::parse_provider_arn;
 
 /// STS commands, named as in the AWS CLI.
 #[derive(Debug, Subcommand)]
 pub enum StsCommand {
     /// Show the caller's identity.
-    GetCallerIdentity {
-        #[command(flatten)]
-        connection: Connection,
-    },
+    GetCallerIdentity,
     /// Show the account that owns an access key.
     GetAccessKeyInfo {
         /// Access key ID.
         #[arg(long)]
         access_key_id: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Get temporary credentials for the caller.
     GetSessionToken {
@@ -35,8 +29,6 @@ pub enum StsCommand {
         /// Current MFA code.
         #[arg(long, requires = "serial_number")]
         token_code: Option<String>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Assume a role and print its temporary credentials.
     AssumeRole {
@@ -73,8 +65,6 @@ pub enum StsCommand {
         /// Source identity: the person or application behind the session.
         #[arg(long)]
         source_identity: Option<String>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Assume a role with an OIDC token and print its temporary credentials.
     AssumeRoleWithWebIdentity {
@@ -90,14 +80,12 @@ pub enum StsCommand {
         /// Session duration in seconds, 900 to 43200; cannot exceed the role's maximum session duration.
         #[arg(long)]
         duration_seconds: Option<i64>,
-        #[command(flatten)]
-        connection: Connection,
     },
 }
 
 /// Selects the role, user or OIDC subject whose sessions to revoke.
 #[derive(Debug, Args)]
-pub(crate) struct RevokeArgs {
+pub struct RevokeArgs {
     /// Role name.
     #[arg(long, required_unless_present_any = ["user_name", "provider", "subject"], conflicts_with = "user_name")]
     pub(crate) role_name: Option<String>,
@@ -113,13 +101,11 @@ pub(crate) struct RevokeArgs {
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     #[arg(allow_hyphen_values = true)]
     pub(crate) subject: Option<String>,
-    #[command(flatten)]
-    pub(crate) connection: Connection,
 }
 
 /// MFA device commands.
 #[derive(Debug, Subcommand)]
-pub(crate) enum MfaCommand {
+pub enum MfaCommand {
     /// Create an MFA device and enable it for a user.
     ///
     /// Shows the seed as a QR code for an authenticator app, then prompts for two consecutive codes from the app.
@@ -130,8 +116,6 @@ pub(crate) enum MfaCommand {
         /// Device name [default: the user name].
         #[arg(long, value_name = "NAME")]
         device_name: Option<String>,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Deactivate and delete an MFA device.
     Disable {
@@ -141,8 +125,6 @@ pub(crate) enum MfaCommand {
         /// MFA device serial number (ARN).
         #[arg(long)]
         serial_number: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Resynchronize an MFA device using two consecutive codes.
     Resync {
@@ -152,22 +134,18 @@ pub(crate) enum MfaCommand {
         /// MFA device serial number (ARN).
         #[arg(long)]
         serial_number: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// List a user's MFA devices.
     List {
         /// User name [default: the caller].
         #[arg(long)]
         user_name: Option<String>,
-        #[command(flatten)]
-        connection: Connection,
     },
 }
 
 /// Source of an OIDC provider's signing keys.
 #[derive(Debug, Args)]
-pub(crate) struct KeyArgs {
+pub struct KeyArgs {
     /// JWKS file with the provider's signing keys [default: fetch the keys from the JWKS URL].
     #[arg(long, value_name = "FILE", conflicts_with_all = ["jwks_url", "authorities"])]
     pub(crate) jwks: Option<PathBuf>,
@@ -181,7 +159,7 @@ pub(crate) struct KeyArgs {
 
 /// A provider's single sign-on settings.
 #[derive(Debug, Args)]
-pub(crate) struct SignInArgs {
+pub struct SignInArgs {
     /// Provider ARN.
     pub(crate) arn: String,
     /// Client ID that is registered for Conclave at the provider.
@@ -199,13 +177,11 @@ pub(crate) struct SignInArgs {
     /// Disable single sign-on through this provider and revoke its sessions.
     #[arg(long, conflicts_with = "client_id")]
     pub(crate) off: bool,
-    #[command(flatten)]
-    pub(crate) connection: Connection,
 }
 
 /// OIDC identity provider commands.
 #[derive(Debug, Subcommand)]
-pub(crate) enum OidcProviderCommand {
+pub enum OidcProviderCommand {
     /// Register a provider so that roles can trust it.
     Create {
         /// Issuer URL as it appears in tokens (`https://...`).
@@ -220,27 +196,18 @@ pub(crate) enum OidcProviderCommand {
         client_ids: Vec<String>,
         #[command(flatten)]
         keys: KeyArgs,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Show a provider.
     Get {
         /// Provider ARN.
         arn: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// List providers.
-    List {
-        #[command(flatten)]
-        connection: Connection,
-    },
+    List,
     /// Delete a provider.
     Delete {
         /// Provider ARN.
         arn: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Change a provider's signing keys or JWKS URL.
     SetKeys {
@@ -248,8 +215,6 @@ pub(crate) enum OidcProviderCommand {
         arn: String,
         #[command(flatten)]
         keys: KeyArgs,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Validate a provider's tokens with the Kubernetes TokenReview API.
     ///
@@ -270,8 +235,6 @@ pub(crate) enum OidcProviderCommand {
         /// Disable token review.
         #[arg(long)]
         off: bool,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Set up, show or disable single sign-on through a provider.
     ///
@@ -284,8 +247,6 @@ pub(crate) enum OidcProviderCommand {
         arn: String,
         /// Client ID (audience).
         client_id: String,
-        #[command(flatten)]
-        connection: Connection,
     },
     /// Remove a client ID.
     RemoveClientId {
@@ -293,8 +254,6 @@ pub(crate) enum OidcProviderCommand {
         arn: String,
         /// Client ID (audience).
         client_id: String,
-        #[command(flatten)]
-        connection: Connection,
     },
 }
 

@@ -24,29 +24,30 @@ use self::args::{KeyArgs, MfaCommand, OidcProviderCommand, RevokeArgs, StsComman
 use super::json::Json;
 use super::{list, parsed_tags};
 use crate::commands::{block_on, connect};
+use crate::connection::Connection;
 use crate::error::{from_assume_role, with_hint};
 use crate::input::{policy_from_argument, read_certificates, read_jwks, read_token};
 use crate::output::{Output, stdio};
 use crate::prompt;
 use crate::values::parse_provider_arn;
 
-pub fn run(command: StsCommand, output: Output) -> anyhow::Result<()> {
-    let response = block_on(Box::pin(execute(command)))?;
+pub fn run(command: StsCommand, connection: &Connection, output: Output) -> anyhow::Result<()> {
+    let response = block_on(Box::pin(execute(command, connection)))?;
     super::print(&response, output)
 }
 
-async fn execute(command: StsCommand) -> anyhow::Result<Value> {
+async fn execute(command: StsCommand, connection: &Connection) -> anyhow::Result<Value> {
     Ok(match command {
-        StsCommand::GetCallerIdentity { connection } => {
-            connect(&connection)?.sessions().get_caller_identity(GetCallerIdentityRequest {}).await?.json()
+        StsCommand::GetCallerIdentity => {
+            connect(connection)?.sessions().get_caller_identity(GetCallerIdentityRequest {}).await?.json()
         }
-        StsCommand::GetAccessKeyInfo { access_key_id, connection } => {
+        StsCommand::GetAccessKeyInfo { access_key_id } => {
             let request = GetAccessKeyInfoRequest { access_key_id };
-            connect(&connection)?.sessions().get_access_key_info(request).await?.json()
+            connect(connection)?.sessions().get_access_key_info(request).await?.json()
         }
-        StsCommand::GetSessionToken { duration_seconds, serial_number, token_code, connection } => {
+        StsCommand::GetSessionToken { duration_seconds, serial_number, token_code } => {
             let request = GetSessionTokenRequest { duration_seconds, serial_number, token_code };
-            connect(&connection)?.sessions().get_session_token(request).await?.json()
+            connect(connection)?.sessions().get_session_token(request).await?.json()
         }
         StsCommand::AssumeRole {
             role_arn,
@@ -60,7 +61,6 @@ async fn execute(command: StsCommand) -> anyhow::Result<Value> {
             serial_number,
             token_code,
             source_identity,
-            connection,
         } => {
             let request = AssumeRoleRequest {
                 role_arn,
@@ -76,7 +76,7 @@ async fn execute(command: StsCommand) -> anyhow::Result<Value> {
                 source_identity,
             };
             let has_mfa_code = request.token_code.is_some();
-            let result = connect(&connection)?.sessions().assume_role(request).await;
+            let result = connect(connection)?.sessions().assume_role(request).await;
             result.map_err(|error| from_assume_role(error, has_mfa_code))?.json()
         }
         StsCommand::AssumeRoleWithWebIdentity {
@@ -84,7 +84,6 @@ async fn execute(command: StsCommand) -> anyhow::Result<Value> {
             role_session_name,
             web_identity_token_file,
             duration_seconds,
-            connection,
         } => {
             let request = AssumeRoleWithWebIdentityRequest {
                 role_arn,
@@ -94,14 +93,14 @@ async fn execute(command: StsCommand) -> anyhow::Result<Value> {
                 policy: None,
                 duration_seconds,
             };
-            connect(&connection)?.sessions().assume_role_with_web_identity(request).await?.json()
+            connect(connection)?.sessions().assume_role_with_web_identity(request).await?.json()
         }
     })
 }
 
-pub(super) async fn revoke(args: RevokeArgs) -> anyhow::Result<Value> {
-    let RevokeArgs { role_name, user_name, provider, subject, connection } = args;
-    let client = connect(&connection)?;
+pub(super) async fn revoke(args: RevokeArgs, connection: &Connection) -> anyhow::Result<Value> {
+    let RevokeArgs { role_name, user_name, provider, subject } = args;
+    let client = connect(connection)?;
     if let Some((provider, subject)) = provider.zip(subject) {
         return Box::pin(subject::revoke(&client, &provider, &subject)).await;
     }
@@ -115,10 +114,10 @@ pub(super) async fn revoke(args: RevokeArgs) -> anyhow::Result<Value> {
     })
 }
 
-pub(super) async fn mfa(command: MfaCommand) -> anyhow::Result<Value> {
+pub(super) async fn mfa(command: MfaCommand, connection: &Connection) -> anyhow::Result<Value> {
     Ok(match command {
-        MfaCommand::Enable { user_name, device_name, connection } => {
-            let client = connect(&connection)?;
+        MfaCommand::Enable { user_name, device_name } => {
+            let client = connect(connection)?;
             let user_name = match user_name {
                 Some(name) => {
                     // Fail early, before the user scans the QR code and enters codes. Ignore other errors: the caller
@@ -174,8 +173,8 @@ pub(super) async fn mfa(command: MfaCommand) -> anyhow::Result<Value> {
             enable_or_delete(read_codes, enable, delete).await?;
             json!({ "UserName": user_name, "SerialNumber": serial_number })
         }
-        MfaCommand::Disable { user_name, serial_number, connection } => {
-            let devices = connect(&connection)?.mfa_devices();
+        MfaCommand::Disable { user_name, serial_number } => {
+            let devices = connect(connection)?.mfa_devices();
             let request = DeactivateMfaDeviceRequest { user_name, serial_number: serial_number.clone() };
             let response = devices.deactivate_mfa_device(request).await?.json();
             let request = DeleteVirtualMfaDeviceRequest { serial_number: serial_number.clone() };
@@ -190,15 +189,15 @@ pub(super) async fn mfa(command: MfaCommand) -> anyhow::Result<Value> {
             }
             response
         }
-        MfaCommand::Resync { user_name, serial_number, connection } => {
+        MfaCommand::Resync { user_name, serial_number } => {
             let (authentication_code1, authentication_code2) = prompt_two_codes()?;
             let request =
                 ResyncMfaDeviceRequest { user_name, serial_number, authentication_code1, authentication_code2 };
-            connect(&connection)?.mfa_devices().resync_mfa_device(request).await?.json()
+            connect(connection)?.mfa_devices().resync_mfa_device(request).await?.json()
         }
-        MfaCommand::List { user_name, connection } => {
+        MfaCommand::List { user_name } => {
             let request = ListMfaDevicesRequest { user_name, max_items: None, marker: None };
-            list(&connect(&connection)?, "MFADevices", request).await?
+            list(&connect(connection)?, "MFADevices", request).await?
         }
     })
 }
@@ -261,21 +260,23 @@ fn render_qr_code(code: &QrCode) -> String {
     rows
 }
 
-pub(super) async fn oidc_provider(command: OidcProviderCommand) -> anyhow::Result<Value> {
+pub(super) async fn oidc_provider(command: OidcProviderCommand, connection: &Connection) -> anyhow::Result<Value> {
     // The cluster checks an ARN's length before its form, so its message alone would mislead.
     let malformed = command.arn().and_then(|arn| Some((arn.clone(), parse_provider_arn(arn).err()?)));
-    execute_oidc_provider(command).await.map_err(|error| match (malformed, error.downcast_ref::<client::Error>()) {
-        (Some((arn, expected)), Some(client::Error::Refused(_))) => with_hint(
-            error.context(format!("{arn:?} is not the ARN of an OIDC provider")),
-            format!("{expected}; see `conclave iam oidc-provider list`"),
-        ),
-        _ => error,
+    execute_oidc_provider(command, connection).await.map_err(|error| {
+        match (malformed, error.downcast_ref::<client::Error>()) {
+            (Some((arn, expected)), Some(client::Error::Refused(_))) => with_hint(
+                error.context(format!("{arn:?} is not the ARN of an OIDC provider")),
+                format!("{expected}; see `conclave iam oidc-provider list`"),
+            ),
+            _ => error,
+        }
     })
 }
 
-async fn execute_oidc_provider(command: OidcProviderCommand) -> anyhow::Result<Value> {
+async fn execute_oidc_provider(command: OidcProviderCommand, connection: &Connection) -> anyhow::Result<Value> {
     Ok(match command {
-        OidcProviderCommand::Create { url, token_issuer, client_ids, keys, connection } => {
+        OidcProviderCommand::Create { url, token_issuer, client_ids, keys } => {
             let (keys, keys_url, authorities) = key_source(&keys)?;
             let request = CreateOidcProviderRequest {
                 url,
@@ -287,42 +288,42 @@ async fn execute_oidc_provider(command: OidcProviderCommand) -> anyhow::Result<V
                 authorities,
                 token_issuer,
             };
-            connect(&connection)?.oidc_providers().create_oidc_provider(request).await?.json()
+            connect(connection)?.oidc_providers().create_oidc_provider(request).await?.json()
         }
-        OidcProviderCommand::Get { arn, connection } => {
+        OidcProviderCommand::Get { arn } => {
             let request = GetOidcProviderRequest { open_id_connect_provider_arn: arn };
-            connect(&connection)?.oidc_providers().get_oidc_provider(request).await?.json()
+            connect(connection)?.oidc_providers().get_oidc_provider(request).await?.json()
         }
-        OidcProviderCommand::List { connection } => {
-            connect(&connection)?.oidc_providers().list_oidc_providers(ListOidcProvidersRequest {}).await?.json()
+        OidcProviderCommand::List => {
+            connect(connection)?.oidc_providers().list_oidc_providers(ListOidcProvidersRequest {}).await?.json()
         }
-        OidcProviderCommand::Delete { arn, connection } => {
+        OidcProviderCommand::Delete { arn } => {
             let request = DeleteOidcProviderRequest { open_id_connect_provider_arn: arn };
-            connect(&connection)?.oidc_providers().delete_oidc_provider(request).await?.json()
+            connect(connection)?.oidc_providers().delete_oidc_provider(request).await?.json()
         }
-        OidcProviderCommand::SetKeys { arn, keys, connection } => {
+        OidcProviderCommand::SetKeys { arn, keys } => {
             let (keys, keys_url, authorities) = key_source(&keys)?;
             let request =
                 UpdateOidcProviderKeysRequest { open_id_connect_provider_arn: arn, keys, keys_url, authorities };
-            connect(&connection)?.oidc_providers().update_oidc_provider_keys(request).await?.json()
+            connect(connection)?.oidc_providers().update_oidc_provider_keys(request).await?.json()
         }
-        OidcProviderCommand::ReviewTokens { arn, api_server, credential_file, authorities, off: _, connection } => {
+        OidcProviderCommand::ReviewTokens { arn, api_server, credential_file, authorities, off: _ } => {
             let request = UpdateOidcProviderTokenReviewRequest {
                 open_id_connect_provider_arn: arn,
                 server: api_server,
                 server_credential: credential_file.as_deref().map(read_token).transpose()?,
                 authorities: authorities.as_deref().map(read_certificates).transpose()?,
             };
-            connect(&connection)?.oidc_providers().update_oidc_provider_token_review(request).await?.json()
+            connect(connection)?.oidc_providers().update_oidc_provider_token_review(request).await?.json()
         }
-        OidcProviderCommand::SignIn(args) => sign_in::run(args).await?,
-        OidcProviderCommand::AddClientId { arn, client_id, connection } => {
+        OidcProviderCommand::SignIn(args) => sign_in::run(args, connection).await?,
+        OidcProviderCommand::AddClientId { arn, client_id } => {
             let request = AddClientIdToOidcProviderRequest { open_id_connect_provider_arn: arn, client_id };
-            connect(&connection)?.oidc_providers().add_client_id_to_oidc_provider(request).await?.json()
+            connect(connection)?.oidc_providers().add_client_id_to_oidc_provider(request).await?.json()
         }
-        OidcProviderCommand::RemoveClientId { arn, client_id, connection } => {
+        OidcProviderCommand::RemoveClientId { arn, client_id } => {
             let request = RemoveClientIdFromOidcProviderRequest { open_id_connect_provider_arn: arn, client_id };
-            connect(&connection)?.oidc_providers().remove_client_id_from_oidc_provider(request).await?.json()
+            connect(connection)?.oidc_providers().remove_client_id_from_oidc_provider(request).await?.json()
         }
     })
 }

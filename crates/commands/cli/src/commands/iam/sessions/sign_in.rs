@@ -5,21 +5,14 @@ use serde_json::{Value, json};
 
 use super::args::SignInArgs;
 use crate::commands::connect;
+use crate::connection::Connection;
 use crate::input::read_client_secret;
 use crate::output::{stdio, warn};
 
-pub(super) async fn run(args: SignInArgs) -> anyhow::Result<Value> {
-    let SignInArgs {
-        arn: open_id_connect_provider_arn,
-        client_id,
-        client_secret_file,
-        name_claim,
-        scopes,
-        off,
-        connection,
-    } = args;
+pub(super) async fn run(args: SignInArgs, connection: &Connection) -> anyhow::Result<Value> {
+    let SignInArgs { arn: open_id_connect_provider_arn, client_id, client_secret_file, name_claim, scopes, off } = args;
     let client_secret = client_secret_file.as_deref().map(read_client_secret).transpose()?;
-    let providers = connect(&connection)?.oidc_providers();
+    let providers = connect(connection)?.oidc_providers();
     let redirect_path = redirect_path(&open_id_connect_provider_arn);
     let lookup = GetOidcProviderRequest { open_id_connect_provider_arn: open_id_connect_provider_arn.clone() };
     if client_id.is_some() || off {

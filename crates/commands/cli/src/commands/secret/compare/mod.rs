@@ -20,7 +20,7 @@ use crate::error::Different;
 use crate::output::{Output, Table, warn};
 
 #[derive(Debug, Args)]
-pub(crate) struct DiffArgs {
+pub struct DiffArgs {
     /// Secret name or ARN, or a folder that ends with `/`.
     pub(super) secret_id: String,
     /// Two versions to compare (numbers, IDs or staging labels), or a second secret or folder to compare with [default:
@@ -36,12 +36,10 @@ pub(crate) struct DiffArgs {
     /// Exit 3 if there are differences.
     #[arg(long)]
     exit_code: bool,
-    #[command(flatten)]
-    pub(super) connection: Connection,
 }
 
-pub(super) async fn run(args: DiffArgs, output: Output) -> anyhow::Result<()> {
-    let client = connect(&args.connection)?;
+pub(super) async fn run(args: DiffArgs, connection: &Connection, output: Output) -> anyhow::Result<()> {
+    let client = connect(connection)?;
     if let [other] = args.others.as_slice()
         && args.secret_id.ends_with('/')
         && other.ends_with('/')
