@@ -1,5 +1,7 @@
 //! Compiles the protobuf files of the wire protocol without `protoc`.
 
+mod declarations;
+
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
@@ -7,31 +9,7 @@ use std::path::{Path, PathBuf};
 use prost::Message;
 use tonic_prost_build::{Builder, Config, FileDescriptorSet};
 
-const FILES: &[&str] = &[
-    "conclave/secrets/v1/secrets.proto",
-    "conclave/keys/v1/keys.proto",
-    "conclave/identity/v1/identity.proto",
-    "conclave/identity/v1/sessions.proto",
-    "conclave/identity/v1/mfa_devices.proto",
-    "conclave/identity/v1/oidc_providers.proto",
-    "conclave/cluster/v1/cluster.proto",
-    "conclave/cluster/v1/accounts.proto",
-    "conclave/cluster/v1/join_tokens.proto",
-    "conclave/cluster/v1/backups.proto",
-    "conclave/cluster/v1/health.proto",
-    "conclave/cluster/v1/settings.proto",
-    "conclave/rotator/v1/rotator.proto",
-    "conclave/rotations/v1/rotations.proto",
-    "conclave/audit/v1/audit.proto",
-    "conclave/monitoring/v1/monitoring.proto",
-    "conclave/topics/v1/topics.proto",
-    "conclave/logs/v1/logs.proto",
-    "conclave/identity/v1/login_profiles.proto",
-    "conclave/identity/v1/access.proto",
-    "conclave/console/v1/console.proto",
-    "conclave/raft/v1/join.proto",
-    "conclave/raft/v1/raft.proto",
-];
+use crate::declarations::{MODULES, OTHER_FILES, SECRET_MESSAGES};
 
 /// Packages whose generated servers are omitted, because they are slow to compile. The gRPC frontend serves their
 /// methods from the tables in `api`. Their generated clients require the `all-clients` feature; the `client` crate
@@ -47,73 +25,15 @@ const PACKAGES_WITHOUT_SERVERS: &[&str] = &[
     "conclave.console.v1",
 ];
 
-/// Messages that carry a secret or its ciphertext, each with the fields to zeroize on drop. Their `Debug` output is
-/// only the message name. A message that implements `Drop` cannot be destructured, so `Drop` is not implemented for
-/// messages with no fields to zeroize.
-const SECRET_MESSAGES: &[(&str, &[&str])] = &[
-    ("conclave.secrets.v1.CreateSecretRequest", &["secret_string", "secret_binary"]),
-    ("conclave.secrets.v1.GetSecretValueResponse", &["secret_string", "secret_binary"]),
-    ("conclave.secrets.v1.PutSecretValueRequest", &["secret_string", "secret_binary", "rotation_token"]),
-    ("conclave.secrets.v1.UpdateSecretRequest", &["secret_string", "secret_binary"]),
-    ("conclave.secrets.v1.GetRandomPasswordResponse", &["random_password"]),
-    ("conclave.keys.v1.EncryptRequest", &["plaintext"]),
-    ("conclave.keys.v1.DecryptResponse", &["plaintext"]),
-    ("conclave.keys.v1.GenerateDataKeyResponse", &["plaintext"]),
-    ("conclave.keys.v1.GenerateRandomResponse", &["plaintext"]),
-    ("conclave.keys.v1.SignRequest", &[]),
-    ("conclave.keys.v1.SignResponse", &[]),
-    ("conclave.keys.v1.VerifyRequest", &[]),
-    ("conclave.keys.v1.GenerateMacRequest", &[]),
-    ("conclave.keys.v1.GenerateMacResponse", &[]),
-    ("conclave.keys.v1.VerifyMacRequest", &[]),
-    ("conclave.identity.v1.CreateAccessKeyResponse", &["secret_access_key"]),
-    ("conclave.cluster.v1.CreateAccountResponse", &["secret_access_key"]),
-    ("conclave.identity.v1.Credentials", &["secret_access_key", "session_token"]),
-    ("conclave.identity.v1.GetSessionTokenRequest", &[]),
-    ("conclave.identity.v1.AssumeRoleRequest", &[]),
-    ("conclave.identity.v1.AssumeRoleWithWebIdentityRequest", &["web_identity_token"]),
-    ("conclave.identity.v1.SignInRequest", &["password", "new_password"]),
-    ("conclave.identity.v1.StartDeviceSignInResponse", &["device_code"]),
-    ("conclave.identity.v1.PollDeviceSignInRequest", &["device_code"]),
-    ("conclave.identity.v1.UpdateOidcProviderSignInRequest", &["client_secret"]),
-    ("conclave.identity.v1.UpdateOidcProviderTokenReviewRequest", &["server_credential"]),
-    ("conclave.identity.v1.CreateVirtualMfaDeviceResponse", &["base32_string_seed", "qr_code_png"]),
-    ("conclave.identity.v1.CreateLoginProfileRequest", &["password"]),
-    ("conclave.identity.v1.UpdateLoginProfileRequest", &["password"]),
-    ("conclave.identity.v1.ChangePasswordRequest", &["old_password", "new_password"]),
-    ("conclave.console.v1.CreateConsoleLinkResponse", &["token"]),
-    ("conclave.identity.v1.EnableMfaDeviceRequest", &[]),
-    ("conclave.identity.v1.ResyncMfaDeviceRequest", &[]),
-    ("conclave.cluster.v1.SetAuthorityRequest", &["private_key"]),
-    ("conclave.cluster.v1.SettingContent", &["setting_content"]),
-    ("conclave.cluster.v1.Credential", &[]),
-    ("conclave.cluster.v1.AddProvider", &[]),
-    ("conclave.cluster.v1.ResetKeyPolicyRequest", &["keyfile_key"]),
-    ("conclave.cluster.v1.ChangeKeyringResponse", &["shares"]),
-    ("conclave.cluster.v1.CreateBackupResponse", &[]),
-    ("conclave.cluster.v1.RewrapBackupRequest", &[]),
-    ("conclave.cluster.v1.RewrapBackupResponse", &[]),
-    ("conclave.cluster.v1.CreateJoinTokenResponse", &["token"]),
-    ("conclave.raft.v1.JoinToken", &[]),
-    ("conclave.raft.v1.JoinRequest", &[]),
-    ("conclave.raft.v1.Entry", &[]),
-    ("conclave.raft.v1.AppendRequest", &[]),
-    ("conclave.raft.v1.SnapshotRequest", &[]),
-    ("conclave.raft.v1.ProposeRequest", &[]),
-    ("conclave.raft.v1.ProposeResponse", &[]),
-    ("conclave.raft.v1.Applied", &[]),
-    ("conclave.raft.v1.TrailParcel", &[]),
-    ("conclave.raft.v1.BackupResponse", &[]),
-];
-
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     // `conclave` in this directory is a symlink to the repository's `proto/conclave`. Cargo copies a symlink's target
     // when it vendors or packages the crate, but not other files outside the crate.
     let root = PathBuf::from(std::env::var("CARGO_MANIFEST_DIR")?);
-    for file in FILES {
+    let files: Vec<&str> = MODULES.iter().map(|(_, file)| *file).chain(OTHER_FILES.iter().copied()).collect();
+    for file in &files {
         println!("cargo:rerun-if-changed={}", root.join(file).display());
     }
-    let descriptors = protox::compile(FILES, [&root])?;
+    let descriptors = protox::compile(&files, [&root])?;
     let out = std::env::var("OUT_DIR")?;
     std::fs::write(Path::new(&out).join("lists.rs"), lists(&descriptors)?)?;
     std::fs::write(Path::new(&out).join("methods.rs"), methods(&descriptors)?)?;

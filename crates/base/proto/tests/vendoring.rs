@@ -10,10 +10,10 @@ fn package_contains_all_build_inputs() {
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let packaged = String::from_utf8(output.stdout).unwrap();
 
-    let script = include_str!("../build.rs");
+    let script = concat!(include_str!("../build.rs"), include_str!("../declarations.rs"));
     let compiled: Vec<&str> = script.split('"').filter(|literal| literal.ends_with(".proto")).collect();
     assert!(!compiled.is_empty() && !script.contains("\"../"));
-    for file in compiled {
+    for file in compiled.into_iter().chain(["declarations.rs"]) {
         assert!(packaged.lines().any(|line| line == file), "{file} is not packaged");
     }
 }

@@ -6,8 +6,9 @@ use std::error::Error;
 use std::fmt::Write;
 
 use crate::Generator;
-use crate::declarations::{OMITTED_FROM_DEBUG, SECRET};
+use crate::declarations::OMITTED_FROM_DEBUG;
 use crate::names::{to_aws_case, to_lower_camel_case};
+use crate::proto_declarations::SECRET_FIELDS;
 
 /// The allowlist of request and response fields for audit records, by AWS name. An unlisted field is never recorded,
 /// and neither is anything nested in it.
@@ -300,7 +301,8 @@ pub(crate) const RECORDED: &[&str] = &[
 impl Generator {
     /// Generates the audit field allowlist.
     pub(crate) fn recorded(&mut self) -> Result<(), Box<dyn Error>> {
-        let hidden: Vec<String> = SECRET.iter().chain(OMITTED_FROM_DEBUG).map(|name| to_aws_case(name)).collect();
+        let hidden: Vec<String> =
+            SECRET_FIELDS.iter().chain(OMITTED_FROM_DEBUG).map(|name| to_aws_case(name)).collect();
         if let Some(name) = RECORDED.iter().find(|name| hidden.iter().any(|hidden| hidden == *name)) {
             return Err(format!("{name} is sensitive and must not appear in audit records").into());
         }

@@ -1,28 +1,5 @@
-//! The files to compile, and the facts about operations and fields that protobuf cannot express.
+//! The facts about operations and fields that protobuf cannot express.
 
-/// The generated input modules and their source files.
-pub(crate) const MODULES: &[(&str, &str)] = &[
-    ("secrets", "conclave/secrets/v1/secrets.proto"),
-    ("keys", "conclave/keys/v1/keys.proto"),
-    ("identity", "conclave/identity/v1/identity.proto"),
-    ("sessions", "conclave/identity/v1/sessions.proto"),
-    ("mfa_devices", "conclave/identity/v1/mfa_devices.proto"),
-    ("oidc_providers", "conclave/identity/v1/oidc_providers.proto"),
-    ("cluster", "conclave/cluster/v1/cluster.proto"),
-    ("accounts", "conclave/cluster/v1/accounts.proto"),
-    ("join_tokens", "conclave/cluster/v1/join_tokens.proto"),
-    ("backups", "conclave/cluster/v1/backups.proto"),
-    ("health", "conclave/cluster/v1/health.proto"),
-    ("settings", "conclave/cluster/v1/settings.proto"),
-    ("rotations", "conclave/rotations/v1/rotations.proto"),
-    ("audit", "conclave/audit/v1/audit.proto"),
-    ("monitoring", "conclave/monitoring/v1/monitoring.proto"),
-    ("topics", "conclave/topics/v1/topics.proto"),
-    ("logs", "conclave/logs/v1/logs.proto"),
-    ("login_profiles", "conclave/identity/v1/login_profiles.proto"),
-    ("access", "conclave/identity/v1/access.proto"),
-    ("console", "conclave/console/v1/console.proto"),
-];
 /// Declares the fields that exist only in the AWS API.
 pub(crate) const ONLY_AWS: &str = "only_aws.proto";
 
@@ -80,28 +57,6 @@ pub(crate) const SPELLINGS: &[(&str, &str)] = &[
 /// Packages with special naming: CloudWatch writes `ResourceARN`, and Logs uses lower camel case.
 pub(crate) const CLOUDWATCH: &str = "conclave.monitoring.v1";
 pub(crate) const LOGS: &str = "conclave.logs.v1";
-/// Request fields that hold secrets. They are zeroized after use.
-pub(crate) const SECRET: &[&str] = &[
-    "authentication_code1",
-    "authentication_code2",
-    "client_secret",
-    "device_code",
-    "keyfile_key",
-    "new_password",
-    "old_password",
-    "passphrase",
-    "password",
-    "plaintext",
-    "private_key",
-    "rotation_token",
-    "secret_binary",
-    "secret_string",
-    "server_credential",
-    "setting_content",
-    "share",
-    "token_code",
-    "web_identity_token",
-];
 /// Fields that are not secret but, like encryption contexts, are omitted from `Debug` output.
 pub(crate) const OMITTED_FROM_DEBUG: &[&str] =
     &["endpoint", "grant_token", "grant_tokens", "mac", "message", "signature"];

@@ -7,8 +7,9 @@ use std::fmt::Write;
 use protox::prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 
 use crate::Generator;
-use crate::declarations::{MODULES, OMITTED_FROM_DEBUG, SECRET};
+use crate::declarations::OMITTED_FROM_DEBUG;
 use crate::names::{aws_name, operation_name, path};
+use crate::proto_declarations::{MODULES, SECRET_FIELDS};
 use crate::schema::{inner_message, is_timestamp, wrapped};
 
 /// A field of an input: its Rust type and the `Slot` variant that exposes it.
@@ -131,7 +132,7 @@ impl Generator {
                 }
             }
             Kind::String if inner.is_list() => member("Vec<String>", "Texts"),
-            Kind::String | Kind::Bytes if SECRET.contains(&inner.name()) => member("Plaintext", "Secret"),
+            Kind::String | Kind::Bytes if SECRET_FIELDS.contains(&inner.name()) => member("Plaintext", "Secret"),
             Kind::String => member("String", "Text"),
             Kind::Enum(_) if !inner.is_list() => member("String", "Text"),
             Kind::Bytes => member("Vec<u8>", "Blob"),
@@ -158,7 +159,7 @@ impl Generator {
 /// Returns whether a message contains a secret field, at any depth.
 fn holds_secret(message: &MessageDescriptor) -> bool {
     let is_secret = |field: FieldDescriptor| {
-        SECRET.contains(&field.name()) || inner_message(&field).is_some_and(|inner| holds_secret(&inner))
+        SECRET_FIELDS.contains(&field.name()) || inner_message(&field).is_some_and(|inner| holds_secret(&inner))
     };
     message.fields().any(is_secret)
 }

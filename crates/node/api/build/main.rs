@@ -10,6 +10,8 @@ mod inputs;
 mod messages;
 mod names;
 mod operations;
+#[path = "../../../base/proto/declarations.rs"]
+mod proto_declarations;
 mod schema;
 
 use std::collections::BTreeMap;
@@ -19,8 +21,9 @@ use std::path::Path;
 use protox::Compiler;
 use protox::prost_reflect::DescriptorPool;
 
-use crate::declarations::{MODULES, ONLY_AWS};
+use crate::declarations::ONLY_AWS;
 use crate::inputs::InputField;
+use crate::proto_declarations::MODULES;
 use crate::schema::comments;
 
 fn main() -> Result<(), Box<dyn Error>> {

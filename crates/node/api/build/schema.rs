@@ -3,7 +3,7 @@
 use protox::prost_reflect::{FieldDescriptor, FileDescriptor, MessageDescriptor, MethodDescriptor};
 
 use crate::Generator;
-use crate::declarations::MODULES;
+use crate::proto_declarations::MODULES;
 
 impl Generator {
     /// Returns the unary methods, with their modules.
