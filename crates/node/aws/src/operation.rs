@@ -2,6 +2,7 @@
 
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, Method, Uri};
+use service::{Admission, admission_of};
 use types::{ApiError, ErrorCode};
 
 use crate::aws_service::{AwsService, Protocol};
@@ -88,7 +89,7 @@ impl Operation {
     /// Returns whether the operation is unsigned. Its callers have no credentials yet, so they authenticate with a
     /// request field instead.
     pub(crate) fn is_unsigned(self) -> bool {
-        self.declared.name == "AssumeRoleWithWebIdentity"
+        admission_of(self.declared) == Admission::Anonymous
     }
 
     /// Resolves the operation of a form.

@@ -13,7 +13,7 @@ use http::{HeaderName, HeaderValue, Uri};
 use net::{ClientIdentity, ConnectionInfo};
 use proto::tonic::{Code, Status};
 use proto::{REQUEST_ID_METADATA, to_wire_error};
-use service::{CallSignature, IntakePermit, Rejected, UseCases};
+use service::{Admission, CallSignature, IntakePermit, Rejected, UseCases, admission_of};
 use types::{ApiError, ErrorCode, TlsDetails, limits};
 
 use crate::body::{self, BoundedBody};
@@ -21,23 +21,6 @@ use crate::call::{RequestId, caller_from_headers};
 use crate::timeout::ResponseDeadline;
 
 const NO_CERTIFICATE: &str = "The gRPC API requires a client certificate or a signature, and the call has neither.";
-/// Methods for callers that have no session yet. The token or password is sent in the request message, which is small.
-const UNAUTHENTICATED_METHODS: [&str; 4] = [
-    "/conclave.identity.v1.Sessions/AssumeRoleWithWebIdentity",
-    "/conclave.identity.v1.Sessions/SignIn",
-    "/conclave.identity.v1.Sessions/StartDeviceSignIn",
-    "/conclave.identity.v1.Sessions/PollDeviceSignIn",
-];
-/// Methods that accept any client certificate, even an unknown one, because a sealed node cannot map a certificate to a
-/// principal. Cluster status and health are needed during outages, so their handlers authenticate the caller, even
-/// without a quorum. These methods have small request messages.
-const ANY_CERTIFICATE_METHODS: [&str; 5] = [
-    "/conclave.cluster.v1.Cluster/Status",
-    "/conclave.cluster.v1.HealthChecks/CheckHealth",
-    "/conclave.cluster.v1.Seal/SealStatus",
-    "/conclave.cluster.v1.Seal/Seal",
-    "/conclave.cluster.v1.Seal/Unseal",
-];
 const REQUEST_ID: HeaderName = HeaderName::from_static(REQUEST_ID_METADATA);
 
 /// Guards one request, from its headers to its response.
@@ -146,7 +129,8 @@ struct Admitted {
 /// Admits a request if the node has memory for it and its certificate or signature authenticates a principal. Until
 /// then, no part of the message is read, except to verify a signature.
 async fn admit<U: UseCases>(use_cases: &U, request: &mut Request, id: &RequestId) -> Result<Admitted, ApiError> {
-    let is_unauthenticated = UNAUTHENTICATED_METHODS.contains(&request.uri().path());
+    let admission = Operation::of_path(request.uri().path()).map_or(Admission::Authenticated, admission_of);
+    let is_unauthenticated = admission == Admission::Anonymous;
     if is_unauthenticated {
         // Expired or revoked credentials must not prevent a client from getting new ones.
         request.extensions_mut().remove::<CallSignature>();
@@ -164,7 +148,7 @@ async fn admit<U: UseCases>(use_cases: &U, request: &mut Request, id: &RequestId
         }
     }
     let held = use_cases.intake().begin(peer, request.body().size_hint().lower())?;
-    if is_unauthenticated || is_certified && ANY_CERTIFICATE_METHODS.contains(&request.uri().path()) {
+    if is_unauthenticated || is_certified && admission == Admission::AnyCertificate {
         return Ok(Admitted { held, max_bytes: limits::UNSIGNED_BODY_BYTES });
     }
     use_cases.preauthenticate(None, &caller_from_headers(request, &use_cases.regions(), id)?).await?;

@@ -82,7 +82,7 @@ pub use iam::policy_lint::{FindingKind, PolicyFinding, PolicyKind, policy_findin
 pub use iam::user_search::UserSearch;
 pub use key_service::ProviderKind;
 pub use kms::shredding::{KeyLifecycle, KeyRemains, ShredStatus};
-pub use operations::{Request, UseCases, action_of};
+pub use operations::{Admission, Request, UseCases, action_of, admission_of};
 pub use pipeline::audit::rotation_event::{RotationEvent, RotationEventKind};
 pub use pipeline::audit::{Record, Recorder, Rejected, RequestMetrics, RequestOutcome, Totals, TracingRecorder};
 pub use pipeline::authorize::capability::Resource;

@@ -22,7 +22,7 @@ use crate::pipeline::policy_precondition::PolicyDigest;
 use crate::pipeline::precondition::Precondition;
 use crate::service::Service;
 use handler::Handler;
-pub use table::action_of;
+pub use table::{Admission, action_of, admission_of};
 #[cfg(test)]
 pub(crate) use table::{OPERATIONS, UseCaseVisitor, visit_use_cases};
 
@@ -127,15 +127,19 @@ impl UseCases for Service {
 
 /// A request for an operation, whose input a frontend fills in.
 pub struct Request {
-    name: &'static str,
     action: Action,
+    is_on_fast_path: bool,
     handler: Box<dyn Handler>,
 }
 
 impl Request {
     /// Creates a request with an empty input.
     pub fn new(operation: &Operation) -> Self {
-        Self { name: operation.name, action: action_of(operation), handler: table::handler_of(operation) }
+        Self {
+            action: action_of(operation),
+            is_on_fast_path: table::is_on_fast_path(operation),
+            handler: table::handler_of(operation),
+        }
     }
 
     /// Returns the action that identifies the operation in policies and audit records.
@@ -165,21 +169,13 @@ impl Request {
         self.handler.input()
     }
 
-    /// Returns whether the request runs on the thread of its connection, which may be the thread that runs Raft. That
-    /// is safe only if it makes few policy decisions, parses no policy and searches nothing.
+    /// Returns whether the request runs on the thread of its connection. A batch does unless it searches.
     fn is_on_fast_path(&mut self) -> bool {
-        match self.name {
-            "GetSecretValue" | "DescribeSecret" | "Encrypt" | "Decrypt" | "GenerateDataKey" => true,
-            "CreateSecret" | "PutSecretValue" | "UpdateSecret" | "UpdateSecretVersionStage" | "DeleteSecret" => true,
-            // The slow algorithms continue on worker threads of their own.
-            "Sign" | "Verify" | "GenerateMac" | "VerifyMac" => true,
-            // Sealing must not wait behind other work.
-            _ if self.action == Action::SealCluster => true,
-            _ => {
-                let batch = (self.input() as &mut dyn Any).downcast_ref::<BatchGetSecretValueInput>();
-                batch.is_some_and(|batch| batch.secret_id_list.is_some() && batch.filters.is_none())
-            }
+        if self.is_on_fast_path {
+            return true;
         }
+        let batch = (self.input() as &mut dyn Any).downcast_ref::<BatchGetSecretValueInput>();
+        batch.is_some_and(|batch| batch.secret_id_list.is_some() && batch.filters.is_none())
     }
 
     async fn run(self, service: &Service, caller: &Caller) -> Result<ServiceResponse<Box<dyn Output>>, ApiError> {
@@ -198,9 +194,25 @@ impl fmt::Debug for Request {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use api::{Kind, Slot};
 
     use super::*;
+
+    #[test]
+    fn only_sign_in_and_outage_methods_skip_authentication() {
+        let methods = |admission| {
+            let admitted = api::OPERATIONS.iter().filter(|operation| admission_of(operation) == admission);
+            admitted.filter_map(|operation| operation.path.rsplit('/').next()).collect::<BTreeSet<_>>()
+        };
+        let sign_ins = ["AssumeRoleWithWebIdentity", "PollDeviceSignIn", "SignIn", "StartDeviceSignIn"];
+        assert_eq!(methods(Admission::Anonymous), sign_ins.into());
+        assert_eq!(
+            methods(Admission::AnyCertificate),
+            ["CheckHealth", "Seal", "SealStatus", "Status", "Unseal"].into()
+        );
+    }
 
     #[test]
     fn every_request_field_has_an_input_slot() {

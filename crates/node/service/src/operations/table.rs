@@ -11,92 +11,43 @@ use api::topics::SubscribeInput;
 use api::{Operation, RequestInput};
 
 use super::handler::{Handler, administer, custom, read, write};
-use crate::admin::accounts::{CloseAccount, CreateAccount, ListAccounts, ReopenAccount};
-use crate::admin::backups::{DescribeBackups, ListBackups, PutBackupSchedule, RemoveBackupSchedule, RewrapBackup};
-use crate::admin::certificates::{DropAuthority, ListCertificates, SetAuthority, SetClientAuthority};
-use crate::admin::cluster::{AddNode, CheckpointCluster, DescribeCluster, DigestCluster, RemoveNode, TransferLeader};
-use crate::admin::health::CheckHealth;
-use crate::admin::join::use_cases::{CreateJoinToken, ListJoinTokens, RevokeJoinToken};
-use crate::admin::key_policy_reset::ResetKeyPolicy;
-use crate::admin::node_load::DescribeNodeLoad;
-use crate::admin::quotas::{ListQuotas, SetQuota};
-use crate::admin::restore::{DescribeHold, ResumeCluster, TryRotations};
-use crate::admin::seal::{ChangeKeyring, SealCluster, VerifyProviders, already_unsealed};
-use crate::admin::settings::{DescribeSettings, UpdateSettings};
-use crate::admin::time_repair::RepairTime;
-use crate::admin::upgrade::{DescribeUpgrade, FinalizeUpgrade, HoldUpgrade, RevertUpgrade};
-use crate::admin::voters::SetVoters;
-use crate::cloudtrail::verify::{ListTrailAnchors, VerifyTrail};
-use crate::cloudtrail::{
-    DescribeTrails, GetEventSelectors, GetTrail, GetTrailStatus, ListSecretReaders, ListTrails, LookupEvents,
-    SearchEvents,
-};
-use crate::cloudwatch::{
-    CreateTopic, DeleteAlarms, DeleteMetricFilter, DeleteTopic, DescribeAlarmHistory, DescribeAlarms,
-    DescribeAlarmsForMetric, DescribeLogGroups, DescribeLogStreams, DescribeMetricFilters, DisableAlarmActions,
-    EnableAlarmActions, FilterLogEvents, GetMetricData, GetMetricStatistics, GetSubscriptionAttributes,
-    GetTopicAttributes, GetUsageReport, ListAlarmTags, ListLogGroupTags, ListMetrics, ListSubscriptions,
-    ListSubscriptionsByTopic, ListTopicTags, ListTopics, Publish, PutCompositeAlarm, PutMetricAlarm, PutMetricData,
-    PutMetricFilter, SetAlarmState, SetSubscriptionAttributes, SetTopicAttributes, TagAlarm, TagTopic,
-    TestMetricFilter, Unsubscribe, UntagAlarm, UntagTopic,
-};
-use crate::iam::{
-    AddClientIDToOpenIDConnectProvider, AddUserToGroup, AttachGroupPolicy, AttachRolePolicy, AttachUserPolicy,
-    BindCertificate, CreateAccessKey, CreateGroup, CreateOpenIDConnectProvider, CreatePolicy, CreatePolicyVersion,
-    CreateRole, CreateUser, CreateVirtualMFADevice, DeactivateMFADevice, DeleteAccessKey, DeleteGroup,
-    DeleteGroupPolicy, DeleteLoginProfile, DeleteOpenIDConnectProvider, DeletePolicy, DeletePolicyVersion, DeleteRole,
-    DeleteRolePermissionsBoundary, DeleteRolePolicy, DeleteUser, DeleteUserPermissionsBoundary, DeleteUserPolicy,
-    DeleteVirtualMFADevice, DetachGroupPolicy, DetachRolePolicy, DetachUserPolicy, EnableMFADevice, ExplainDecision,
-    GetAccessKeyLastUsed, GetAccountSummary, GetContextKeysForCustomPolicy, GetContextKeysForPrincipalPolicy, GetGroup,
-    GetGroupPolicy, GetLoginProfile, GetOpenIDConnectProvider, GetPolicy, GetPolicyVersion, GetRole, GetRolePolicy,
-    GetUser, GetUserPolicy, ListAccessGrants, ListAccessKeys, ListAttachedGroupPolicies, ListAttachedRolePolicies,
-    ListAttachedUserPolicies, ListCertificateBindings, ListEntitiesForPolicy, ListGroupPolicies, ListGroups,
-    ListGroupsForUser, ListMFADeviceTags, ListMFADevices, ListOpenIDConnectProviderTags, ListOpenIDConnectProviders,
-    ListPathAccess, ListPolicies, ListPolicyTags, ListPolicyVersions, ListRolePolicies, ListRoleTags, ListRoles,
-    ListUserPolicies, ListUserTags, ListUsers, ListVirtualMFADevices, PutGroupPolicy, PutRolePermissionsBoundary,
-    PutRolePolicy, PutUserPermissionsBoundary, PutUserPolicy, RemoveClientIDFromOpenIDConnectProvider,
-    RemoveUserFromGroup, ResyncMFADevice, RevokeRoleSessions, RevokeSubjectSessions, RevokeUserSessions,
-    SetDefaultPolicyVersion, SimulateCustomPolicy, SimulatePrincipalPolicy, TagMFADevice, TagOpenIDConnectProvider,
-    TagPolicy, TagRole, TagUser, UnbindCertificate, UntagMFADevice, UntagOpenIDConnectProvider, UntagPolicy, UntagRole,
-    UntagUser, UpdateAccessKey, UpdateAssumeRolePolicy, UpdateGroup, UpdateOpenIDConnectProviderKeys,
-    UpdateOpenIDConnectProviderSignIn, UpdateOpenIDConnectProviderThumbprint, UpdateOpenIDConnectProviderTokenReview,
-    UpdateRole, UpdateRoleDescription, UpdateUser,
-};
-use crate::kms::{
-    CancelKeyDeletion, CreateAlias, CreateGrant, CreateKey, Decrypt, DeleteAlias, DescribeKey, DisableKey,
-    DisableKeyRotation, EnableKey, EnableKeyRotation, Encrypt, GenerateDataKey, GenerateDataKeyWithoutPlaintext,
-    GenerateMac, GenerateRandom, GetKeyPolicy, GetKeyRotationStatus, GetPublicKey, ListAliases, ListGrants,
-    ListKeyPolicies, ListKeyRotations, ListKeys, ListResourceTags, ListRetirableGrants, PutKeyPolicy, ReEncrypt,
-    RetireGrant, RevokeGrant, RotateKeyOnDemand, ScheduleKeyDeletion, Sign, TagKey, UntagKey, UpdateAlias,
-    UpdateKeyDescription, Verify, VerifyMac,
-};
+use crate::admin::seal::already_unsealed;
 use crate::pipeline::UseCase;
 use crate::pipeline::authorize::Action;
 use crate::rotation::messages::{CreateRotatorInput, TestRotatorInput};
-use crate::rotation::progress::{DescribeRotation, RetryRotation, RollBackRotation};
-use crate::rotation::rotate_secret::{CancelRotateSecret, RotateSecret};
-use crate::rotation::rotators::{DeleteRotator, ListRotators};
-use crate::secrets::{
-    AssociateCrossAccountReplica, BatchGetSecretValue, CreateSecret, DeleteResourcePolicy, DeleteSecret,
-    DescribeSecret, DescribeSecretHistory, DisassociateCrossAccountReplica, ExplainOwnAccess, GetRandomPassword,
-    GetResourcePolicy, GetSecretValue, ListAllowedPrincipals, ListResourcePolicies, ListSecretVersionIds, ListSecrets,
-    PreviewSchedule, PutResourcePolicy, PutSecretValue, RemoveRegionsFromReplication, ReplicateSecretToRegions,
-    RestoreSecret, SearchSecrets, StopReplicationToReplica, TagResource, UntagResource, UpdateSecret,
-    UpdateSecretVersionStage, ValidateResourcePolicy,
-};
-use crate::sign_in::CreateConsoleLink;
 use crate::sts::messages::AssumeRoleWithWebIdentityInput;
-use crate::sts::operations::{AssumeRole, GetAccessKeyInfo, GetCallerIdentity, GetSessionToken};
+use crate::{admin, cloudtrail, cloudwatch, iam, kms, rotation, secrets, sign_in, sts};
 
 /// Returns the action that identifies an operation in policies and audit records.
 pub fn action_of(operation: &Operation) -> Action {
     operation.absent.map_or_else(|| TABLE[operation.index].action, |absent| Action::OnAbsent(absent.action))
 }
 
+/// What a caller must present before a frontend reads its request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Admission {
+    /// A credential that authenticates a principal.
+    Authenticated,
+    /// Any client certificate, because a sealed node cannot map one to a principal. Cluster status and health are needed
+    /// during outages, so their handlers authenticate the caller even without a quorum. The request must be small.
+    AnyCertificate,
+    /// Nothing, because the caller has no session yet. Its token or password is in the request, which must be small.
+    Anonymous,
+}
+
+/// Returns what the caller of an operation must present.
+pub fn admission_of(operation: &Operation) -> Admission {
+    entry_of(operation).map_or(Admission::Authenticated, |entry| entry.admission)
+}
+
+pub(super) fn is_on_fast_path(operation: &Operation) -> bool {
+    entry_of(operation).is_some_and(|entry| entry.is_on_fast_path)
+}
+
 /// Creates the handler of an operation, with an empty input.
 pub(super) fn handler_of(operation: &Operation) -> Box<dyn Handler> {
     match operation.absent {
-        Some(absent) => Box::new(crate::iam::OnAbsent::new(absent)),
+        Some(absent) => Box::new(iam::OnAbsent::new(absent)),
         None => (TABLE[operation.index].handler)(),
     }
 }
@@ -107,6 +58,33 @@ struct Entry {
     operation: usize,
     action: Action,
     handler: fn() -> Box<dyn Handler>,
+    admission: Admission,
+    is_on_fast_path: bool,
+}
+
+impl Entry {
+    const fn new(operation: usize, action: Action, handler: fn() -> Box<dyn Handler>) -> Self {
+        Self { operation, action, handler, admission: Admission::Authenticated, is_on_fast_path: false }
+    }
+
+    /// Runs the operation on the thread of its connection, which may be the thread that runs Raft. That is safe only if
+    /// it makes few policy decisions, parses no policy and searches nothing. Slow signature algorithms continue on
+    /// worker threads, and sealing must not wait behind other work.
+    const fn fast_path(self) -> Self {
+        Self { is_on_fast_path: true, ..self }
+    }
+
+    const fn anonymous(self) -> Self {
+        Self { admission: Admission::Anonymous, ..self }
+    }
+
+    const fn any_certificate(self) -> Self {
+        Self { admission: Admission::AnyCertificate, ..self }
+    }
+}
+
+fn entry_of(operation: &Operation) -> Option<&'static Entry> {
+    operation.absent.is_none().then(|| &TABLE[operation.index])
 }
 
 /// All entries, in the order of [`api::OPERATIONS`]. A missing or duplicate entry is a compile error.
@@ -128,106 +106,74 @@ static TABLE: [Entry; api::OPERATIONS.len()] = {
 /// Operations that do not fit the steps of a use case. Each handler calls the pipeline itself.
 const CUSTOM: &[Entry] = &[
     // The caller has no credentials.
-    Entry {
-        operation: AssumeRoleWithWebIdentityInput::OPERATION,
-        action: Action::AssumeRoleWithWebIdentity,
-        handler: || {
-            custom(|service, caller, input| Box::pin(service.pipeline.assume_role_with_web_identity(caller, input)))
-        },
-    },
-    Entry {
-        operation: SignInInput::OPERATION,
-        action: Action::ConsoleLogin,
-        handler: || custom(|service, caller, input| Box::pin(service.pipeline.start_password_session(caller, input))),
-    },
-    Entry {
-        operation: StartDeviceSignInInput::OPERATION,
-        action: Action::ConsoleLogin,
-        handler: || custom(|service, caller, input| Box::pin(service.pipeline.start_device_sign_in(caller, input))),
-    },
-    Entry {
-        operation: PollDeviceSignInInput::OPERATION,
-        action: Action::ConsoleLogin,
-        handler: || custom(|service, caller, input| Box::pin(service.pipeline.poll_device_sign_in(caller, input))),
-    },
+    Entry::new(AssumeRoleWithWebIdentityInput::OPERATION, Action::AssumeRoleWithWebIdentity, || {
+        custom(|service, caller, input| Box::pin(service.pipeline.assume_role_with_web_identity(caller, input)))
+    })
+    .anonymous(),
+    Entry::new(SignInInput::OPERATION, Action::ConsoleLogin, || {
+        custom(|service, caller, input| Box::pin(service.pipeline.start_password_session(caller, input)))
+    })
+    .anonymous(),
+    Entry::new(StartDeviceSignInInput::OPERATION, Action::ConsoleLogin, || {
+        custom(|service, caller, input| Box::pin(service.pipeline.start_device_sign_in(caller, input)))
+    })
+    .anonymous(),
+    Entry::new(PollDeviceSignInInput::OPERATION, Action::ConsoleLogin, || {
+        custom(|service, caller, input| Box::pin(service.pipeline.poll_device_sign_in(caller, input)))
+    })
+    .anonymous(),
     // No policy applies.
-    Entry {
-        operation: SignOutInput::OPERATION,
-        action: Action::ConsoleLogout,
-        handler: || custom(|service, caller, input| Box::pin(service.pipeline.end_password_session(caller, input))),
-    },
-    Entry {
-        operation: CreateRotatorInput::OPERATION,
-        action: Action::CreateRotator,
-        handler: || custom(|service, caller, input| Box::pin(service.create_rotator(caller, input))),
-    },
-    Entry {
-        operation: TestRotatorInput::OPERATION,
-        action: Action::TestRotator,
-        handler: || custom(|service, caller, input| Box::pin(service.test_rotator(caller, input))),
-    },
+    Entry::new(SignOutInput::OPERATION, Action::ConsoleLogout, || {
+        custom(|service, caller, input| Box::pin(service.pipeline.end_password_session(caller, input)))
+    }),
+    Entry::new(CreateRotatorInput::OPERATION, Action::CreateRotator, || {
+        custom(|service, caller, input| Box::pin(service.create_rotator(caller, input)))
+    }),
+    Entry::new(TestRotatorInput::OPERATION, Action::TestRotator, || {
+        custom(|service, caller, input| Box::pin(service.test_rotator(caller, input)))
+    }),
     // Passwords are hashed first.
-    Entry {
-        operation: CreateLoginProfileInput::OPERATION,
-        action: Action::CreateLoginProfile,
-        handler: || custom(|service, caller, input| Box::pin(service.pipeline.create_login_profile(caller, input))),
-    },
-    Entry {
-        operation: UpdateLoginProfileInput::OPERATION,
-        action: Action::UpdateLoginProfile,
-        handler: || custom(|service, caller, input| Box::pin(service.pipeline.update_login_profile(caller, input))),
-    },
-    Entry {
-        operation: ChangePasswordInput::OPERATION,
-        action: Action::ChangePassword,
-        handler: || custom(|service, caller, input| Box::pin(service.pipeline.change_password(caller, input))),
-    },
+    Entry::new(CreateLoginProfileInput::OPERATION, Action::CreateLoginProfile, || {
+        custom(|service, caller, input| Box::pin(service.pipeline.create_login_profile(caller, input)))
+    }),
+    Entry::new(UpdateLoginProfileInput::OPERATION, Action::UpdateLoginProfile, || {
+        custom(|service, caller, input| Box::pin(service.pipeline.update_login_profile(caller, input)))
+    }),
+    Entry::new(ChangePasswordInput::OPERATION, Action::ChangePassword, || {
+        custom(|service, caller, input| Box::pin(service.pipeline.change_password(caller, input)))
+    }),
     // Each makes several IAM calls, which are authorized one by one.
-    Entry {
-        operation: GrantAccessInput::OPERATION,
-        action: Action::CreatePolicyVersion,
-        handler: || custom(|service, caller, input| Box::pin(service.pipeline.grant_access(caller, input))),
-    },
-    Entry {
-        operation: RevokeAccessInput::OPERATION,
-        action: Action::CreatePolicyVersion,
-        handler: || custom(|service, caller, input| Box::pin(service.pipeline.revoke_access(caller, input))),
-    },
-    Entry {
-        operation: RemoveIdentityInput::OPERATION,
-        action: Action::DeleteUser,
-        handler: || custom(|service, caller, input| Box::pin(service.pipeline.remove_identity(caller, input))),
-    },
+    Entry::new(GrantAccessInput::OPERATION, Action::CreatePolicyVersion, || {
+        custom(|service, caller, input| Box::pin(service.pipeline.grant_access(caller, input)))
+    }),
+    Entry::new(RevokeAccessInput::OPERATION, Action::CreatePolicyVersion, || {
+        custom(|service, caller, input| Box::pin(service.pipeline.revoke_access(caller, input)))
+    }),
+    Entry::new(RemoveIdentityInput::OPERATION, Action::DeleteUser, || {
+        custom(|service, caller, input| Box::pin(service.pipeline.remove_identity(caller, input)))
+    }),
     // The endpoint's host name is resolved first.
-    Entry {
-        operation: SubscribeInput::OPERATION,
-        action: Action::Subscribe,
-        handler: || custom(|service, caller, input| Box::pin(service.pipeline.subscribe(caller, input))),
-    },
+    Entry::new(SubscribeInput::OPERATION, Action::Subscribe, || {
+        custom(|service, caller, input| Box::pin(service.pipeline.subscribe(caller, input)))
+    }),
     // A backup is read before anything is written.
-    Entry {
-        operation: RecoverSecretInput::OPERATION,
-        action: Action::ReadBackup,
-        handler: || custom(|service, caller, input| Box::pin(service.recover_secret(caller, input))),
-    },
+    Entry::new(RecoverSecretInput::OPERATION, Action::ReadBackup, || {
+        custom(|service, caller, input| Box::pin(service.recover_secret(caller, input)))
+    }),
     // The required permission depends on a request field.
-    Entry {
-        operation: ShredStatusInput::OPERATION,
-        action: Action::DescribeShredding,
-        handler: || custom(|service, caller, input| Box::pin(service.shred_status(caller, input))),
-    },
+    Entry::new(ShredStatusInput::OPERATION, Action::DescribeShredding, || {
+        custom(|service, caller, input| Box::pin(service.shred_status(caller, input)))
+    }),
     // A node that has not joined a cluster responds to any client.
-    Entry {
-        operation: SealStatusInput::OPERATION,
-        action: Action::DescribeCluster,
-        handler: || custom(|service, caller, input| Box::pin(service.seal_status(caller, input))),
-    },
+    Entry::new(SealStatusInput::OPERATION, Action::DescribeCluster, || {
+        custom(|service, caller, input| Box::pin(service.seal_status(caller, input)))
+    })
+    .any_certificate(),
     // No permission is required.
-    Entry {
-        operation: UnsealInput::OPERATION,
-        action: Action::DescribeCluster,
-        handler: || custom(|_, _, input| Box::pin(ready(Ok(already_unsealed(input))))),
-    },
+    Entry::new(UnsealInput::OPERATION, Action::DescribeCluster, || {
+        custom(|_, _, input| Box::pin(ready(Ok(already_unsealed(input)))))
+    })
+    .any_certificate(),
 ];
 
 /// Visits every use case in the table, for tests that cover all operations.
@@ -239,12 +185,11 @@ pub(crate) trait UseCaseVisitor {
 }
 
 macro_rules! operations {
-    ($($kind:ident $use_case:ident;)+) => {
-        const USE_CASES: &[Entry] = &[$(Entry {
-            operation: <$use_case as UseCase>::Input::OPERATION,
-            action: <$use_case as UseCase>::ACTION,
-            handler: $kind::<$use_case>,
-        }),+];
+    ($($kind:ident $use_case:ty $(, $flag:ident)*;)+) => {
+        const USE_CASES: &[Entry] = &[$(
+            Entry::new(<$use_case as UseCase>::Input::OPERATION, <$use_case as UseCase>::ACTION, $kind::<$use_case>)
+                $(.$flag())*
+        ),+];
 
         /// The action names of all operations, for tests that cover them all.
         #[cfg(test)]
@@ -257,304 +202,304 @@ macro_rules! operations {
     };
 }
 
-// Each operation maps to a read, write or node administration use case. Everything else about the operation is derived
-// from `proto/`.
+// Each operation maps to a read, write or node administration use case, optionally followed by methods of `Entry`.
+// Everything else about the operation is derived from `proto/`.
 operations! {
     // Secrets Manager
-    write CreateSecret;
-    read GetSecretValue;
-    read BatchGetSecretValue;
-    write PutSecretValue;
-    read DescribeSecret;
-    read ListSecrets;
-    write DeleteSecret;
-    write UpdateSecret;
-    write UpdateSecretVersionStage;
-    read ListSecretVersionIds;
-    write TagResource;
-    read GetRandomPassword;
-    write RestoreSecret;
-    write UntagResource;
-    write PutResourcePolicy;
-    read GetResourcePolicy;
-    write DeleteResourcePolicy;
-    read ValidateResourcePolicy;
-    read ListResourcePolicies;
-    write ReplicateSecretToRegions;
-    write RemoveRegionsFromReplication;
-    write StopReplicationToReplica;
-    read AssociateCrossAccountReplica;
-    read DisassociateCrossAccountReplica;
+    write secrets::CreateSecret, fast_path;
+    read secrets::GetSecretValue, fast_path;
+    read secrets::BatchGetSecretValue;
+    write secrets::PutSecretValue, fast_path;
+    read secrets::DescribeSecret, fast_path;
+    read secrets::ListSecrets;
+    write secrets::DeleteSecret, fast_path;
+    write secrets::UpdateSecret, fast_path;
+    write secrets::UpdateSecretVersionStage, fast_path;
+    read secrets::ListSecretVersionIds;
+    write secrets::TagResource;
+    read secrets::GetRandomPassword;
+    write secrets::RestoreSecret;
+    write secrets::UntagResource;
+    write secrets::PutResourcePolicy;
+    read secrets::GetResourcePolicy;
+    write secrets::DeleteResourcePolicy;
+    read secrets::ValidateResourcePolicy;
+    read secrets::ListResourcePolicies;
+    write secrets::ReplicateSecretToRegions;
+    write secrets::RemoveRegionsFromReplication;
+    write secrets::StopReplicationToReplica;
+    read secrets::AssociateCrossAccountReplica;
+    read secrets::DisassociateCrossAccountReplica;
 
     // Rotation
-    write RotateSecret;
-    write CancelRotateSecret;
-    read DescribeRotation;
-    write RetryRotation;
-    write RollBackRotation;
-    read ListRotators;
-    write DeleteRotator;
+    write rotation::rotate_secret::RotateSecret;
+    write rotation::rotate_secret::CancelRotateSecret;
+    read rotation::progress::DescribeRotation;
+    write rotation::progress::RetryRotation;
+    write rotation::progress::RollBackRotation;
+    read rotation::rotators::ListRotators;
+    write rotation::rotators::DeleteRotator;
 
     // KMS
-    read DescribeKey;
-    read Encrypt;
-    read Decrypt;
-    read ReEncrypt;
-    read GenerateDataKey;
-    read GenerateDataKeyWithoutPlaintext;
-    read GenerateRandom;
-    read Sign;
-    read Verify;
-    read GetPublicKey;
-    read GenerateMac;
-    read VerifyMac;
-    write CreateKey;
-    read ListKeys;
-    write CreateAlias;
-    write UpdateAlias;
-    write DeleteAlias;
-    read ListAliases;
-    write EnableKey;
-    write DisableKey;
-    write ScheduleKeyDeletion;
-    write CancelKeyDeletion;
-    write EnableKeyRotation;
-    write DisableKeyRotation;
-    read GetKeyRotationStatus;
-    write RotateKeyOnDemand;
-    read ListKeyRotations;
-    write PutKeyPolicy;
-    read GetKeyPolicy;
-    read ListKeyPolicies;
-    write CreateGrant;
-    read ListGrants;
-    write RevokeGrant;
-    write RetireGrant;
-    read ListRetirableGrants;
-    write TagKey;
-    write UntagKey;
-    read ListResourceTags;
-    write UpdateKeyDescription;
+    read kms::DescribeKey;
+    read kms::Encrypt, fast_path;
+    read kms::Decrypt, fast_path;
+    read kms::ReEncrypt;
+    read kms::GenerateDataKey, fast_path;
+    read kms::GenerateDataKeyWithoutPlaintext;
+    read kms::GenerateRandom;
+    read kms::Sign, fast_path;
+    read kms::Verify, fast_path;
+    read kms::GetPublicKey;
+    read kms::GenerateMac, fast_path;
+    read kms::VerifyMac, fast_path;
+    write kms::CreateKey;
+    read kms::ListKeys;
+    write kms::CreateAlias;
+    write kms::UpdateAlias;
+    write kms::DeleteAlias;
+    read kms::ListAliases;
+    write kms::EnableKey;
+    write kms::DisableKey;
+    write kms::ScheduleKeyDeletion;
+    write kms::CancelKeyDeletion;
+    write kms::EnableKeyRotation;
+    write kms::DisableKeyRotation;
+    read kms::GetKeyRotationStatus;
+    write kms::RotateKeyOnDemand;
+    read kms::ListKeyRotations;
+    write kms::PutKeyPolicy;
+    read kms::GetKeyPolicy;
+    read kms::ListKeyPolicies;
+    write kms::CreateGrant;
+    read kms::ListGrants;
+    write kms::RevokeGrant;
+    write kms::RetireGrant;
+    read kms::ListRetirableGrants;
+    write kms::TagKey;
+    write kms::UntagKey;
+    read kms::ListResourceTags;
+    write kms::UpdateKeyDescription;
 
     // IAM
-    write CreateUser;
-    read GetUser;
-    read ListUsers;
-    write UpdateUser;
-    write DeleteUser;
-    write TagUser;
-    write UntagUser;
-    read ListUserTags;
-    write CreateAccessKey;
-    read ListAccessKeys;
-    write UpdateAccessKey;
-    write DeleteAccessKey;
-    read GetAccessKeyLastUsed;
-    write CreateGroup;
-    read GetGroup;
-    read ListGroups;
-    write UpdateGroup;
-    write DeleteGroup;
-    write AddUserToGroup;
-    write RemoveUserFromGroup;
-    read ListGroupsForUser;
-    write CreateRole;
-    read GetRole;
-    read ListRoles;
-    write UpdateRole;
-    write UpdateRoleDescription;
-    write DeleteRole;
-    write UpdateAssumeRolePolicy;
-    write TagRole;
-    write UntagRole;
-    read ListRoleTags;
-    write PutUserPolicy;
-    read GetUserPolicy;
-    write DeleteUserPolicy;
-    read ListUserPolicies;
-    write PutGroupPolicy;
-    read GetGroupPolicy;
-    write DeleteGroupPolicy;
-    read ListGroupPolicies;
-    write PutRolePolicy;
-    read GetRolePolicy;
-    write DeleteRolePolicy;
-    read ListRolePolicies;
-    write CreatePolicy;
-    read GetPolicy;
-    read ListPolicies;
-    write DeletePolicy;
-    write CreatePolicyVersion;
-    read GetPolicyVersion;
-    read ListPolicyVersions;
-    write DeletePolicyVersion;
-    write SetDefaultPolicyVersion;
-    write TagPolicy;
-    write UntagPolicy;
-    read ListPolicyTags;
-    read ListEntitiesForPolicy;
-    write AttachUserPolicy;
-    write DetachUserPolicy;
-    read ListAttachedUserPolicies;
-    write AttachGroupPolicy;
-    write DetachGroupPolicy;
-    read ListAttachedGroupPolicies;
-    write AttachRolePolicy;
-    write DetachRolePolicy;
-    read ListAttachedRolePolicies;
-    write PutUserPermissionsBoundary;
-    write DeleteUserPermissionsBoundary;
-    write PutRolePermissionsBoundary;
-    write DeleteRolePermissionsBoundary;
-    write BindCertificate;
-    write UnbindCertificate;
-    read ListCertificateBindings;
-    read ExplainDecision;
-    read SimulateCustomPolicy;
-    read SimulatePrincipalPolicy;
-    read GetContextKeysForCustomPolicy;
-    read GetContextKeysForPrincipalPolicy;
-    read GetAccountSummary;
-    write CreateVirtualMFADevice;
-    write DeleteVirtualMFADevice;
-    write EnableMFADevice;
-    write DeactivateMFADevice;
-    write ResyncMFADevice;
-    read ListMFADevices;
-    read ListVirtualMFADevices;
-    write TagMFADevice;
-    write UntagMFADevice;
-    read ListMFADeviceTags;
-    write CreateOpenIDConnectProvider;
-    read GetOpenIDConnectProvider;
-    read ListOpenIDConnectProviders;
-    write DeleteOpenIDConnectProvider;
-    write AddClientIDToOpenIDConnectProvider;
-    write RemoveClientIDFromOpenIDConnectProvider;
-    write UpdateOpenIDConnectProviderThumbprint;
-    write UpdateOpenIDConnectProviderKeys;
-    write UpdateOpenIDConnectProviderTokenReview;
-    write UpdateOpenIDConnectProviderSignIn;
-    write TagOpenIDConnectProvider;
-    write UntagOpenIDConnectProvider;
-    read ListOpenIDConnectProviderTags;
-    write RevokeRoleSessions;
-    write RevokeUserSessions;
-    write RevokeSubjectSessions;
+    write iam::CreateUser;
+    read iam::GetUser;
+    read iam::ListUsers;
+    write iam::UpdateUser;
+    write iam::DeleteUser;
+    write iam::TagUser;
+    write iam::UntagUser;
+    read iam::ListUserTags;
+    write iam::CreateAccessKey;
+    read iam::ListAccessKeys;
+    write iam::UpdateAccessKey;
+    write iam::DeleteAccessKey;
+    read iam::GetAccessKeyLastUsed;
+    write iam::CreateGroup;
+    read iam::GetGroup;
+    read iam::ListGroups;
+    write iam::UpdateGroup;
+    write iam::DeleteGroup;
+    write iam::AddUserToGroup;
+    write iam::RemoveUserFromGroup;
+    read iam::ListGroupsForUser;
+    write iam::CreateRole;
+    read iam::GetRole;
+    read iam::ListRoles;
+    write iam::UpdateRole;
+    write iam::UpdateRoleDescription;
+    write iam::DeleteRole;
+    write iam::UpdateAssumeRolePolicy;
+    write iam::TagRole;
+    write iam::UntagRole;
+    read iam::ListRoleTags;
+    write iam::PutUserPolicy;
+    read iam::GetUserPolicy;
+    write iam::DeleteUserPolicy;
+    read iam::ListUserPolicies;
+    write iam::PutGroupPolicy;
+    read iam::GetGroupPolicy;
+    write iam::DeleteGroupPolicy;
+    read iam::ListGroupPolicies;
+    write iam::PutRolePolicy;
+    read iam::GetRolePolicy;
+    write iam::DeleteRolePolicy;
+    read iam::ListRolePolicies;
+    write iam::CreatePolicy;
+    read iam::GetPolicy;
+    read iam::ListPolicies;
+    write iam::DeletePolicy;
+    write iam::CreatePolicyVersion;
+    read iam::GetPolicyVersion;
+    read iam::ListPolicyVersions;
+    write iam::DeletePolicyVersion;
+    write iam::SetDefaultPolicyVersion;
+    write iam::TagPolicy;
+    write iam::UntagPolicy;
+    read iam::ListPolicyTags;
+    read iam::ListEntitiesForPolicy;
+    write iam::AttachUserPolicy;
+    write iam::DetachUserPolicy;
+    read iam::ListAttachedUserPolicies;
+    write iam::AttachGroupPolicy;
+    write iam::DetachGroupPolicy;
+    read iam::ListAttachedGroupPolicies;
+    write iam::AttachRolePolicy;
+    write iam::DetachRolePolicy;
+    read iam::ListAttachedRolePolicies;
+    write iam::PutUserPermissionsBoundary;
+    write iam::DeleteUserPermissionsBoundary;
+    write iam::PutRolePermissionsBoundary;
+    write iam::DeleteRolePermissionsBoundary;
+    write iam::BindCertificate;
+    write iam::UnbindCertificate;
+    read iam::ListCertificateBindings;
+    read iam::ExplainDecision;
+    read iam::SimulateCustomPolicy;
+    read iam::SimulatePrincipalPolicy;
+    read iam::GetContextKeysForCustomPolicy;
+    read iam::GetContextKeysForPrincipalPolicy;
+    read iam::GetAccountSummary;
+    write iam::CreateVirtualMFADevice;
+    write iam::DeleteVirtualMFADevice;
+    write iam::EnableMFADevice;
+    write iam::DeactivateMFADevice;
+    write iam::ResyncMFADevice;
+    read iam::ListMFADevices;
+    read iam::ListVirtualMFADevices;
+    write iam::TagMFADevice;
+    write iam::UntagMFADevice;
+    read iam::ListMFADeviceTags;
+    write iam::CreateOpenIDConnectProvider;
+    read iam::GetOpenIDConnectProvider;
+    read iam::ListOpenIDConnectProviders;
+    write iam::DeleteOpenIDConnectProvider;
+    write iam::AddClientIDToOpenIDConnectProvider;
+    write iam::RemoveClientIDFromOpenIDConnectProvider;
+    write iam::UpdateOpenIDConnectProviderThumbprint;
+    write iam::UpdateOpenIDConnectProviderKeys;
+    write iam::UpdateOpenIDConnectProviderTokenReview;
+    write iam::UpdateOpenIDConnectProviderSignIn;
+    write iam::TagOpenIDConnectProvider;
+    write iam::UntagOpenIDConnectProvider;
+    read iam::ListOpenIDConnectProviderTags;
+    write iam::RevokeRoleSessions;
+    write iam::RevokeUserSessions;
+    write iam::RevokeSubjectSessions;
 
     // STS
-    read GetCallerIdentity;
-    write GetSessionToken;
-    write AssumeRole;
-    read GetAccessKeyInfo;
+    read sts::operations::GetCallerIdentity;
+    write sts::operations::GetSessionToken;
+    write sts::operations::AssumeRole;
+    read sts::operations::GetAccessKeyInfo;
 
     // CloudTrail
-    read LookupEvents;
-    read SearchEvents;
-    read ListSecretReaders;
-    administer VerifyTrail;
-    administer ListTrailAnchors;
-    read ListTrails;
-    read DescribeTrails;
-    read GetTrail;
-    read GetTrailStatus;
-    read GetEventSelectors;
+    read cloudtrail::LookupEvents;
+    read cloudtrail::SearchEvents;
+    read cloudtrail::ListSecretReaders;
+    administer cloudtrail::verify::VerifyTrail;
+    administer cloudtrail::verify::ListTrailAnchors;
+    read cloudtrail::ListTrails;
+    read cloudtrail::DescribeTrails;
+    read cloudtrail::GetTrail;
+    read cloudtrail::GetTrailStatus;
+    read cloudtrail::GetEventSelectors;
 
     // CloudWatch, CloudWatch Logs and SNS
-    write PutMetricData;
-    read GetMetricData;
-    read GetMetricStatistics;
-    read ListMetrics;
-    read DescribeAlarms;
-    read DescribeAlarmsForMetric;
-    read DescribeAlarmHistory;
-    read FilterLogEvents;
-    write PutMetricAlarm;
-    write PutCompositeAlarm;
-    write SetAlarmState;
-    write EnableAlarmActions;
-    write DisableAlarmActions;
-    write DeleteAlarms;
-    write TagAlarm;
-    write UntagAlarm;
-    read ListAlarmTags;
-    write CreateTopic;
-    write DeleteTopic;
-    read ListTopics;
-    read GetTopicAttributes;
-    write SetTopicAttributes;
-    write Unsubscribe;
-    read ListSubscriptions;
-    read ListSubscriptionsByTopic;
-    read GetSubscriptionAttributes;
-    write SetSubscriptionAttributes;
-    write Publish;
-    write TagTopic;
-    write UntagTopic;
-    read ListTopicTags;
-    read DescribeLogGroups;
-    read DescribeLogStreams;
-    read ListLogGroupTags;
-    write PutMetricFilter;
-    read DescribeMetricFilters;
-    write DeleteMetricFilter;
-    read TestMetricFilter;
-    read GetUsageReport;
+    write cloudwatch::PutMetricData;
+    read cloudwatch::GetMetricData;
+    read cloudwatch::GetMetricStatistics;
+    read cloudwatch::ListMetrics;
+    read cloudwatch::DescribeAlarms;
+    read cloudwatch::DescribeAlarmsForMetric;
+    read cloudwatch::DescribeAlarmHistory;
+    read cloudwatch::FilterLogEvents;
+    write cloudwatch::PutMetricAlarm;
+    write cloudwatch::PutCompositeAlarm;
+    write cloudwatch::SetAlarmState;
+    write cloudwatch::EnableAlarmActions;
+    write cloudwatch::DisableAlarmActions;
+    write cloudwatch::DeleteAlarms;
+    write cloudwatch::TagAlarm;
+    write cloudwatch::UntagAlarm;
+    read cloudwatch::ListAlarmTags;
+    write cloudwatch::CreateTopic;
+    write cloudwatch::DeleteTopic;
+    read cloudwatch::ListTopics;
+    read cloudwatch::GetTopicAttributes;
+    write cloudwatch::SetTopicAttributes;
+    write cloudwatch::Unsubscribe;
+    read cloudwatch::ListSubscriptions;
+    read cloudwatch::ListSubscriptionsByTopic;
+    read cloudwatch::GetSubscriptionAttributes;
+    write cloudwatch::SetSubscriptionAttributes;
+    write cloudwatch::Publish;
+    write cloudwatch::TagTopic;
+    write cloudwatch::UntagTopic;
+    read cloudwatch::ListTopicTags;
+    read cloudwatch::DescribeLogGroups;
+    read cloudwatch::DescribeLogStreams;
+    read cloudwatch::ListLogGroupTags;
+    write cloudwatch::PutMetricFilter;
+    read cloudwatch::DescribeMetricFilters;
+    write cloudwatch::DeleteMetricFilter;
+    read cloudwatch::TestMetricFilter;
+    read cloudwatch::GetUsageReport;
 
     // Access by path
-    read ListAccessGrants;
-    read ListPathAccess;
+    read iam::ListAccessGrants;
+    read iam::ListPathAccess;
 
     // Console
-    read SearchSecrets;
-    read ListAllowedPrincipals;
-    read GetLoginProfile;
-    write DeleteLoginProfile;
-    write CreateConsoleLink;
-    read DescribeSecretHistory;
-    read ExplainOwnAccess;
-    read PreviewSchedule;
-    administer DescribeNodeLoad;
+    read secrets::SearchSecrets;
+    read secrets::ListAllowedPrincipals;
+    read iam::GetLoginProfile;
+    write iam::DeleteLoginProfile;
+    write sign_in::CreateConsoleLink;
+    read secrets::DescribeSecretHistory;
+    read secrets::ExplainOwnAccess;
+    read secrets::PreviewSchedule;
+    administer admin::node_load::DescribeNodeLoad;
 
     // Administration
-    administer DescribeCluster;
-    administer CheckHealth;
-    administer CheckpointCluster;
-    administer DigestCluster;
-    administer AddNode;
-    administer RemoveNode;
-    administer SetVoters;
-    write CreateJoinToken;
-    read ListJoinTokens;
-    write RevokeJoinToken;
-    administer TransferLeader;
-    administer DescribeUpgrade;
-    administer HoldUpgrade;
-    administer FinalizeUpgrade;
-    administer RevertUpgrade;
-    administer DescribeHold;
-    administer TryRotations;
-    administer ResumeCluster;
-    administer RepairTime;
-    read ListCertificates;
-    write SetAuthority;
-    write DropAuthority;
-    write SetClientAuthority;
-    read ListQuotas;
-    write SetQuota;
-    administer DescribeSettings;
-    write UpdateSettings;
-    administer SealCluster;
-    administer ChangeKeyring;
-    administer VerifyProviders;
-    administer ResetKeyPolicy;
-    read DescribeBackups;
-    administer ListBackups;
-    administer RewrapBackup;
-    write PutBackupSchedule;
-    write RemoveBackupSchedule;
-    write CreateAccount;
-    read ListAccounts;
-    write CloseAccount;
-    write ReopenAccount;
+    administer admin::cluster::DescribeCluster, any_certificate;
+    administer admin::health::CheckHealth, any_certificate;
+    administer admin::cluster::CheckpointCluster;
+    administer admin::cluster::DigestCluster;
+    administer admin::cluster::AddNode;
+    administer admin::cluster::RemoveNode;
+    administer admin::voters::SetVoters;
+    write admin::join::use_cases::CreateJoinToken;
+    read admin::join::use_cases::ListJoinTokens;
+    write admin::join::use_cases::RevokeJoinToken;
+    administer admin::cluster::TransferLeader;
+    administer admin::upgrade::DescribeUpgrade;
+    administer admin::upgrade::HoldUpgrade;
+    administer admin::upgrade::FinalizeUpgrade;
+    administer admin::upgrade::RevertUpgrade;
+    administer admin::restore::DescribeHold;
+    administer admin::restore::TryRotations;
+    administer admin::restore::ResumeCluster;
+    administer admin::time_repair::RepairTime;
+    read admin::certificates::ListCertificates;
+    write admin::certificates::SetAuthority;
+    write admin::certificates::DropAuthority;
+    write admin::certificates::SetClientAuthority;
+    read admin::quotas::ListQuotas;
+    write admin::quotas::SetQuota;
+    administer admin::settings::DescribeSettings;
+    write admin::settings::UpdateSettings;
+    administer admin::seal::SealCluster, fast_path, any_certificate;
+    administer admin::seal::ChangeKeyring;
+    administer admin::seal::VerifyProviders;
+    administer admin::key_policy_reset::ResetKeyPolicy;
+    read admin::backups::DescribeBackups;
+    administer admin::backups::ListBackups;
+    administer admin::backups::RewrapBackup;
+    write admin::backups::PutBackupSchedule;
+    write admin::backups::RemoveBackupSchedule;
+    write admin::accounts::CreateAccount;
+    read admin::accounts::ListAccounts;
+    write admin::accounts::CloseAccount;
+    write admin::accounts::ReopenAccount;
 }
