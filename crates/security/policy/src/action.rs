@@ -15,8 +15,16 @@ pub enum Tier {
     Root,
 }
 
+/// The optional last column of the table.
+enum Flag {
+    /// See [`Action::allows_cross_account`].
+    CrossAccount,
+    /// See [`Action::is_root_only`].
+    RootOnly,
+}
+
 macro_rules! actions {
-    ($($(#[$doc:meta])* $variant:ident = $name:literal, $tier:ident;)+) => {
+    ($($(#[$doc:meta])* $variant:ident = $name:literal, $tier:ident $(, $flag:ident)?;)+) => {
         /// An API action, named as in policies and audit records.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         pub enum Action {
@@ -37,6 +45,13 @@ macro_rules! actions {
                 }
             }
 
+            const fn flags(self) -> &'static [Flag] {
+                match self {
+                    $(Self::$variant => &[$(Flag::$flag)?],)+
+                    Self::OnAbsent(_) => &[],
+                }
+            }
+
             /// Returns the privilege tier. For an action with several [scopes](crate::Scope), this is the tier of the
             /// most dangerous one.
             pub fn tier(self) -> Tier {
@@ -53,26 +68,26 @@ macro_rules! actions {
 
 actions! {
     CreateSecret = "secretsmanager:CreateSecret", Operator;
-    GetSecretValue = "secretsmanager:GetSecretValue", Root;
+    GetSecretValue = "secretsmanager:GetSecretValue", Root, CrossAccount;
     /// Also requires GetSecretValue on each secret.
     BatchGetSecretValue = "secretsmanager:BatchGetSecretValue", Root;
-    PutSecretValue = "secretsmanager:PutSecretValue", Operator;
-    DescribeSecret = "secretsmanager:DescribeSecret", Reader;
+    PutSecretValue = "secretsmanager:PutSecretValue", Operator, CrossAccount;
+    DescribeSecret = "secretsmanager:DescribeSecret", Reader, CrossAccount;
     ListSecrets = "secretsmanager:ListSecrets", Reader;
-    DeleteSecret = "secretsmanager:DeleteSecret", Operator;
+    DeleteSecret = "secretsmanager:DeleteSecret", Operator, CrossAccount;
     /// Changes metadata, creates a version, or both.
-    UpdateSecret = "secretsmanager:UpdateSecret", Root;
-    UpdateSecretVersionStage = "secretsmanager:UpdateSecretVersionStage", Root;
-    ListSecretVersionIds = "secretsmanager:ListSecretVersionIds", Reader;
-    RestoreSecret = "secretsmanager:RestoreSecret", Root;
-    TagResource = "secretsmanager:TagResource", Root;
-    UntagResource = "secretsmanager:UntagResource", Root;
-    PutResourcePolicy = "secretsmanager:PutResourcePolicy", Root;
-    GetResourcePolicy = "secretsmanager:GetResourcePolicy", Reader;
-    DeleteResourcePolicy = "secretsmanager:DeleteResourcePolicy", Root;
+    UpdateSecret = "secretsmanager:UpdateSecret", Root, CrossAccount;
+    UpdateSecretVersionStage = "secretsmanager:UpdateSecretVersionStage", Root, CrossAccount;
+    ListSecretVersionIds = "secretsmanager:ListSecretVersionIds", Reader, CrossAccount;
+    RestoreSecret = "secretsmanager:RestoreSecret", Root, CrossAccount;
+    TagResource = "secretsmanager:TagResource", Root, CrossAccount;
+    UntagResource = "secretsmanager:UntagResource", Root, CrossAccount;
+    PutResourcePolicy = "secretsmanager:PutResourcePolicy", Root, CrossAccount;
+    GetResourcePolicy = "secretsmanager:GetResourcePolicy", Reader, CrossAccount;
+    DeleteResourcePolicy = "secretsmanager:DeleteResourcePolicy", Root, CrossAccount;
     /// Required in addition to PutResourcePolicy to validate a policy.
-    ValidateResourcePolicy = "secretsmanager:ValidateResourcePolicy", Reader;
-    ListResourcePolicies = "secretsmanager:ListResourcePolicies", Reader;
+    ValidateResourcePolicy = "secretsmanager:ValidateResourcePolicy", Reader, CrossAccount;
+    ListResourcePolicies = "secretsmanager:ListResourcePolicies", Reader, CrossAccount;
     ReplicateSecretToRegions = "secretsmanager:ReplicateSecretToRegions", Root;
     RemoveRegionsFromReplication = "secretsmanager:RemoveRegionsFromReplication", Operator;
     StopReplicationToReplica = "secretsmanager:StopReplicationToReplica", Root;
@@ -82,7 +97,7 @@ actions! {
     CancelRotateSecret = "secretsmanager:CancelRotateSecret", Operator;
     GetRandomPassword = "secretsmanager:GetRandomPassword", Operator;
     CreateKey = "kms:CreateKey", Operator;
-    DescribeKey = "kms:DescribeKey", Reader;
+    DescribeKey = "kms:DescribeKey", Reader, CrossAccount;
     ListKeys = "kms:ListKeys", Reader;
     CreateAlias = "kms:CreateAlias", Root;
     UpdateAlias = "kms:UpdateAlias", Root;
@@ -94,29 +109,29 @@ actions! {
     CancelKeyDeletion = "kms:CancelKeyDeletion", Root;
     EnableKeyRotation = "kms:EnableKeyRotation", Operator;
     DisableKeyRotation = "kms:DisableKeyRotation", Operator;
-    GetKeyRotationStatus = "kms:GetKeyRotationStatus", Reader;
+    GetKeyRotationStatus = "kms:GetKeyRotationStatus", Reader, CrossAccount;
     RotateKeyOnDemand = "kms:RotateKeyOnDemand", Operator;
     ListKeyRotations = "kms:ListKeyRotations", Reader;
-    Encrypt = "kms:Encrypt", Operator;
-    Decrypt = "kms:Decrypt", Root;
-    ReEncryptFrom = "kms:ReEncryptFrom", Root;
-    ReEncryptTo = "kms:ReEncryptTo", Root;
-    GenerateDataKey = "kms:GenerateDataKey", Root;
-    GenerateDataKeyWithoutPlaintext = "kms:GenerateDataKeyWithoutPlaintext", Operator;
+    Encrypt = "kms:Encrypt", Operator, CrossAccount;
+    Decrypt = "kms:Decrypt", Root, CrossAccount;
+    ReEncryptFrom = "kms:ReEncryptFrom", Root, CrossAccount;
+    ReEncryptTo = "kms:ReEncryptTo", Root, CrossAccount;
+    GenerateDataKey = "kms:GenerateDataKey", Root, CrossAccount;
+    GenerateDataKeyWithoutPlaintext = "kms:GenerateDataKeyWithoutPlaintext", Operator, CrossAccount;
     GenerateRandom = "kms:GenerateRandom", Operator;
     /// Signatures and MACs can serve as credentials, for example in an identity provider's tokens.
-    Sign = "kms:Sign", Root;
-    Verify = "kms:Verify", Operator;
-    GetPublicKey = "kms:GetPublicKey", Reader;
-    GenerateMac = "kms:GenerateMac", Root;
-    VerifyMac = "kms:VerifyMac", Operator;
+    Sign = "kms:Sign", Root, CrossAccount;
+    Verify = "kms:Verify", Operator, CrossAccount;
+    GetPublicKey = "kms:GetPublicKey", Reader, CrossAccount;
+    GenerateMac = "kms:GenerateMac", Root, CrossAccount;
+    VerifyMac = "kms:VerifyMac", Operator, CrossAccount;
     PutKeyPolicy = "kms:PutKeyPolicy", Root;
     GetKeyPolicy = "kms:GetKeyPolicy", Reader;
     ListKeyPolicies = "kms:ListKeyPolicies", Reader;
-    CreateGrant = "kms:CreateGrant", Root;
-    ListGrants = "kms:ListGrants", Reader;
-    RevokeGrant = "kms:RevokeGrant", Operator;
-    RetireGrant = "kms:RetireGrant", Operator;
+    CreateGrant = "kms:CreateGrant", Root, CrossAccount;
+    ListGrants = "kms:ListGrants", Reader, CrossAccount;
+    RevokeGrant = "kms:RevokeGrant", Operator, CrossAccount;
+    RetireGrant = "kms:RetireGrant", Operator, CrossAccount;
     ListRetirableGrants = "kms:ListRetirableGrants", Reader;
     TagKey = "kms:TagResource", Root;
     UntagKey = "kms:UntagResource", Root;
@@ -336,11 +351,11 @@ actions! {
     /// Moves the cluster's time back to the present.
     RepairTime = "conclave:RepairTime", Operator;
     /// Replaces the CA for nodes or for the client-facing ports.
-    SetAuthority = "conclave:SetAuthority", Root;
+    SetAuthority = "conclave:SetAuthority", Root, RootOnly;
     /// Stops trusting the previous CA.
     DropAuthority = "conclave:DropAuthority", Operator;
     /// Adds or removes a trusted client CA.
-    SetClientAuthority = "conclave:SetClientAuthority", Root;
+    SetClientAuthority = "conclave:SetClientAuthority", Root, RootOnly;
     CreateBackup = "conclave:CreateBackup", Operator;
     /// Shows the backup schedule and lists its backups.
     DescribeBackups = "conclave:DescribeBackups", Reader;
@@ -370,7 +385,7 @@ actions! {
     /// Checks that each provider can unwrap the root key.
     VerifyProviders = "conclave:VerifyProviders", Operator;
     /// Restores the default policy of a KMS key in any account. The caller must also present an unseal provider.
-    ResetKeyPolicy = "conclave:ResetKeyPolicy", Root;
+    ResetKeyPolicy = "conclave:ResetKeyPolicy", Root, RootOnly;
 }
 
 /// Actions on resource types that Conclave does not have, such as instance profiles. Clients call them before deleting
@@ -446,7 +461,7 @@ impl Action {
     /// Returns whether only the root principal may perform the action, regardless of policies. Anyone who controls the
     /// CAs can issue themselves root's certificate or impersonate a node, and a reset overrides any key policy.
     pub const fn is_root_only(self) -> bool {
-        matches!(self, Self::SetAuthority | Self::SetClientAuthority | Self::ResetKeyPolicy)
+        matches!(self.flags(), [Flag::RootOnly])
     }
 
     /// Returns whether the action administers the cluster, which only the bootstrap account may do. Read consistency
@@ -485,41 +500,7 @@ impl Action {
     /// Source: "AWS KMS permissions", column "Cross-account use", in the KMS developer guide. AWS Secrets Manager has
     /// no such table; rotation and replication are restricted to the secret's owner.
     pub const fn allows_cross_account(self) -> bool {
-        matches!(
-            self,
-            Self::GetSecretValue
-                | Self::PutSecretValue
-                | Self::DescribeSecret
-                | Self::DeleteSecret
-                | Self::UpdateSecret
-                | Self::UpdateSecretVersionStage
-                | Self::ListSecretVersionIds
-                | Self::RestoreSecret
-                | Self::TagResource
-                | Self::UntagResource
-                | Self::PutResourcePolicy
-                | Self::GetResourcePolicy
-                | Self::DeleteResourcePolicy
-                | Self::ValidateResourcePolicy
-                | Self::ListResourcePolicies
-                | Self::DescribeKey
-                | Self::GetKeyRotationStatus
-                | Self::Encrypt
-                | Self::Decrypt
-                | Self::ReEncryptFrom
-                | Self::ReEncryptTo
-                | Self::GenerateDataKey
-                | Self::GenerateDataKeyWithoutPlaintext
-                | Self::Sign
-                | Self::Verify
-                | Self::GetPublicKey
-                | Self::GenerateMac
-                | Self::VerifyMac
-                | Self::CreateGrant
-                | Self::ListGrants
-                | Self::RevokeGrant
-                | Self::RetireGrant
-        )
+        matches!(self.flags(), [Flag::CrossAccount])
     }
 }
 
