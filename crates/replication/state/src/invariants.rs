@@ -8,7 +8,7 @@ use types::StagingLabel;
 
 use crate::secrets::secret::{Secret, SecretUid};
 use crate::state::State;
-use crate::store::record::{RecordKey, RecordKind};
+use crate::store::record::{RecordId, RecordKey, RecordKind};
 
 /// A violated invariant, and the record that violates it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -68,7 +68,7 @@ impl State {
     /// UIDs are unique and below `next_uid`.
     fn check_uids_unique(&self) -> Checked {
         let mut used = BTreeSet::new();
-        let kinds = RecordKind::all().filter(|kind| kind.allocates_uid());
+        let kinds = RecordKind::all().filter(|kind| kind.id() == RecordId::Allocated);
         for (key, _) in kinds.flat_map(|kind| self.records_of(kind)) {
             require(key.id < self.next_uid, || key, "has a UID that was never allocated")?;
             require(used.insert(key.id), || key, "has the same UID as another record")?;

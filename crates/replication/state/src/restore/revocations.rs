@@ -20,7 +20,7 @@ use crate::secrets::resource_policy::ResourcePolicy;
 use crate::secrets::secret::{Secret, SecretUid};
 use crate::state::State;
 use crate::store::builder::{StateBuilder, UnexpectedRecord};
-use crate::store::record::{Counters, Record, RecordKey, RecordKind};
+use crate::store::record::{Counters, Record, RecordKey, RecordKind, RestoredFrom};
 use crate::store::table::{BoxedIter, Rows, Stored, Table};
 use crate::{Grant, KeyState, OidcProvider};
 
@@ -178,57 +178,11 @@ impl<'a> RestoreMerge<'a> {
             RecordKind::ResourcePolicy => Box::new(self.policies.iter().map(move |(secret, policy)| {
                 (RecordKey::numbered(kind, secret.0), Record::ResourcePolicy(Arc::new(policy.clone())))
             })),
-            // These only have meaning within the previous epoch.
-            RecordKind::Proposal
-            | RecordKind::NodeBoot
-            | RecordKind::Join
-            | RecordKind::DeviceApproval
-            | RecordKind::History
-            | RecordKind::GoneSecret => Box::new(iter::empty()),
-            // Every kind is listed, so that a new one cannot silently be taken from the wrong state.
-            RecordKind::Cluster
-            | RecordKind::AccessKey
-            | RecordKind::Binding
-            | RecordKind::EncryptionKey
-            | RecordKind::Alias
-            | RecordKind::Grant
-            | RecordKind::DestroyedKey
-            | RecordKind::Rewrap
-            | RecordKind::Keyring
-            | RecordKind::User
-            | RecordKind::Group
-            | RecordKind::Role
-            | RecordKind::ManagedPolicy
-            | RecordKind::LastUse
-            | RecordKind::Quotas
-            | RecordKind::Settings
-            | RecordKind::MfaDevice
-            | RecordKind::OidcProvider
-            | RecordKind::Account
-            | RecordKind::Rotator
-            | RecordKind::TrailAnchors
-            | RecordKind::Upgrade
-            | RecordKind::Authority
-            | RecordKind::NodeCertificates
-            | RecordKind::ClientAuthorities
-            | RecordKind::LastRestore
-            | RecordKind::BackupSchedule
-            | RecordKind::BackupProgress
-            | RecordKind::Alarm
-            | RecordKind::AlarmEvent
-            | RecordKind::Topic
-            | RecordKind::Notice
-            | RecordKind::MetricFilter
-            | RecordKind::Series
-            | RecordKind::Points
-            | RecordKind::Meter
-            | RecordKind::Usage
-            | RecordKind::BillingInterval
-            | RecordKind::Trial
-            | RecordKind::LoginProfile
-            | RecordKind::RevokedSubject
-            | RecordKind::DeletedIdentity
-            | RecordKind::EndedSession => self.newest.records_of(kind),
+            _ => match kind.restored_from() {
+                RestoredFrom::Chosen => self.earlier.records_of(kind),
+                RestoredFrom::Newest => self.newest.records_of(kind),
+                RestoredFrom::Neither => Box::new(iter::empty()),
+            },
         }
     }
 

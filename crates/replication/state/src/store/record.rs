@@ -41,11 +41,28 @@ use crate::state::State;
 use crate::store::diff::Change;
 use crate::store::table::{BoxedIter, HasRecordKind, Rows, Stored};
 
+/// Where the `id` of a record's key comes from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum RecordId {
+    /// The record has a number of its own.
+    Allocated,
+    /// It uses the number of the object that it belongs to, or is a singleton.
+    Derived,
+}
+
+/// The backup from which a point-in-time restore takes a record. `RestoreMerge` adjusts some kinds further.
+pub(crate) enum RestoredFrom {
+    Chosen,
+    Newest,
+    /// The record has meaning only within its epoch.
+    Neither,
+}
+
 /// Generates [`RecordKind`], [`Record`] and the methods that dispatch over all tables.
 macro_rules! records {
     (
-        apart { $($(#[$apart_doc:meta])* $apart:ident($content:ty) = $apart_number:literal;)+ }
-        tables { $($(#[$doc:meta])* $kind:ident($row:ty) = $number:literal in $($place:ident).+;)+ }
+        apart { $($(#[$apart_doc:meta])* $apart:ident($content:ty) = $apart_number:literal, $apart_id:ident, $apart_source:ident;)+ }
+        tables { $($(#[$doc:meta])* $kind:ident($row:ty) = $number:literal in $($place:ident).+, $id:ident, $source:ident;)+ }
     ) => {
         /// The kind of a state record. The numbers are stored on disk and must never be reused.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -62,6 +79,20 @@ macro_rules! records {
                     $($apart_number => Some(Self::$apart),)+
                     $($number => Some(Self::$kind),)+
                     _ => None,
+                }
+            }
+
+            pub(crate) const fn id(self) -> RecordId {
+                match self {
+                    $(Self::$apart => RecordId::$apart_id,)+
+                    $(Self::$kind => RecordId::$id,)+
+                }
+            }
+
+            pub(crate) const fn restored_from(self) -> RestoredFrom {
+                match self {
+                    $(Self::$apart => RestoredFrom::$apart_source,)+
+                    $(Self::$kind => RestoredFrom::$source,)+
                 }
             }
         }
@@ -132,106 +163,107 @@ macro_rules! records {
     };
 }
 
-// Each line gives the kind, the type, the on-disk number and, for tables, the field of `State`. The `apart` kinds have
-// a different in-memory representation, so the code that lists, diffs and loads records converts them by hand.
+// Each line gives the kind, the type, the on-disk number, for tables the field of `State`, a `RecordId` and a
+// `RestoredFrom`. The `apart` kinds have a different in-memory representation, so the code that lists, diffs and loads
+// records converts them by hand.
 records! {
     apart {
         /// Log time, the next record number and the eviction threshold for proposal results. Exactly one exists.
-        Counters(Counters) = 1;
+        Counters(Counters) = 1, Derived, Newest;
         /// A secret without the contents of its versions.
-        Secret(SecretRecord) = 6;
+        Secret(SecretRecord) = 6, Derived, Chosen;
         /// A secret version. The key's `id` is the secret's UID.
-        Version(Arc<Version>) = 7;
+        Version(Arc<Version>) = 7, Derived, Chosen;
     }
     tables {
         /// The data written by `Bootstrap`. Exactly one exists after bootstrap.
-        Cluster(Cluster) = 2 in cluster;
-        AccessKey(AccessKey) = 3 in identities.access_keys;
+        Cluster(Cluster) = 2 in cluster, Derived, Newest;
+        AccessKey(AccessKey) = 3 in identities.access_keys, Allocated, Newest;
         /// A binding of a client certificate name to a principal.
-        Binding(Binding) = 4 in identities.bindings;
-        EncryptionKey(EncryptionKey) = 5 in keys.by_id;
+        Binding(Binding) = 4 in identities.bindings, Allocated, Newest;
+        EncryptionKey(EncryptionKey) = 5 in keys.by_id, Allocated, Newest;
         /// The retained result of a proposal.
-        Proposal(ProposalResult) = 8 in proposals.by_index;
+        Proposal(ProposalResult) = 8 in proposals.by_index, Derived, Neither;
         /// The identity and boot history of a node's data directory.
-        NodeBoot(NodeBoot) = 9 in boots;
+        NodeBoot(NodeBoot) = 9 in boots, Derived, Neither;
         /// A secret's resource policy, or its tombstone.
-        ResourcePolicy(ResourcePolicy) = 10 in policies;
-        Replica(Replica) = 11 in replicas.by_uid;
-        Alias(Alias) = 12 in keys.aliases.by_uid;
-        Grant(Grant) = 13 in keys.grants.by_uid;
+        ResourcePolicy(ResourcePolicy) = 10 in policies, Derived, Newest;
+        Replica(Replica) = 11 in replicas.by_uid, Derived, Chosen;
+        Alias(Alias) = 12 in keys.aliases.by_uid, Allocated, Newest;
+        Grant(Grant) = 13 in keys.grants.by_uid, Allocated, Newest;
         /// The tombstone of a destroyed key.
-        DestroyedKey(DestroyedKey) = 14 in keys.destroyed.by_uid;
+        DestroyedKey(DestroyedKey) = 14 in keys.destroyed.by_uid, Allocated, Newest;
         /// The progress of a rewrap job.
-        Rewrap(RewrapJob) = 15 in keys.rewraps;
+        Rewrap(RewrapJob) = 15 in keys.rewraps, Derived, Newest;
         /// The keyring replicated through the log. At most one exists.
-        Keyring(Keyring) = 16 in keyring;
-        User(User) = 17 in identities.users;
-        Group(Group) = 18 in identities.groups;
-        Role(Role) = 19 in identities.roles;
-        ManagedPolicy(ManagedPolicy) = 20 in identities.policies;
-        LastUse(LastUse) = 21 in identities.last_uses;
+        Keyring(Keyring) = 16 in keyring, Derived, Newest;
+        User(User) = 17 in identities.users, Allocated, Newest;
+        Group(Group) = 18 in identities.groups, Allocated, Newest;
+        Role(Role) = 19 in identities.roles, Allocated, Newest;
+        ManagedPolicy(ManagedPolicy) = 20 in identities.policies, Allocated, Newest;
+        LastUse(LastUse) = 21 in identities.last_uses, Derived, Newest;
         /// Quota overrides. At most one exists.
-        Quotas(Quotas) = 22 in quotas;
-        MfaDevice(MfaDevice) = 23 in identities.mfa_devices;
-        OidcProvider(OidcProvider) = 24 in identities.oidc_providers;
+        Quotas(Quotas) = 22 in quotas, Derived, Newest;
+        MfaDevice(MfaDevice) = 23 in identities.mfa_devices, Allocated, Newest;
+        OidcProvider(OidcProvider) = 24 in identities.oidc_providers, Allocated, Newest;
         /// A tenant account.
-        Account(Account) = 30 in accounts;
-        Rotator(RegisteredRotator) = 35 in rotations.rotators;
+        Account(Account) = 30 in accounts, Allocated, Newest;
+        Rotator(RegisteredRotator) = 35 in rotations.rotators, Allocated, Newest;
         /// A secret's current or most recent rotation.
-        RotationJob(RotationJob) = 36 in rotations.jobs;
-        TrailAnchors(TrailAnchors) = 40 in trails;
+        RotationJob(RotationJob) = 36 in rotations.jobs, Derived, Chosen;
+        TrailAnchors(TrailAnchors) = 40 in trails, Derived, Newest;
         /// The change history that watches resume from. At most one exists.
-        History(History) = 45 in changes.history;
+        History(History) = 45 in changes.history, Derived, Neither;
         /// The tombstone of a deleted secret, retained for watches.
-        GoneSecret(GoneSecret) = 46 in changes.gone;
+        GoneSecret(GoneSecret) = 46 in changes.gone, Derived, Neither;
         /// The cluster level. At most one exists, and none at level 1.
-        Upgrade(Upgrade) = 50 in upgrade;
+        Upgrade(Upgrade) = 50 in upgrade, Derived, Newest;
         /// One of the cluster's certificate authorities.
-        Authority(Authority) = 70 in authorities;
-        NodeCertificates(NodeCertificates) = 71 in certificates;
+        Authority(Authority) = 70 in authorities, Derived, Newest;
+        NodeCertificates(NodeCertificates) = 71 in certificates, Derived, Newest;
         /// Client CAs that were added or removed. At most one exists.
-        ClientAuthorities(ClientAuthorities) = 72 in client_authorities;
+        ClientAuthorities(ClientAuthorities) = 72 in client_authorities, Derived, Newest;
         /// A join token and the progress of its node.
-        Join(Join) = 75 in joins;
+        Join(Join) = 75 in joins, Derived, Neither;
         /// The most recent bootstrap from a backup. At most one exists.
-        LastRestore(LastRestore) = 60 in last_restore;
+        LastRestore(LastRestore) = 60 in last_restore, Derived, Newest;
         /// The backup schedule. At most one exists.
-        BackupSchedule(BackupSchedule) = 80 in backup_schedule;
+        BackupSchedule(BackupSchedule) = 80 in backup_schedule, Derived, Newest;
         /// The progress of scheduled backups. At most one exists.
-        BackupProgress(BackupProgress) = 81 in backup_progress;
+        BackupProgress(BackupProgress) = 81 in backup_progress, Derived, Newest;
         /// The cluster settings. At most one exists.
-        Settings(Settings) = 130 in settings;
-        Alarm(Alarm) = 90 in monitoring.alarms;
+        Settings(Settings) = 130 in settings, Derived, Newest;
+        Alarm(Alarm) = 90 in monitoring.alarms, Allocated, Newest;
         /// An alarm history entry.
-        AlarmEvent(AlarmEvent) = 91 in monitoring.events;
-        Topic(Topic) = 92 in monitoring.topics;
+        AlarmEvent(AlarmEvent) = 91 in monitoring.events, Allocated, Newest;
+        Topic(Topic) = 92 in monitoring.topics, Allocated, Newest;
         /// A notification awaiting delivery to subscribers.
-        Notice(Notice) = 93 in monitoring.notices;
-        MetricFilter(MetricFilter) = 94 in monitoring.filters;
+        Notice(Notice) = 93 in monitoring.notices, Allocated, Newest;
+        MetricFilter(MetricFilter) = 94 in monitoring.filters, Allocated, Newest;
         /// The time series of one metric and unit.
-        Series(Series) = 95 in monitoring.series;
+        Series(Series) = 95 in monitoring.series, Allocated, Newest;
         /// Data points of a series.
-        Points(Points) = 96 in monitoring.points;
+        Points(Points) = 96 in monitoring.points, Allocated, Newest;
         /// The position up to which a node's audit trail has been metered.
-        Meter(Meter) = 97 in monitoring.meters;
+        Meter(Meter) = 97 in monitoring.meters, Derived, Newest;
         /// Usage totals.
-        Usage(Usage) = 98 in monitoring.usage;
+        Usage(Usage) = 98 in monitoring.usage, Allocated, Newest;
         /// The start of a secret's open billing interval.
-        BillingInterval(BillingInterval) = 99 in monitoring.billing_intervals;
+        BillingInterval(BillingInterval) = 99 in monitoring.billing_intervals, Derived, Newest;
         /// The start of an account's trial.
-        Trial(Trial) = 100 in monitoring.trials;
+        Trial(Trial) = 100 in monitoring.trials, Derived, Newest;
         /// A user's console password.
-        LoginProfile(LoginProfile) = 110 in sign_ins.profiles;
+        LoginProfile(LoginProfile) = 110 in sign_ins.profiles, Allocated, Newest;
         /// A console session that was revoked before it expired.
-        EndedSession(EndedSession) = 111 in sign_ins.ended;
+        EndedSession(EndedSession) = 111 in sign_ins.ended, Allocated, Newest;
         /// A secret's rotation history.
-        PastRotations(PastRotations) = 112 in past_rotations;
+        PastRotations(PastRotations) = 112 in past_rotations, Derived, Chosen;
         /// An identity provider's subject whose sessions were revoked.
-        RevokedSubject(RevokedSubject) = 140 in sign_ins.subjects;
+        RevokedSubject(RevokedSubject) = 140 in sign_ins.subjects, Allocated, Newest;
         /// An approved command-line sign-in.
-        DeviceApproval(DeviceApproval) = 141 in sign_ins.devices;
+        DeviceApproval(DeviceApproval) = 141 in sign_ins.devices, Allocated, Neither;
         /// A deleted user, role or identity provider.
-        DeletedIdentity(DeletedIdentity) = 142 in sign_ins.deleted;
+        DeletedIdentity(DeletedIdentity) = 142 in sign_ins.deleted, Allocated, Newest;
     }
 }
 
@@ -239,43 +271,6 @@ impl RecordKind {
     /// Returns all kinds in numeric order.
     pub(crate) fn all() -> impl Iterator<Item = Self> + Send {
         (0..=u8::MAX).filter_map(Self::of_number)
-    }
-
-    /// Returns whether records of this kind are allocated their own number. Other records use the number of the object
-    /// they belong to.
-    pub(crate) const fn allocates_uid(self) -> bool {
-        !matches!(
-            self,
-            Self::Counters
-                | Self::Cluster
-                | Self::Secret
-                | Self::Version
-                | Self::Proposal
-                | Self::NodeBoot
-                | Self::ResourcePolicy
-                | Self::Replica
-                | Self::Rewrap
-                | Self::Keyring
-                | Self::LastUse
-                | Self::Quotas
-                | Self::Settings
-                | Self::RotationJob
-                | Self::TrailAnchors
-                | Self::History
-                | Self::GoneSecret
-                | Self::Upgrade
-                | Self::Authority
-                | Self::NodeCertificates
-                | Self::Join
-                | Self::ClientAuthorities
-                | Self::LastRestore
-                | Self::BackupSchedule
-                | Self::BackupProgress
-                | Self::Meter
-                | Self::BillingInterval
-                | Self::Trial
-                | Self::PastRotations
-        )
     }
 }
 
