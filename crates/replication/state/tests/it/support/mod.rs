@@ -3,3 +3,4 @@
 pub(crate) mod iam;
 pub(crate) mod kms;
 pub(crate) mod node;
+mod owners;

@@ -146,6 +146,7 @@ impl Node {
         self.index += 1;
         let outcome = self.state.apply(self.index, Envelope { proposal, stamped });
         assert_eq!(self.state.invariants(), Ok(()));
+        assert_eq!(super::owners::orphans(&self.state), []);
         assert!(is_repair || self.state.time() >= before, "time went back");
         outcome
     }
