@@ -8,6 +8,9 @@
 //!   nothing may always take one free unit.
 //! * **Waiters are served round-robin by key**, in arrival order within a key. When the queue is full, the key with the
 //!   most waiters loses its newest one.
+//!
+//! A resource that every request is charged for uses the lock-free `FairBudget` instead. Memory that outlives a request
+//! holds a permit.
 
 use std::collections::{HashMap, VecDeque};
 use std::hash::Hash;

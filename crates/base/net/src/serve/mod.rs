@@ -87,7 +87,8 @@ const MIN_HEADER_BYTES: usize = 8_192;
 /// Connection metadata, stored in the extensions of each request.
 #[derive(Clone, Debug)]
 pub struct ConnectionInfo {
-    /// The client's address. Behind a trusted proxy, it comes from the PROXY protocol header.
+    /// The client's address. Behind a trusted proxy, it comes from the PROXY protocol header. It grants no privilege,
+    /// even if it is a loopback address.
     pub peer_addr: SocketAddr,
     /// The node identity from the certificate. Always present on the peer port, never on the client port.
     pub peer_identity: Option<PeerIdentity>,

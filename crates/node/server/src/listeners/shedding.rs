@@ -3,6 +3,8 @@
 //! A TCP load balancer picks a node once per connection, so a retry reaches another node only on a new connection.
 //! During an outage of this node, a failed request therefore closes its connection, and so does an open watch. Probes,
 //! reflection and cluster administration are exempt, because they address this particular node.
+//!
+//! This applies to every outage that `Readiness::has_outage` knows. Frontends never close connections for this purpose.
 
 use std::future::pending;
 use std::sync::Arc;

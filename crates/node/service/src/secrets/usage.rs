@@ -2,6 +2,8 @@
 //!
 //! Every read leaves an audit record that [`audit::Record::is_read_of`] accepts, and updates the last-read date.
 //! Requests do both in the pipeline, and the cluster's own consumers through [`read_for`].
+//!
+//! The only exception is a recovery plan, which lists the backup bucket while the node is stopped.
 
 use std::time::Instant;
 

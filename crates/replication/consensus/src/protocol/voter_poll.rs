@@ -1,6 +1,8 @@
 //! Polls the other voters, so that nothing else has to ask them for their clocks, round-trip times or memory.
 //!
 //! The [latency monitor](crate::protocol::latency) runs a round twice a second.
+//!
+//! Purging secrets or keys requires a quorum of these clocks to agree.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

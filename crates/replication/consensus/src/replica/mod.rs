@@ -1,6 +1,9 @@
 //! The top layer: the replica, which is the interface between consensus and the rest of the node, and the peer server.
 //!
 //! The methods of [`Replica`] are grouped by subject, one file each.
+//!
+//! `ReplicaCore` lists the parts of the protocols in dependency order, and has no methods of its own. `background`
+//! starts their loops, and says which of them stop the node if they panic.
 
 pub(crate) mod audit;
 mod background;

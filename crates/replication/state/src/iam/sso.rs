@@ -2,6 +2,9 @@
 //!
 //! A sign-in that is in progress has no record. The first record is written after the provider has authenticated a
 //! person whom a role trusts, so unauthenticated callers cannot grow the state.
+//!
+//! A revocation must not be dropped while its sessions could still be used, so revoked subjects block a downgrade until
+//! those sessions have expired.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,6 @@
 //! The kinds of KMS keys, and what each kind may be used for.
+//!
+//! Only an encryption key encrypts. Code that encrypts takes a [`SymmetricKey`], and `apply` checks the kind again.
 
 use std::ops::Deref;
 use std::sync::Arc;

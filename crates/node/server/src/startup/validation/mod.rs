@@ -41,6 +41,7 @@ pub(crate) struct Services {
 }
 
 impl Prepared {
+    /// Has no side effects, because health checks repeat it while the node runs.
     pub(crate) fn load(config: Config, args: &Options) -> anyhow::Result<Self> {
         let warnings = preflight::check(&config, args)?;
         let mut defects = Vec::new();

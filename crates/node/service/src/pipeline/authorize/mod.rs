@@ -5,6 +5,9 @@
 //! boundary, the resource policy and grants, following the rules of the `policy` crate. The decision is made before
 //! checking whether the resource exists.
 //!
+//! Authorization fails closed: if a condition key is ambiguous or evaluation exhausts its budget, no Allow applies and
+//! every Deny does. Lockout checks use the same evaluator, with the proposed policy.
+//!
 //! # Decisions
 //! * Secondary resources are authorized here too: each secret in a batch, the source of a ReEncrypt, the target key of
 //!   an alias, and the KMS key of a secret value (AWS calls KMS on the caller's behalf to use that key).

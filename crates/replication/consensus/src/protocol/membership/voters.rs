@@ -3,6 +3,9 @@
 //! The leader swaps one pair of nodes at a time, and leaves its own demotion to its successor: {1,2,3}, {1,2,4},
 //! {1,4,5}, transfer, {4,5,6}. Every step is a valid cluster and follows from the membership alone, so nothing is stored,
 //! and a repeated request continues an interrupted one.
+//!
+//! Roles live only in the Raft membership. A standby is any learner without a join in progress, and commits and reads
+//! never wait for one.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -2,6 +2,8 @@
 //!
 //! Every session, link and join token that an authenticated caller obtains starts as [`Derived::from_caller`], which
 //! records everything that can revoke it.
+//!
+//! A full table of revocations widens a revocation instead of rejecting it.
 
 use std::sync::Arc;
 
