@@ -104,7 +104,8 @@ impl Client {
                 match timeout(START_TIMEOUT, start_download(endpoint.link.clone(), request, &endpoint.address)).await {
                     Ok(Ok(backup)) => return Ok(backup),
                     Ok(Err(status)) => {
-                        let (error, outcome) = (endpoint.status_error(&status), AttemptOutcome::from_status(&status));
+                        let error = endpoint.status_error(&status);
+                        let outcome = AttemptOutcome::from_status(&status);
                         if outcome == AttemptOutcome::Refused {
                             return Err(final_error(error, false, outcome));
                         }

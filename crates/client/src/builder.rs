@@ -235,7 +235,8 @@ impl Builder {
         builder.ca = Some(file(CA, CA_TEXT)?);
         let optional = |name| given(name).map(|value| text(name, value)).transpose();
         builder = if given(CERTIFICATE).or_else(|| given(KEY)).is_some() {
-            let (certificate, key) = (file(CERTIFICATE, CERTIFICATE_TEXT)?, file(KEY, KEY_TEXT)?);
+            let certificate = file(CERTIFICATE, CERTIFICATE_TEXT)?;
+            let key = file(KEY, KEY_TEXT)?;
             Self { identity: Some(Identity::Certificate { certificate, key }), ..builder }
         } else if let Some(id) = optional(ACCESS_KEY_ID)? {
             builder.access_key(id, text(SECRET_ACCESS_KEY, needed(SECRET_ACCESS_KEY)?)?, optional(SESSION_TOKEN)?)
@@ -298,7 +299,8 @@ impl Builder {
         certificate: impl Into<PathBuf>,
         key: impl Into<PathBuf>,
     ) -> Result<Self, ConfigError> {
-        let (certificate, key) = (file(CERTIFICATE_TEXT, certificate.into())?, file(KEY_TEXT, key.into())?);
+        let certificate = file(CERTIFICATE_TEXT, certificate.into())?;
+        let key = file(KEY_TEXT, key.into())?;
         self.identity = Some(Identity::Certificate { certificate, key });
         Ok(self)
     }
@@ -325,7 +327,8 @@ impl Builder {
         role_session_name: impl Into<String>,
         token_file: impl Into<PathBuf>,
     ) -> Self {
-        let (role_arn, role_session_name) = (role_arn.into(), role_session_name.into());
+        let role_arn = role_arn.into();
+        let role_session_name = role_session_name.into();
         self.identity = Some(Identity::Web(WebIdentity { role_arn, role_session_name, token_file: token_file.into() }));
         self
     }
@@ -567,7 +570,8 @@ mod tests {
         let error = environment.error();
         assert!(error.contains("CONCLAVE_KEY cannot be used: line 1 starts an encrypted private key"), "{error}");
 
-        let (mut environment, other) = (Environment::good(), Environment::good());
+        let mut environment = Environment::good();
+        let other = Environment::good();
         let chain = [&other, &environment].map(|it| fs::read_to_string(&it.variables[CERTIFICATE]).unwrap());
         environment.file(CERTIFICATE, &format!("{}\u{feff}{}", chain[0], chain[1]));
         let error = environment.error();

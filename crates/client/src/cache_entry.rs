@@ -64,7 +64,8 @@ impl EntryState {
         let is_same = matches!(&self.value, Value::Found(old) if old.version_id == secret.version_id);
         self.arn = Some(secret.arn.clone());
         self.value = Value::Found(Arc::new(secret));
-        (self.at, self.is_outdated) = (began, false);
+        self.at = began;
+        self.is_outdated = false;
         self.changes += u64::from(!is_same);
         !is_same
     }
@@ -271,7 +272,9 @@ impl CacheEntry {
                     known.value = Value::Refused(not_readable());
                 }
             }
-            (known.is_watched, known.is_reported, known.is_outdated) = (true, true, is_changed);
+            known.is_watched = true;
+            known.is_reported = true;
+            known.is_outdated = is_changed;
             known.schedule_fetch(WATCHED_POLL_INTERVAL);
         });
         is_changed
@@ -374,7 +377,8 @@ mod tests {
         cluster.put("db", "one");
         let client = cluster.client();
         let entry = CacheEntry::new(pb::GetSecretValueRequest { secret_id: "db".to_owned(), ..Default::default() });
-        let (response, sent) = (client.get_secret_value("db").await, Moment::now());
+        let response = client.get_secret_value("db").await;
+        let sent = Moment::now();
         cluster.refuse_value("db", Some(ErrorCode::AccessDenied));
         let Some(Ok(WatchEvent::Changed(denial))) = client.watch("db").next().await else { panic!("no event") };
         entry.apply_change(&denial);

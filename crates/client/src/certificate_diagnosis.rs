@@ -79,7 +79,8 @@ mod tests {
     fn leaf(uris: &[&str]) -> LeafCertificate {
         let mut params = CertificateParams::new(vec!["billing.internal".to_owned()]).unwrap();
         params.subject_alt_names.extend(uris.iter().map(|uri| SanType::URI((*uri).try_into().unwrap())));
-        (params.not_before, params.not_after) = (date_time_ymd(2026, 1, 1), date_time_ymd(2026, 2, 1));
+        params.not_before = date_time_ymd(2026, 1, 1);
+        params.not_after = date_time_ymd(2026, 2, 1);
         let certificate = params.self_signed(&KeyPair::generate().unwrap()).unwrap();
         LeafCertificate::read(certificate.der(), Some(Path::new("/etc/billing.pem").into())).unwrap()
     }

@@ -106,7 +106,8 @@ impl Client {
         role_session_name: impl Into<String>,
         token_file: impl Into<PathBuf>,
     ) -> Self {
-        let (role_arn, role_session_name) = (role_arn.into(), role_session_name.into());
+        let role_arn = role_arn.into();
+        let role_session_name = role_session_name.into();
         let identity = WebIdentity { role_arn, role_session_name, token_file: token_file.into() };
         self.renewed_by(Renewer::new(Source::Web { base: self.cluster.linearizable(), identity }))
     }

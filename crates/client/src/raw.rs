@@ -122,7 +122,8 @@ impl fmt::Debug for AwsSigner {
 }
 
 async fn send(client: &Client, path: &'static str, message: Bytes, deadline: Instant) -> Result<Reply<Bytes>, Error> {
-    let (cluster, endpoint) = (&client.cluster, client.cluster.endpoints.at(0));
+    let cluster = &client.cluster;
+    let endpoint = client.cluster.endpoints.at(0);
     let held = cluster.credential(None, deadline).await?;
     let request = cluster.request(endpoint, path, message, RetryPolicy::Never, &held);
     let sent = timeout_at(deadline, unary(endpoint.link.clone(), path, request)).await;

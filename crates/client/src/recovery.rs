@@ -39,7 +39,8 @@ impl Client {
         at_ms: u64,
         new_name: Option<String>,
     ) -> Result<RecoveredSecret, Error> {
-        let (secret_id, client_request_token) = (secret_id.into(), new_token());
+        let secret_id = secret_id.into();
+        let client_request_token = new_token();
         let request = pb::RecoverSecretRequest { secret_id, at_ms, new_name, client_request_token };
         let response = self.cluster.call_backup_search(RetryPolicy::Idempotent, request).await?;
         let pb::RecoverSecretResponse { arn, name, version_id, backup, backup_at_ms, policy_restored, .. } = response;

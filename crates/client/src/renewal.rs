@@ -192,7 +192,8 @@ impl State {
         let generation = self.lease.as_ref().map_or(0, |lease| lease.generation + 1);
         let expires_at = lifetime.and_then(|lifetime| now.checked_add(lifetime));
         self.due_at = expires_at.zip(lifetime).map(|(time, lifetime)| time - margin(lifetime));
-        (self.provided, self.has_warned) = (provided, false);
+        self.provided = provided;
+        self.has_warned = false;
         self.lease.insert(Lease { proof, generation, expires_at, _usage: usage.clone() }).clone()
     }
 }

@@ -15,7 +15,8 @@ pub struct PutResourcePolicy(pb::PutResourcePolicyRequest);
 impl PutResourcePolicy {
     /// Creates a request from a secret's name or ARN and a JSON policy document.
     pub fn new(secret_id: impl Into<String>, resource_policy: impl Into<String>) -> Self {
-        let (secret_id, resource_policy) = (secret_id.into(), resource_policy.into());
+        let secret_id = secret_id.into();
+        let resource_policy = resource_policy.into();
         Self(pb::PutResourcePolicyRequest { secret_id, resource_policy, ..Default::default() })
     }
 

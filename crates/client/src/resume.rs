@@ -70,7 +70,8 @@ impl Client {
     /// # Errors
     /// Returns an [`Error`] if the request fails.
     pub async fn try_rotations(&self) -> Result<RotationTrial, Error> {
-        let (mut trial, mut from) = (RotationTrial::default(), 0);
+        let mut trial = RotationTrial::default();
+        let mut from = 0;
         loop {
             let response = self.cluster.call_admin(RetryPolicy::Read, pb::TryRotationsRequest { from }).await?;
             trial.tried += response.tried;

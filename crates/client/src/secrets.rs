@@ -413,7 +413,8 @@ pub struct UpdateSecretVersionStage(pb::UpdateSecretVersionStageRequest);
 impl UpdateSecretVersionStage {
     /// Creates a request for the given secret and staging label.
     pub fn new(secret_id: impl Into<String>, version_stage: impl Into<String>) -> Self {
-        let (secret_id, version_stage) = (secret_id.into(), version_stage.into());
+        let secret_id = secret_id.into();
+        let version_stage = version_stage.into();
         Self(pb::UpdateSecretVersionStageRequest { secret_id, version_stage, ..Default::default() })
     }
 

@@ -75,7 +75,8 @@ impl Signer {
     /// Signs a POST request to the AWS API. `scope` holds the region and the service. The signature covers the headers
     /// set so far, which must include `host`.
     pub(crate) fn sign_http(&self, request: &mut http::Request<Bytes>, scope: [&str; 2], now: Timestamp) -> Option<()> {
-        let (payload, date) = (hex::encode(Sha256::digest(request.body())), amz_date(now));
+        let payload = hex::encode(Sha256::digest(request.body()));
+        let date = amz_date(now);
         request.headers_mut().insert("x-amz-date", date.parse().ok()?);
         if let Some(token) = &self.session_token {
             let mut token = HeaderValue::from_bytes(token.as_encoded_bytes()).ok()?;

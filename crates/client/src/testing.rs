@@ -107,7 +107,8 @@ impl TestCluster {
         self.change(|state| {
             let index = state.index;
             if let Some(stored) = state.secrets.get_mut(name) {
-                (stored.refusal, stored.index) = (code, index);
+                stored.refusal = code;
+                stored.index = index;
             }
         });
     }
@@ -335,7 +336,8 @@ impl StoredSecret {
             Some(text) => response.secret_string = Some(text.to_owned()),
             None => response.secret_binary = Some(self.value.expose_bytes().to_vec()),
         }
-        (response.arn, response.name) = (arn(name), name.to_owned());
+        response.arn = arn(name);
+        response.name = name.to_owned();
         response.version_id.clone_from(&self.version_id);
         response.version_stages = vec![CURRENT.to_owned()];
         response.created_date = Some(self.date);

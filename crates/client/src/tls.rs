@@ -279,7 +279,8 @@ mod tests {
     #[tokio::test]
     async fn renewed_files_apply_once_key_matches() {
         let dir = tempfile::tempdir().unwrap();
-        let (certificate, key) = (dir.path().join("client.pem"), dir.path().join("client.key"));
+        let certificate = dir.path().join("client.pem");
+        let key = dir.path().join("client.key");
         fs::write(&key, write(dir.path(), "old").serialize_pem()).unwrap();
         let ca = Pem::from_bytes("CA", &fs::read(&certificate).unwrap());
         let identity = Some((file("client certificate", certificate.clone()), file("private key", key.clone())));

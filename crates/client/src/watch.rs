@@ -305,11 +305,14 @@ impl WatchDriver {
     }
 
     fn handle_message(&mut self, message: pb::WatchSecretsResponse) -> Option<Result<WatchEvent, Error>> {
-        (self.has_reported, self.unsupported_responses) = (true, 0);
+        self.has_reported = true;
+        self.unsupported_responses = 0;
         // Only a progress event resets the backoff: a node that closes each stream right after the first message is not
         // healthy.
         if matches!(message.event, Some(Event::Progress(_))) {
-            (self.failures, self.best, self.is_interrupted) = (0, BestFailure::default(), false);
+            self.failures = 0;
+            self.best = BestFailure::default();
+            self.is_interrupted = false;
             // A stream ends when its session expires, which is the same time for clients that started together.
             if self.held.take_if(|held| self.cluster.has_replaced(held)).is_some() {
                 self.messages = None;

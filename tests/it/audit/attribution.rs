@@ -84,7 +84,8 @@ async fn call(channel: &mut Channel, method: &MethodDescriptor) {
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn denied_changes_record_resource_and_caller() {
-    let (cluster, uri) = (Cluster::start(1).unwrap(), "spiffe://example/powerless");
+    let cluster = Cluster::start(1).unwrap();
+    let uri = "spiffe://example/powerless";
     cluster.signed(1).unwrap().iam("CreateUser", &[("UserName", "powerless")]).await.unwrap();
     let binding = BindCertificateRequest {
         certificate_uri: uri.to_owned(),
@@ -92,7 +93,8 @@ async fn denied_changes_record_resource_and_caller() {
         ..Default::default()
     };
     IdentityClient::new(cluster.channel(1).unwrap()).bind_certificate(binding).await.unwrap();
-    let (mut channel, mut methods) = (cluster.channel_as(1, uri).unwrap(), methods());
+    let mut channel = cluster.channel_as(1, uri).unwrap();
+    let mut methods = methods();
     // A watch needs no permission to start, and never completes.
     methods.retain(|method| method.name() != "WatchSecrets");
     for method in &methods {

@@ -42,7 +42,8 @@ type ServedRequests = Arc<Mutex<BTreeSet<String>>>;
 async fn read_until_failure(cluster: &Cluster, node: u64, served: &ServedRequests) -> Result<JoinSet<()>> {
     let mut readers = JoinSet::new();
     for _ in 0..READERS {
-        let (mut client, served) = (cluster.secrets(node)?, served.clone());
+        let mut client = cluster.secrets(node)?;
+        let served = served.clone();
         readers.spawn(async move {
             while let Ok(response) = client.get_secret_value(requests::secret_value(SECRET, None)).await {
                 let id = response.metadata().get("conclave-request-id").unwrap().to_str().unwrap().to_owned();
@@ -126,7 +127,8 @@ impl Senders {
             (&self.root, "PutSecretValue", "PutSecretValue", "{"),
             (&self.root, "MakeCoffee", "UnknownOperation", "{}"),
         ];
-        let (mut connection, mut counts) = (self.root.connect().await?, Counts::new());
+        let mut connection = self.root.connect().await?;
+        let mut counts = Counts::new();
         for number in numbers {
             let (client, operation, event, body) = kinds[number % kinds.len()];
             if !connection.is_open() {
@@ -298,7 +300,9 @@ fn verify_offline(cluster: &Cluster, node: &Node, other: &Node) -> Result<()> {
     fs::write(path("anchors"), &anchors)?;
     let config = other.data_dir.with_file_name("conclave.toml");
     let verify = |copy: &str, extract: &str| {
-        let (copy, anchors, extract) = (path(copy), path("anchors"), path(extract));
+        let copy = path(copy);
+        let anchors = path("anchors");
+        let extract = path(extract);
         let arguments =
             ["audit", "verify", "--offline", &copy, "--anchors", &anchors, "--extract", &extract, "--config"];
         cluster

@@ -58,7 +58,8 @@ fn known_gaps(node: &Restored<'_>) -> Option<Vec<Vec<Value>>> {
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn restore_keeps_trail_and_reports_exact_gap() {
-    let (cluster, directory) = (Cluster::start(3).unwrap(), TempDir::new().unwrap());
+    let cluster = Cluster::start(3).unwrap();
+    let directory = TempDir::new().unwrap();
     let ids = cluster.ids().unwrap();
     cluster.conclave(["secret", "create", NAME]).stdin(VALUE).run().unwrap().success().unwrap();
     ids.iter().for_each(|id| read_at(&cluster, *id));
@@ -81,7 +82,8 @@ async fn restore_keeps_trail_and_reports_exact_gap() {
             .json()
             .unwrap()
     };
-    let (checked, restored) = (restore(&["--check"]), restore(&[]));
+    let checked = restore(&["--check"]);
+    let restored = restore(&[]);
     assert_eq!(checked["audit"], restored["audit"]);
     node.start();
     assert_eq!((reads(&node), &json_of(&node, &["secret", "access", NAME])["complete"]), (json!(3), &json!(false)));
@@ -115,11 +117,14 @@ async fn restore_keeps_trail_and_reports_exact_gap() {
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn trail_restores_from_bucket_or_reports_loss() {
-    let (mut cluster, store) = (Cluster::start(1).unwrap(), StoreServer::start().await.unwrap());
+    let mut cluster = Cluster::start(1).unwrap();
+    let store = StoreServer::start().await.unwrap();
     cluster.conclave(["secret", "create", NAME]).stdin(VALUE).run().unwrap().success().unwrap();
     cluster.conclave(["secret", "create", "ops/s3"]).stdin(store.credentials()).run().unwrap().success().unwrap();
     read_at(&cluster, 1);
-    let (bucket, endpoint, ca) = (format!("s3://{BUCKET}/prod"), store.endpoint(), store.ca_file());
+    let bucket = format!("s3://{BUCKET}/prod");
+    let endpoint = store.endpoint();
+    let ca = store.ca_file();
     let options = [
         "--to",
         &bucket,

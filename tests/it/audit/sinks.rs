@@ -137,7 +137,8 @@ fn configure(home: &Path, port: u16) -> (CertificateAuthority, String) {
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rsyslog_receives_the_backlog_of_a_removed_node() {
-    let (directory, port) = (tempfile::tempdir().unwrap(), free_port().unwrap());
+    let directory = tempfile::tempdir().unwrap();
+    let port = free_port().unwrap();
     let home = directory.path();
     let (ca, syslog) = configure(home, port);
     issue_client(&ca, PERMITTED, home);
@@ -167,8 +168,10 @@ async fn rsyslog_receives_the_backlog_of_a_removed_node() {
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rsyslog_receives_every_record_across_restarts() {
-    let (directory, port) = (tempfile::tempdir().unwrap(), free_port().unwrap());
-    let (home, dir) = (directory.path(), directory.path().display());
+    let directory = tempfile::tempdir().unwrap();
+    let port = free_port().unwrap();
+    let home = directory.path();
+    let dir = directory.path().display();
     let (ca, syslog) = configure(home, port);
     issue_client(&ca, "intruder.example.com", home);
     let rsyslog = Rsyslog::start(home, port);

@@ -46,10 +46,12 @@ impl Receivers {
 
     /// Starts a cluster that is allowed to send to these receivers.
     fn cluster(&self, nodes: usize) -> Cluster {
-        let (ca, key) = (self.directory.path().join("ca.pem").display().to_string(), self.directory.path().join("key"));
+        let ca = self.directory.path().join("ca.pem").display().to_string();
+        let key = self.directory.path().join("key");
         fs::write(&key, "0123456789abcdef\n").unwrap();
         fs::set_permissions(&key, fs::Permissions::from_mode(0o600)).unwrap();
-        let (port, sender) = (&self.ports["smtp"], "from = 'conclave@example.com', allow_domains = ['example.com']");
+        let port = &self.ports["smtp"];
+        let sender = "from = 'conclave@example.com', allow_domains = ['example.com']";
         let settings = [
             ("CONCLAVE_NOTIFY_ALLOW_HOSTS", "['localhost']"),
             ("CONCLAVE_NOTIFY_ALLOW_LOOPBACK", "true"),
@@ -127,7 +129,8 @@ fn clients_drive_metrics_alarms_topics_and_logs() {
     let messages: Vec<Value> = all.iter().map(|post| parsed(&post["body"])["Message"].clone()).collect();
     assert_eq!((messages.len(), &messages[5]), (6, &json!("last")));
     assert!(messages[2..5].iter().all(|message| parsed(message)["NewStateReason"] == "told"), "{messages:?}");
-    let (headers, body) = (&all[0]["headers"], all[0]["body"].as_str().unwrap());
+    let headers = &all[0]["headers"];
+    let body = all[0]["body"].as_str().unwrap();
     assert_eq!(headers["x-amz-sns-message-id"], parsed(&all[0]["body"])["MessageId"]);
     let hmac =
         "import hmac, sys; print('sha256=' + hmac.digest(b'0123456789abcdef', sys.argv[1].encode(), 'sha256').hex())";

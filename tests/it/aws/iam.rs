@@ -38,7 +38,8 @@ fn aws_cli_manages_users_and_policies() {
     assert_eq!(shown["User"]["UserId"], user["User"]["UserId"]);
 
     let key = aws(&cli, &["create-access-key", "--user-name", "anna"]);
-    let (id, secret) = (text(&key["AccessKey"]["AccessKeyId"]), text(&key["AccessKey"]["SecretAccessKey"]));
+    let id = text(&key["AccessKey"]["AccessKeyId"]);
+    let secret = text(&key["AccessKey"]["SecretAccessKey"]);
     let own = [("AWS_ACCESS_KEY_ID", id.as_str()), ("AWS_SECRET_ACCESS_KEY", secret.as_str())];
     let read = ["secretsmanager", "get-secret-value", "--secret-id", "billing"];
     let denied = cli.run(&read, &own).unwrap();
@@ -154,8 +155,10 @@ fn certificate_gets_only_its_bound_role() {
     json(&[&["iam", "create-role", "--assume-role-policy-document", TRUST], &named[..]].concat());
     json(&[&["iam", "put-role-policy", "--policy-name", "read", "--policy-document", READ], &named[..]].concat());
 
-    let (operator, own) = (cluster.dir().join("operator"), cluster.dir().join("billing"));
-    let (operator, own) = (operator.to_str().unwrap(), own.to_str().unwrap());
+    let operator = cluster.dir().join("operator");
+    let own = cluster.dir().join("billing");
+    let operator = operator.to_str().unwrap();
+    let own = own.to_str().unwrap();
     json(&["operator", "issue-client", "--dir", operator, "--uri", URI, "--out", own]);
     let as_billing = |address: &str, arguments: &[&str]| {
         let certificate =

@@ -164,9 +164,11 @@ async fn disabling_a_key_takes_effect_everywhere_immediately() {
         "Name": SECRET, "ClientRequestToken": token, "SecretString": "hunter2", "KmsKeyId": "alias/app",
     });
     ok(&cluster.signed(ids[2]).unwrap(), "CreateSecret", secret).await;
-    let (signing, hmac) = (create_key(&kms(ids[0]), "ECC_NIST_P256").await, create_key(&kms(ids[0]), "HMAC_256").await);
+    let signing = create_key(&kms(ids[0]), "ECC_NIST_P256").await;
+    let hmac = create_key(&kms(ids[0]), "HMAC_256").await;
 
-    let (service, body) = ("secretsmanager", json!({ "SecretId": SECRET }));
+    let service = "secretsmanager";
+    let body = json!({ "SecretId": SECRET });
     let read = KeyUse { service, operation: "GetSecretValue", body, rejection: "DecryptionFailure" };
     let direct = |operation, body| KeyUse { service: "kms", operation, body, rejection: "DisabledException" };
     let sign = direct("Sign", sign_request(&signing, "ECDSA_SHA_256", b"message"));
@@ -185,7 +187,8 @@ async fn toggle_under_load(cluster: &Cluster, key: &str, request: &KeyUse) {
     // Each node disables the key once, and another node re-enables it.
     for turn in 0..ids.len() {
         wait_for_reads(&mut readers, READS).await;
-        let (by, back) = (kms(ids[turn]), kms(ids[(turn + 1) % ids.len()]));
+        let by = kms(ids[turn]);
+        let back = kms(ids[(turn + 1) % ids.len()]);
         ok(&by, "DisableKey", json!({ "KeyId": key })).await;
         let disabled = Instant::now();
         wait_for_reads(&mut readers, READS).await;

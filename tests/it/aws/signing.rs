@@ -127,7 +127,8 @@ impl Clients {
             request["MessageType"] = json!(if is_digest { "DIGEST" } else { "RAW" });
             request
         };
-        let (mut same, mut other) = (request(LONGEST), request(OTHER));
+        let mut same = request(LONGEST);
+        let mut other = request(OTHER);
         let signature = self.boto3("Sign", &same).unwrap()["Signature"].take();
         case.assert_signs(LONGEST, &blob(&signature));
         assert!(!case.public.verifies(case.algorithm, OTHER, &blob(&signature)));
@@ -175,7 +176,8 @@ impl Clients {
 
     /// Checks that both APIs generate the same MAC, and accept it only for its message.
     async fn compare_macs(&mut self, bits: usize) {
-        let (key, algorithm) = (self.create_key(&format!("HMAC_{bits}")), format!("HMAC_SHA_{bits}"));
+        let key = self.create_key(&format!("HMAC_{bits}"));
+        let algorithm = format!("HMAC_SHA_{bits}");
         let [mut same, mut other] = [LONGEST, OTHER].map(|message| mac_request(&key, &algorithm, message));
         let encoded = self.boto3("GenerateMac", &same).unwrap()["Mac"].take();
         let mac = blob(&encoded);

@@ -99,7 +99,8 @@ async fn assume_spire_role(root: &SignedClient) -> SignedClient {
 /// Returns a policy like SPIRE's default, which lets the caller's role do everything and the account only look.
 async fn spire_key_policy(session: &SignedClient) -> String {
     let caller = session.sts("GetCallerIdentity", &[]).await.unwrap().success().unwrap();
-    let (account, arn) = (caller.element("Account").unwrap(), caller.element("Arn").unwrap());
+    let account = caller.element("Account").unwrap();
+    let arn = caller.element("Arn").unwrap();
     let role = arn.split_once(":assumed-role/").unwrap().1.split('/').next().unwrap();
     // SPIRE's statement IDs contain spaces, which IAM policies would reject.
     let allow = |sid: &str, principal: &str, actions: &[&str]| {

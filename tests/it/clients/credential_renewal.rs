@@ -133,7 +133,8 @@ fn new_login_is_used_only_for_the_same_principal() {
         create_reader(&cluster, user);
         succeed(as_root(&cluster, &format!("iam create-login-profile {user}")), "correct horse");
     }
-    let (config, binary) = (cluster.dir().join("aws-config"), cluster.provision().binary());
+    let config = cluster.dir().join("aws-config");
+    let binary = cluster.provision().binary();
     let command = format!("'{}' credential-process --cluster prod", binary.display());
     fs::write(&config, format!("[default]\ncredential_process = {command}\n")).unwrap();
     let person = |line: &str| bare(&cluster, line).envs([("AWS_CONFIG_FILE", &config)]);

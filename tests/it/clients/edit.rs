@@ -72,7 +72,8 @@ fn edit_overwrites_nothing_and_loses_nothing() {
 #[ignore = "needs `cargo xtask test`"]
 #[test]
 fn vim_leaves_no_plaintext() {
-    let (cluster, home) = (Cluster::start(1).unwrap(), tempfile::tempdir().unwrap());
+    let cluster = Cluster::start(1).unwrap();
+    let home = tempfile::tempdir().unwrap();
     let value = uuid::Uuid::new_v4().to_string();
     write(&cluster, "secret create db", &value);
     let settings = "set nocompatible backup undofile backupdir=~ undodir=~ directory=~ viminfo='9,<9\n";
@@ -94,7 +95,8 @@ fn vim_leaves_no_plaintext() {
 #[ignore = "needs `cargo xtask test`"]
 #[test]
 fn set_and_copy_keep_values_exact() {
-    let (cluster, other) = (Cluster::start(1).unwrap(), Cluster::start(1).unwrap());
+    let cluster = Cluster::start(1).unwrap();
+    let other = Cluster::start(1).unwrap();
     let first = r#"{"z": 1.10, "port": 1}"#;
     write(&cluster, "secret create db --tag team=a", first);
     write(&cluster, "secret set db port", "2");
@@ -174,7 +176,8 @@ fn stage_accepts_a_label_as_long_as_an_id() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rollback_and_diff_reach_all_of_a_hundred_versions() {
     let cluster = Cluster::start(1).unwrap();
-    let (client, value) = (cluster.client().unwrap(), |number: u32| format!(r#"{{"n":"v{number}"}}"#));
+    let client = cluster.client().unwrap();
+    let value = |number: u32| format!(r#"{{"n":"v{number}"}}"#);
     write(&cluster, "secret create db", &value(1));
     for number in 2..=100 {
         client.put_secret_value(PutSecretValue::new("db", SecretValue::string(value(number)))).await.unwrap();

@@ -6,7 +6,8 @@ use testkit::{Program, Provision};
 #[ignore = "needs `cargo xtask test`"]
 #[test]
 fn unit_tests_pass() {
-    let (provision, dir) = (Provision::from_environment().unwrap(), tempfile::tempdir().unwrap());
+    let provision = Provision::from_environment().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let tests = Module::create(&provision, &library_directory(), dir.path()).unwrap().build_library_tests().unwrap();
     let printed =
         Program::new(tests, dir.path()).args(["-test.v", "-test.timeout=5m"]).run().unwrap().success().unwrap();

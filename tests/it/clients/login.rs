@@ -58,7 +58,8 @@ async fn enable_mfa(cluster: &Cluster) -> Device {
 #[ignore = "needs `cargo xtask test`"]
 #[test]
 fn password_is_managed_and_used_without_being_stored() {
-    let (cluster, home) = (Cluster::start(1).unwrap(), tempfile::tempdir().unwrap());
+    let cluster = Cluster::start(1).unwrap();
+    let home = tempfile::tempdir().unwrap();
     let [first, second, third] = [(); 3].map(|()| uuid::Uuid::new_v4().to_string());
     create_anna(&cluster, " --password-reset-required", &first);
     for line in ["iam update-login-profile anna", "iam change-password", "login --user anna"] {

@@ -87,7 +87,8 @@ fn trust_account(cluster: &Cluster, template: &str) {
 }
 
 fn trust_with_mfa(cluster: &Cluster, template: &str) {
-    let (assume, ann) = (create_role(cluster, template), Actor::user(cluster, "ann", &[&allow("*")]));
+    let assume = create_role(cluster, template);
+    let ann = Actor::user(cluster, "ann", &[&allow("*")]);
     let device = ann.enrol("").unwrap();
     ann.cannot(&[&assume]);
     ann.session(&format!("{assume} --serial-number {} --token-code {}", device.serial, device.code())).can(&["whoami"]);

@@ -66,7 +66,8 @@ pub(super) struct Background {
 
 impl Background {
     pub(super) fn start(cluster: &Cluster, name: &str, program: &Program) -> Self {
-        let (log, stderr) = (cluster.dir().join(name), cluster.dir().join(format!("{name}.stderr")));
+        let log = cluster.dir().join(name);
+        let stderr = cluster.dir().join(format!("{name}.stderr"));
         let mut command = program.command();
         // As in a shell with job control. The kernel does not suspend an orphaned process group.
         let child = command.process_group(0).stdin(Stdio::null()).stderr(fs::File::create(&stderr).unwrap()).spawn();
@@ -176,7 +177,8 @@ fn on_change_follows_secrets_through_an_outage() {
     };
     let mut watching = start("watching", "restart", &[]);
     let mut narrow = start("narrow", "restart", &reader(&cluster));
-    let (hup, mut exit) = (start("hup", "HUP", &[]), start("exit", "exit", &[]));
+    let hup = start("hup", "HUP", &[]);
+    let mut exit = start("exit", "exit", &[]);
     fs::write(cluster.dir().join("t.j2"), "{{ secret('app/db').password }}\n").unwrap();
     let render = conclave(&cluster, "render t.j2 --out out --on-change").args(["cat out >> render"]);
     let render = Background::start(&cluster, "render", &render);
@@ -211,7 +213,8 @@ async fn on_change_survives_the_loss_of_its_node() {
     // The watch starts on a random node. Each node is killed once, and so is the leader.
     for id in 1..=3 {
         cluster.kill_9(&[id]).unwrap();
-        let (value, token) = (format!("value{id}"), id.to_string().repeat(32));
+        let value = format!("value{id}");
+        let token = id.to_string().repeat(32);
         let put = conclave(&cluster, &format!("secret put app/db --client-request-token {token}"));
         let put = put.stdin(json!({ "password": value }).to_string());
         until("a write after the failure", WAIT_TIMEOUT, || Ok(put.run()?.success().ok())).unwrap();
@@ -258,7 +261,8 @@ fn render_and_export_write_everything_or_nothing() {
     let cluster = Cluster::start(1).unwrap();
     write(&cluster, "secret create app/db", &json!({ "password": AWKWARD }).to_string());
     write(&cluster, "secret create other", "hunter2");
-    let (reader, out) = (reader(&cluster), cluster.dir().join("out"));
+    let reader = reader(&cluster);
+    let out = cluster.dir().join("out");
     let render = |expression: &str| {
         fs::write(cluster.dir().join("t.j2"), format!("# first\nDB_PASSWORD={{{{ {expression} | sh }}}}\n")).unwrap();
         conclave(&cluster, "render t.j2 --out out").envs(reader.clone()).run().unwrap()

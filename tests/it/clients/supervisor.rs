@@ -30,7 +30,8 @@ fn program_gets_each_signal_once() {
     let numbers = ["21", "22", "6", "30", "37", "2"];
     let program = supervisor(&cluster, &[]).args(["sh", "-c", LOG_SIGNALS, "sent"]).args(numbers);
     let mut service = Background::start(&cluster, "sent", &program);
-    let (own, child) = (service.child.id(), wait_for_line(&service.log, "started")[0]);
+    let own = service.child.id();
+    let child = wait_for_line(&service.log, "started")[0];
     for number in numbers {
         cluster.program("sh").args(["-c", &format!("kill -{number} {own}")]).run().unwrap().success().unwrap();
         let is_logged = || Ok(fs::read_to_string(&service.log)?.ends_with(&format!("got {number}\n")).then_some(()));

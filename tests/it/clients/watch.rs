@@ -267,7 +267,8 @@ fn is_end(event: &Event) -> bool {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn watcher_misses_nothing_across_crashes() {
     let cluster = Cluster::start(3).unwrap();
-    let (ids, nodes) = (cluster.ids().unwrap(), nodes(&cluster));
+    let ids = cluster.ids().unwrap();
+    let nodes = nodes(&cluster);
     let writes = scaled(WRITES);
     let secrets = SECRETS.max(writes / WRITES_PER_SECRET);
     cluster.client().unwrap().set_quota("versions-per-secret", VERSIONS).await.unwrap();
@@ -339,14 +340,18 @@ async fn watcher_misses_nothing_across_crashes() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn watcher_sees_nothing_after_revocation() {
     let cluster = Cluster::start(3).unwrap();
-    let (ids, nodes) = (cluster.ids().unwrap(), nodes(&cluster));
-    let (identity, user_name) = (cluster.client().unwrap().identity(), "ann".to_owned());
+    let ids = cluster.ids().unwrap();
+    let nodes = nodes(&cluster);
+    let identity = cluster.client().unwrap().identity();
+    let user_name = "ann".to_owned();
     identity.create_user(CreateUserRequest { user_name: user_name.clone(), ..Default::default() }).await.unwrap();
     let bind = ["iam", "bind-certificate", "--certificate-uri", URI, "--user-name", "ann"];
     cluster.conclave(bind).run().unwrap().success().unwrap();
     let policy_name = "own".to_owned();
     for turn in 0..scaled(REVOCATIONS) {
-        let (user_name, policy_name, name) = (user_name.clone(), policy_name.clone(), format!("{PREFIX}{turn}"));
+        let user_name = user_name.clone();
+        let policy_name = policy_name.clone();
+        let name = format!("{PREFIX}{turn}");
         create(&nodes, &name).await;
         let allow = PutUserPolicyRequest {
             user_name: user_name.clone(),

@@ -183,7 +183,8 @@ where
     let start = Arc::new(Barrier::new(clients.len()));
     let mut tasks = JoinSet::new();
     for (number, client) in clients.iter().enumerate() {
-        let (start, task) = (start.clone(), task(number, client.clone()));
+        let start = start.clone();
+        let task = task(number, client.clone());
         tasks.spawn(async move {
             start.wait().await;
             task.await
@@ -335,7 +336,8 @@ async fn racing_on_one_token_creates_one_version() {
     // Racing creates produce one secret.
     let root = token(CLIENTS, 0);
     let created = all(&clients, |_, _| {
-        let (mut first, request) = (first.clone(), create_secret(SECRET, &root, "value"));
+        let mut first = first.clone();
+        let request = create_secret(SECRET, &root, "value");
         async move { grpc_result(first.create_secret(request).await).unwrap().arn }
     })
     .await;

@@ -47,7 +47,8 @@ async fn track_secret(secret: String, nodes: Vec<SecretsClient<Channel>>) {
     let acknowledged = Arc::new(AtomicU64::new(0));
     let mut readers = JoinSet::new();
     for (position, mut node) in nodes.iter().cloned().enumerate() {
-        let (acknowledged, secret) = (acknowledged.clone(), secret.clone());
+        let acknowledged = acknowledged.clone();
+        let secret = secret.clone();
         readers.spawn(async move {
             let mut reads = 0u64;
             loop {

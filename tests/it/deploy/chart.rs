@@ -80,7 +80,8 @@ fn provision_first_pod(kubectl: &Kubectl) -> ProcessOutput {
     ] {
         fs::write(pod.path().join(name), content).unwrap();
     }
-    let (api_port, port) = (cluster["server"].as_str().unwrap().rsplit(':').next().unwrap(), free_ports(2).unwrap());
+    let api_port = cluster["server"].as_str().unwrap().rsplit(':').next().unwrap();
+    let port = free_ports(2).unwrap();
     let line = format!(
         "provision --host 127.0.0.1 --peer 127.0.0.1 --bind 127.0.0.1 --client-port {port} --peer-port {} \
          --volume volume --keyfile keyfile --private-keyfile private --service-account-dir . \

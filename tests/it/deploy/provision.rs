@@ -42,7 +42,10 @@ impl Site {
     }
 
     fn provision(&self, node: usize) -> Program {
-        let (host, peers, client, peer) = (HOSTS[node], HOSTS.join(","), self.port, self.port + 1);
+        let host = HOSTS[node];
+        let peers = HOSTS.join(",");
+        let client = self.port;
+        let peer = self.port + 1;
         let line = format!(
             "provision --run --host {host} --bind {host} --peer {peers} --client-port {client} --peer-port {peer} \
              --volume volume{node} --cluster-store cluster --operator-store operator --keyfile keyfile \

@@ -20,7 +20,8 @@ fn programs_fail_over_to_another_node() {
     let login = |user| format!(r#"{{"username": "{user}", "password": "hunter2"}}"#);
     let write = |command, user| cluster.conclave(["secret", command, SECRET]).stdin(login(user)).run().unwrap();
     write("create", "anna").success().unwrap();
-    let (languages, dir) = (Languages::install(&cluster).unwrap(), tempfile::tempdir().unwrap());
+    let languages = Languages::install(&cluster).unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let program = |file: &str, text: String| {
         fs::write(dir.path().join(file), text).unwrap();
         languages.program(&cluster, &dir.path().join(file)).unwrap()

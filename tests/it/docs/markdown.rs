@@ -57,14 +57,18 @@ pub(super) struct Command {
 
 /// Returns the code blocks of a page, in order.
 pub(super) fn blocks(page: &str) -> Vec<Block> {
-    let (mut blocks, mut heading, mut paragraph, mut is_over) = (Vec::new(), String::new(), String::new(), false);
+    let mut blocks = Vec::new();
+    let mut heading = String::new();
+    let mut paragraph = String::new();
+    let mut is_over = false;
     let mut lines = page.lines();
     while let Some(line) = lines.next() {
         if let Some(language) = line.trim_start().strip_prefix("```") {
             let indent = line.len() - line.trim_start().len();
             let inside = lines.by_ref().take_while(|line| line.trim() != "```");
             let text = inside.map(|line| format!("{}\n", line.get(indent..).unwrap_or_default())).collect();
-            let (heading, paragraph) = (heading.clone(), std::mem::take(&mut paragraph));
+            let heading = heading.clone();
+            let paragraph = std::mem::take(&mut paragraph);
             blocks.push(Block { heading, paragraph, language: language.to_owned(), text });
         } else if line.starts_with('#') {
             line.trim_start_matches('#').trim().clone_into(&mut heading);
@@ -82,7 +86,9 @@ pub(super) fn blocks(page: &str) -> Vec<Block> {
 
 /// Joins a command into one line and strips its comment. Returns `None` if it continues on the next line.
 fn plain(text: &str) -> Option<String> {
-    let (mut plain, mut quote, mut chars) = (String::new(), None, text.chars().peekable());
+    let mut plain = String::new();
+    let mut quote = None;
+    let mut chars = text.chars().peekable();
     while let Some(c) = chars.next() {
         match (quote, c) {
             (Some(open), _) if c == open => quote = None,

@@ -10,7 +10,8 @@ use super::run_pages;
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test]
 async fn guide_examples_run() {
-    let (cluster, aws) = (Cluster::start(1).unwrap(), Cluster::start(1).unwrap());
+    let cluster = Cluster::start(1).unwrap();
+    let aws = Cluster::start(1).unwrap();
     let vault = VaultServer::start().await.unwrap();
     aws.conclave(["secret", "create", "orders/db"]).stdin("hunter2").run().unwrap().success().unwrap();
     let profile = [

@@ -67,7 +67,8 @@ fn every_page_with_commands_is_run_or_excluded() {
     let run = README.iter().chain(INSTALL).chain(GUIDE).chain(TEAM).chain(MIGRATION).map(|page| page.path);
     let listed = run.chain(EXCLUDED.iter().map(|(path, _)| *path));
     let listed: BTreeSet<PathBuf> = listed.map(PathBuf::from).collect();
-    let (mut found, mut pending) = (BTreeSet::new(), vec![PathBuf::from("README.md"), PathBuf::from("deploy/docs")]);
+    let mut found = BTreeSet::new();
+    let mut pending = vec![PathBuf::from("README.md"), PathBuf::from("deploy/docs")];
     while let Some(path) = pending.pop() {
         if let Ok(entries) = fs::read_dir(source_root().join(&path)) {
             pending.extend(entries.map(|entry| path.join(entry.unwrap().file_name())));
@@ -106,7 +107,8 @@ fn read_blocks(path: impl AsRef<Path>) -> Vec<Block> {
 /// Runs the commands of `pages` in one shell, after rewriting each with `adapt`, and compares their output with the
 /// output shown on the pages.
 fn run_pages(pages: &[Page], adapt: impl Fn(&str) -> String) {
-    let (home, results) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let home = tempfile::tempdir().unwrap();
+    let results = tempfile::tempdir().unwrap();
     let mut run: Vec<(&Page, Command)> = Vec::new();
     for page in pages {
         let blocks = read_blocks(page.path);
@@ -208,7 +210,8 @@ fn output_matches(shown: &str, output: &str) -> bool {
         let text = account.replace_all(text, "ACCOUNT");
         text.split_whitespace().collect::<Vec<_>>().join(" ")
     };
-    let (shown, output) = (plain(shown), plain(output));
+    let shown = plain(shown);
+    let output = plain(output);
     let mut rest = output.as_str();
     shown.split("...").map(str::trim).all(|part| match rest.split_once(part) {
         Some((_, behind)) => {

@@ -20,7 +20,8 @@ pub(super) fn run(bash: Program, dir: &Path, commands: &[String]) -> Result<Vec<
     let file = |number: usize, kind: &str| dir.join(format!("{number}.{kind}"));
     let mut script = "trap 'kill $(jobs -p) 2> /dev/null; wait' EXIT\n".to_owned();
     for (number, command) in commands.iter().enumerate() {
-        let (output, status) = (file(number, "output"), file(number, "status"));
+        let output = file(number, "output");
+        let status = file(number, "status");
         // The closing brace needs its own line, because the command may end in a comment.
         script += &format!("{{\n{command}\n}} > {} 2>&1 < /dev/null\n", output.display());
         script += &format!("echo $? > {}\n", status.display());

@@ -70,7 +70,8 @@ pub(crate) fn memory(pid: u32) -> Option<impl Iterator<Item = Vec<u8>>> {
     let mut runs: Vec<(u64, u64)> = Vec::new();
     for line in maps.lines().filter(is_readable) {
         let (start, end) = line.split_ascii_whitespace().next()?.split_once('-')?;
-        let (start, end) = (u64::from_str_radix(start, 16).ok()?, u64::from_str_radix(end, 16).ok()?);
+        let start = u64::from_str_radix(start, 16).ok()?;
+        let end = u64::from_str_radix(end, 16).ok()?;
         let mut entries = vec![0; usize::try_from((end - start) / PAGE_BYTES * 8).ok()?];
         // Some kernel mappings have no pagemap entries.
         let _none = pages.read_exact_at(&mut entries, start / PAGE_BYTES * 8);
@@ -203,7 +204,8 @@ fn may_read(pid: u32) -> bool {
 fn node_memory_is_unreadable_by_its_user() {
     let dir = tempfile::tempdir().unwrap();
     fs::set_permissions(dir.path(), fs::Permissions::from_mode(0o755)).unwrap();
-    let (program, data) = (dir.path().join("conclave"), dir.path().join("data"));
+    let program = dir.path().join("conclave");
+    let data = dir.path().join("data");
     fs::copy(testkit::Provision::from_environment().unwrap().binary(), &program).unwrap();
     fs::create_dir(&data).unwrap();
     chown(&data, Some(NOBODY), Some(NOBODY)).unwrap();
@@ -226,7 +228,8 @@ fn node_memory_is_unreadable_by_its_user() {
         let mut other = as_nobody("sleep", &["600"]).spawn().unwrap();
         // The process belongs to root until `setpriv` executes the program.
         until("the other process", WAIT_TIMEOUT, || Ok(may_read(other.id()).then_some(()))).unwrap();
-        let (node, owner) = (may_read(pid), fs::metadata(format!("/proc/{pid}/mem")));
+        let node = may_read(pid);
+        let owner = fs::metadata(format!("/proc/{pid}/mem"));
         other.kill().unwrap();
         other.wait().unwrap();
         (node, std::os::unix::fs::MetadataExt::uid(&owner.unwrap()), fs::read_to_string(format!("/proc/{pid}/limits")))

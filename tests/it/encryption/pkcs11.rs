@@ -108,7 +108,8 @@ fn seal_reason(cluster: &Cluster, id: u64) -> String {
 #[test]
 fn token_auto_unseals_without_retrying_bad_pin() {
     let hsm = SoftHsm::new();
-    let (module, pin_file) = (library().display().to_string(), hsm.pin_file().display().to_string());
+    let module = library().display().to_string();
+    let pin_file = hsm.pin_file().display().to_string();
     let variable = format!("SOFTHSM2_CONF={}", hsm.configuration().display());
     let line = ["--provider", "pkcs11", "--pkcs11-module", &module, "--pkcs11-token", TOKEN, "--pkcs11-key", KEY];
     let more = ["--pkcs11-pin-file", &pin_file, "--pkcs11-env", &variable, "--pkcs11-create-key"];
@@ -145,7 +146,8 @@ fn token_auto_unseals_without_retrying_bad_pin() {
     // The marker is rewritten on each rejection, so an unchanged inode shows that the PIN was not retried.
     let note = cluster.node_dir(3).join("data/refused-pin");
     let inode = || fs::metadata(&note).unwrap().ino();
-    let (first, mentioned) = (inode(), || cluster_mentions(&cluster, "the node is sealed"));
+    let first = inode();
+    let mentioned = || cluster_mentions(&cluster, "the node is sealed");
     let before = mentioned();
     cluster.restart(&[3]);
     until("the node to try again", WAIT_TIMEOUT, || {
@@ -164,7 +166,8 @@ fn token_auto_unseals_without_retrying_bad_pin() {
     assert!(!note.exists());
 
     // The health check notices a lost and a wrong PIN, but tries neither.
-    let (health, lost) = (Health(cluster.conclave(NO_ARGUMENTS)), cluster.node_dir(2).join("token.pin"));
+    let health = Health(cluster.conclave(NO_ARGUMENTS));
+    let lost = cluster.node_dir(2).join("token.pin");
     fs::remove_file(&lost).unwrap();
     write_pin(&pin, "000000");
     let missing = health.expect("next-start", "node 2 would stay sealed");
@@ -251,7 +254,8 @@ async fn missing_token_falls_back_to_second_provider() {
 #[test]
 fn node_joins_with_the_token() {
     let hsm = SoftHsm::new();
-    let (module, pin_file) = (library().display().to_string(), hsm.pin_file().display().to_string());
+    let module = library().display().to_string();
+    let pin_file = hsm.pin_file().display().to_string();
     let variable = format!("SOFTHSM2_CONF={}", hsm.configuration().display());
     let line = ["--pkcs11-module", &module, "--pkcs11-token", TOKEN, "--pkcs11-key", KEY];
     let line = [&line[..], &["--pkcs11-pin-file", &pin_file, "--pkcs11-env", &variable]].concat();
@@ -260,7 +264,8 @@ fn node_joins_with_the_token() {
     cluster.start_node(1);
     cluster.create_secret(NAME, VALUE);
 
-    let (machine, (id, token)) = (cluster.new_machine(), cluster.create_token());
+    let machine = cluster.new_machine();
+    let (id, token) = cluster.create_token();
     cluster.join_without_keyfile(&machine, &token).args(line).run().unwrap().success().unwrap();
     cluster.put_machine(id, machine);
     cluster.start_node(id);

@@ -55,12 +55,14 @@ async fn no_plaintext_on_disk_or_in_logs() {
 #[ignore = "needs `cargo xtask test`"]
 #[test]
 fn agent_leaks_no_names_values_or_credentials() {
-    let (cluster, rendered) = (Cluster::start(1).unwrap(), tempfile::tempdir().unwrap());
+    let cluster = Cluster::start(1).unwrap();
+    let rendered = tempfile::tempdir().unwrap();
     let [name, value, second, missing] = ["name", "value", "second-value", "missing"].map(canary);
     cluster.conclave(["secret", "create", &name]).stdin(value.as_str()).run().unwrap().success().unwrap();
     let mut settings = format!("prefetch = ['{name}', '{missing}']\n");
     for (file, secret) in [("good", &name), ("bad", &missing)] {
-        let (template, path) = (rendered.path().join(format!("{file}.j2")), rendered.path().join(file));
+        let template = rendered.path().join(format!("{file}.j2"));
+        let path = rendered.path().join(file);
         fs::write(&template, format!("{{{{ secret('{secret}') }}}}")).unwrap();
         settings += &format!("[[file]]\ntemplate = {template:?}\npath = {path:?}\n");
     }
@@ -81,7 +83,8 @@ fn agent_leaks_no_names_values_or_credentials() {
     fs::write(agent.dir().join("metrics"), format!("{:?}", agent.get("/metrics"))).unwrap();
     assert_eq!(agent.terminate(), Some(0));
 
-    let (token, key) = (agent.token(), cluster.variable("AWS_SECRET_ACCESS_KEY").unwrap().to_owned());
+    let token = agent.token();
+    let key = cluster.variable("AWS_SECRET_ACCESS_KEY").unwrap().to_owned();
     // These two files hold the names and the token by design.
     for file in ["agent.toml", "token"] {
         fs::remove_file(agent.dir().join(file)).unwrap();
@@ -211,9 +214,11 @@ async fn promote_canaries(home: &SignedClient, number: usize) -> Vec<(String, Ve
 /// Signs, authenticates and verifies a canary over both APIs on every node, and triggers errors. Returns the canaries,
 /// which include the signatures and MACs.
 async fn sign_canaries(cluster: &Cluster) -> Vec<(String, Vec<u8>)> {
-    let (ecdsa, hmac) = ("ECDSA_SHA_256", "HMAC_SHA_256");
+    let ecdsa = "ECDSA_SHA_256";
+    let hmac = "HMAC_SHA_256";
     let first = cluster.signed(cluster.ids().unwrap()[0]).unwrap();
-    let (key, mac_key) = (kms::create_key(&first, "ECC_NIST_P256").await, kms::create_key(&first, "HMAC_256").await);
+    let key = kms::create_key(&first, "ECC_NIST_P256").await;
+    let mac_key = kms::create_key(&first, "HMAC_256").await;
     let mut needles = Vec::new();
     for id in cluster.ids().unwrap() {
         let [message, other] = ["message", "other-message"].map(|kind| canary(kind).into_bytes());

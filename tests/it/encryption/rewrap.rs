@@ -39,7 +39,8 @@ async fn for_each(
 ) -> Result<()> {
     let mut calls = JoinSet::new();
     for writer in 0..WRITERS {
-        let (client, key) = (clients[writer % clients.len()].clone(), key.to_owned());
+        let client = clients[writer % clients.len()].clone();
+        let key = key.to_owned();
         calls.spawn(async move {
             for number in (writer..count).step_by(WRITERS) {
                 let response = client.call(operation, &body(number, &key)).await?;
@@ -55,7 +56,8 @@ async fn for_each(
 }
 
 fn create(number: usize, key: &str) -> serde_json::Value {
-    let (name, token) = (name(number), Uuid::new_v4().to_string());
+    let name = name(number);
+    let token = Uuid::new_v4().to_string();
     json!({"Name": name, "ClientRequestToken": token, "SecretString": name, "KmsKeyId": key})
 }
 
@@ -88,7 +90,8 @@ fn logged_progress(log: &Path) -> Result<(Vec<usize>, bool)> {
     let log = fs::read_to_string(log)?;
     let line = Regex::new(r"rewrapping data keys")?;
     let rewrapped = Regex::new(r#"rewrapped[^0-9a-z]+(\d+)"#)?;
-    let (mut counts, mut is_over) = (Vec::new(), false);
+    let mut counts = Vec::new();
+    let mut is_over = false;
     for line in log.lines().filter(|text| line.is_match(text)) {
         let count = rewrapped.captures(line).with_context(|| format!("no count in:  {line}"))?;
         counts.push(count[1].parse()?);
@@ -125,7 +128,8 @@ async fn rewrap_survives_leader_crashes_transparently() {
     let key = created["KeyMetadata"]["KeyId"].as_str().unwrap().to_owned();
     for_each(&clients, count, "CreateSecret", create, &key).await.unwrap();
 
-    let (stop, reads) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
+    let stop = Arc::new(AtomicBool::new(false));
+    let reads = Arc::new(AtomicU64::new(0));
     let mut readers = JoinSet::new();
     for client in &clients {
         readers.spawn(read(client.clone(), count, stop.clone(), reads.clone()));
@@ -133,7 +137,8 @@ async fn rewrap_survives_leader_crashes_transparently() {
     let rotated = kms.call("RotateKeyOnDemand", &json!({ "KeyId": key })).await.unwrap();
     assert!(rotated.status.is_success(), "{}", rotated.body);
 
-    let (mut kills, mut seen) = (0, BTreeMap::<u64, usize>::new());
+    let mut kills = 0;
+    let mut seen = BTreeMap::<u64, usize>::new();
     loop {
         let leader = cluster.leader(None).await.unwrap();
         let node = cluster.node(leader).unwrap();

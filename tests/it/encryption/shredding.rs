@@ -63,7 +63,8 @@ async fn compaction_erases_old_ciphertext() {
         .map(|node| {
             let of =
                 |part: &str| files(&node.data_dir.join(part)).iter().filter_map(|path| probe(path)).collect::<Vec<_>>();
-            let (log, state) = (of("log"), of("state"));
+            let log = of("log");
+            let state = of("state");
             assert!(!log.is_empty() && !state.is_empty(), "node {} has nothing to search for", node.id);
             (node.id, [log, state].concat())
         })

@@ -51,7 +51,8 @@ fn exit_code_is_the_verdict() {
 fn reports_render_offline_without_console_errors() {
     let [passing, failing] = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let history = Simulation { operations: 5_000, clients: 8, keys: 4, values: None, unknown_percent: 2 }.run(1);
-    let (start, end) = (Duration::from_secs(2), Duration::from_secs(4));
+    let start = Duration::from_secs(2);
+    let end = Duration::from_secs(4);
     let report = Report {
         guarantees: vec![Guarantee::linearizability(&history)],
         faults: vec![Fault { kind: "kill".into(), description: "kill node 1".into(), start, end, ..Fault::default() }],

@@ -12,7 +12,8 @@ use testkit::{Program, Provision, WAIT_TIMEOUT, until};
 
 /// Returns the command, which uses `home/tmp` for temporary files.
 fn chaos_run(home: &TempDir, arguments: &[&str]) -> Program {
-    let (binary, temporary) = (Provision::from_environment().unwrap().binary().to_owned(), home.path().join("tmp"));
+    let binary = Provision::from_environment().unwrap().binary().to_owned();
+    let temporary = home.path().join("tmp");
     fs::create_dir_all(&temporary).unwrap();
     let conclave = Program::new(&binary, home.path()).in_directory(home.path());
     conclave.envs([("TMPDIR", temporary), ("BINARY", binary)]).args(["chaos", "run"]).args(arguments)

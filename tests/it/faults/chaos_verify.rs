@@ -61,7 +61,8 @@ fn names_with_verdict<'a>(report: &'a Value, verdict: &str) -> Vec<&'a str> {
 async fn reports_an_outage_and_leaves_other_data_alone() {
     let cluster = Cluster::start(3).unwrap();
     cluster.conclave(["secret", "create", "prod/db"]).stdin("hunter2").run().unwrap().success().unwrap();
-    let (before, leader) = (secrets_and_users(&cluster), cluster.leader(None).await.unwrap());
+    let before = secrets_and_users(&cluster);
+    let leader = cluster.leader(None).await.unwrap();
 
     // The other members are discovered from one endpoint.
     let endpoint = cluster.node(1).unwrap().client_addr;

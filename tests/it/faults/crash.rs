@@ -54,7 +54,8 @@ struct Tally {
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn acked_writes_survive_checkpoint_and_snapshot_crashes() {
-    let (crashes, seed) = (scaled(CRASHES), seed());
+    let crashes = scaled(CRASHES);
+    let seed = seed();
     println!("replay: {SEED_VARIABLE}={seed} {SCALE_VARIABLE}={} cargo xtask test faults::crash", scale());
     let mut random = fastrand::Rng::with_seed(seed);
 

@@ -51,12 +51,14 @@ impl Damage {
 async fn node_survives_damage_to_any_file() {
     let seed = seed();
     println!("replay with CONCLAVE_TEST_SEED={seed}");
-    let (mut rng, logs) = (Rng::with_seed(seed), TempDir::new().unwrap());
+    let mut rng = Rng::with_seed(seed);
+    let logs = TempDir::new().unwrap();
     let cluster = Cluster::start_with(3, &SHORT_LOG).unwrap();
     cluster.conclave(["secret", "create", SECRET]).stdin("first").run().unwrap().success().unwrap();
     cluster.settled().await.unwrap();
     cluster.conclave(["cluster", "snapshot"]).run().unwrap().success().unwrap();
-    let (node, peer) = (cluster.node(3).unwrap(), cluster.node(1).unwrap());
+    let node = cluster.node(3).unwrap();
+    let peer = cluster.node(1).unwrap();
     cluster.kill_9(&[node.id]).unwrap();
     let start = || Running::start(&server(&cluster, node.id, &[]).envs(SHORT_LOG), logs.path());
 
@@ -141,7 +143,8 @@ fn wait_for_repair(cluster: &Cluster, node: &Node, mut running: Running, value: 
 
 /// Returns one nonempty file of each kind. A kind is a relative path without its numbers, which change with each start.
 fn files(data_dir: &Path) -> BTreeMap<String, PathBuf> {
-    let (mut found, mut waiting) = (BTreeMap::new(), BTreeSet::from([data_dir.to_owned()]));
+    let mut found = BTreeMap::new();
+    let mut waiting = BTreeSet::from([data_dir.to_owned()]);
     while let Some(path) = waiting.pop_first() {
         if path.is_dir() {
             waiting.extend(fs::read_dir(&path).unwrap().map(|entry| entry.unwrap().path()));

@@ -111,9 +111,11 @@ async fn checkpoint_is_synced_before_log_purge() {
     }
     let calls = watched.finish().unwrap();
 
-    let (log, state) = (node.data_dir.join("log"), node.data_dir.join("state"));
+    let log = node.data_dir.join("log");
+    let state = node.data_dir.join("state");
     let mut unsynced = Unsynced::default();
-    let (mut deleted, mut synced) = (0, 0);
+    let mut deleted = 0;
+    let mut synced = 0;
     for call in &calls {
         let target = call.text(0).map(Path::new);
         if call.name == "unlink" && call.result == Some(0) && target.is_some_and(|path| is_segment(path, &log)) {

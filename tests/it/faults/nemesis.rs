@@ -18,7 +18,8 @@ async fn start(faults: &[FaultKind]) -> LocalCluster {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cancelled_replacement_is_completed() {
     let cluster = start(&[]).await;
-    let (before, cancel) = (cluster.nodes(), CancellationToken::new());
+    let before = cluster.nodes();
+    let cancel = CancellationToken::new();
     let plan = Plan::new(1, 3, Duration::MAX, &[FaultKind::Replace]);
     let observe = |_: Event<'_>| {};
     let canceller = async {
@@ -42,7 +43,8 @@ async fn cancelled_replacement_is_completed() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn exits_from_power_cuts_and_disk_errors_are_not_crashes() {
     let faults = [FaultKind::PowerAll, FaultKind::DiskError];
-    let (cluster, cancel) = (start(&faults).await, CancellationToken::new());
+    let cluster = start(&faults).await;
+    let cancel = CancellationToken::new();
     let remaining = Mutex::new(faults.to_vec());
     let observe = |event: Event<'_>| {
         let Event::Ended(fault) = event else { return };

@@ -292,7 +292,8 @@ impl Probes {
     fn send(node: &SecretsClient<Channel>, followed: &mut TrackedSecret) -> Self {
         let mut probes = JoinSet::new();
         for _ in 0..PROBES {
-            let (mut node, request) = (node.clone(), requests::secret_value(&followed.name, None));
+            let mut node = node.clone();
+            let request = requests::secret_value(&followed.name, None);
             probes.spawn(async move {
                 let response = with_timeout(node.get_secret_value(request)).await;
                 ProbeResult::Read(response.map(|response| response.get_ref().secret_string.clone().unwrap_or_default()))
@@ -303,7 +304,8 @@ impl Probes {
             let probe = Probe { secret: format!("partition/probe/{version}"), version };
             let value = format!("value of {}", probe.version);
             followed.oracle.sent(&probe.secret, &probe.version, &value, followed.ticks.next());
-            let (mut node, request) = (node.clone(), requests::create_secret(&probe.secret, &probe.version, &value));
+            let mut node = node.clone();
+            let request = requests::create_secret(&probe.secret, &probe.version, &value);
             probes.spawn(async move {
                 let response = with_timeout(node.create_secret(request)).await;
                 ProbeResult::Written(probe, response.map(drop))

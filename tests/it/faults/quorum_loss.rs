@@ -42,7 +42,8 @@ async fn minority_reports_no_quorum_until_healed() {
 
     let leader = cluster.leader(None).await.unwrap();
     let others: Vec<u64> = ids.iter().copied().filter(|id| *id != leader).collect();
-    let (minority, majority) = ([leader, others[0]], &others[1..]);
+    let minority = [leader, others[0]];
+    let majority = &others[1..];
     links.partition(&[&minority, majority]);
     for id in minority {
         until_ready(&cluster, id, NO_QUORUM).await;
@@ -101,7 +102,8 @@ async fn cluster_serves_and_elects_over_slow_links() {
     }
     let write_everywhere = async |turn: &str| {
         for id in cluster.ids().unwrap() {
-            let (mut node, name) = (cluster.secrets(id).unwrap(), format!("{turn}/{id}"));
+            let mut node = cluster.secrets(id).unwrap();
+            let name = format!("{turn}/{id}");
             until_async(&format!("a write through node {id}"), WAIT_TIMEOUT, async || {
                 let create = requests::create_secret(&name, &Uuid::nil().to_string(), "1");
                 Ok(node.create_secret(create).await.is_ok().then_some(()))

@@ -14,7 +14,8 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Creates a secret through one node, and returns its name if the write was acknowledged.
 async fn try_write(cluster: &Cluster, id: u64) -> Option<String> {
-    let (client, name) = (cluster.client_at(id).unwrap(), Uuid::new_v4().to_string());
+    let client = cluster.client_at(id).unwrap();
+    let name = Uuid::new_v4().to_string();
     call_once(&client, requests::create_secret(&name, &name, "value"), CALL_TIMEOUT).await.ok().map(|_| name)
 }
 

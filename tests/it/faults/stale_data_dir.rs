@@ -120,7 +120,8 @@ async fn rollback_with_lagging_peer_loses_no_writes() {
     let cluster = Cluster::start(3).unwrap();
     let leader = cluster.leader(None).await.unwrap();
     let others: Vec<u64> = cluster.ids().unwrap().into_iter().filter(|id| *id != leader).collect();
-    let (node, lags) = (cluster.node(others[0]).unwrap(), others[1]);
+    let node = cluster.node(others[0]).unwrap();
+    let lags = others[1];
     let saved = TempDir::with_prefix("conclave-saved-").unwrap();
     cluster.kill_9(&[node.id]).unwrap();
     copy(&node.data_dir, saved.path());
@@ -173,7 +174,8 @@ fn copy(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
     for entry in fs::read_dir(from).unwrap() {
         let entry = entry.unwrap();
-        let (from, to) = (entry.path(), to.join(entry.file_name()));
+        let from = entry.path();
+        let to = to.join(entry.file_name());
         if from.is_dir() {
             copy(&from, &to);
         } else {

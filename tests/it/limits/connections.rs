@@ -32,7 +32,8 @@ pub(crate) async fn fetch_page(address: SocketAddr, path: &str) -> String {
 }
 
 pub(crate) async fn exchange(address: SocketAddr, request: &str) -> String {
-    let (mut stream, mut response) = (TcpStream::connect(address).await.unwrap(), String::new());
+    let mut stream = TcpStream::connect(address).await.unwrap();
+    let mut response = String::new();
     stream.write_all(request.as_bytes()).await.unwrap();
     timeout(WAIT_TIMEOUT, stream.read_to_string(&mut response)).await.unwrap().unwrap();
     response
@@ -51,7 +52,8 @@ pub(crate) async fn sign_in(cluster: &Cluster) -> String {
 #[tokio::test]
 async fn idle_connections_cannot_block_the_console() {
     let cluster = Cluster::start(1).unwrap();
-    let (address, mut idle) = (console_address(&cluster), Vec::new());
+    let address = console_address(&cluster);
+    let mut idle = Vec::new();
     for _ in 0..CONSOLE_CONNECTIONS {
         let socket = TcpSocket::new_v4().unwrap();
         socket.bind("127.0.0.2:0".parse().unwrap()).unwrap();

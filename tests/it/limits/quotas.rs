@@ -96,7 +96,8 @@ async fn stored_bytes_are_bounded_until_secrets_are_deleted() {
     let cluster = Cluster::start(1).unwrap();
     let conclave = |arguments: &[&str]| cluster.conclave(arguments.iter().copied()).run().unwrap();
     conclave(&["cluster", "set-quota", "stored-bytes", "1000000"]).success().unwrap();
-    let (client, value) = (cluster.client().unwrap(), "v".repeat(60_000));
+    let client = cluster.client().unwrap();
+    let value = "v".repeat(60_000);
     let mut stored = 0;
     let error = loop {
         match client.create_secret(CreateSecret::new(format!("s{stored}")).secret_string(&value)).await {

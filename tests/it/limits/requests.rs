@@ -138,7 +138,8 @@ async fn read_while_signing(cluster: &Cluster, leader: &SignedClient) {
     cluster.conclave(["secret", "create", SECRET]).stdin("value").run().unwrap().success().unwrap();
     let request = sign_request(&create_key(leader, "RSA_4096").await, "RSASSA_PSS_SHA_512", b"message");
     let signers = (0..SIGNERS).map(|_| {
-        let (kms, request) = (leader.kms(), request.clone());
+        let kms = leader.kms();
+        let request = request.clone();
         async move {
             for _ in 0..SIGNATURES {
                 while !is_served(&kms.call("Sign", &request).await.unwrap()) {}
@@ -197,7 +198,8 @@ async fn unauthenticated_bodies_are_not_amplified_in_memory() {
     let before = resident(&cluster);
     let mut unauthenticated = JoinSet::new();
     for _ in 0..UNAUTHENTICATED_REQUESTS {
-        let (client, signed) = (client.clone(), signed.clone());
+        let client = client.clone();
+        let signed = signed.clone();
         unauthenticated.spawn(async move { client.send(signed).await.unwrap().status.as_u16() });
     }
     for response in unauthenticated.join_all().await {
@@ -206,12 +208,13 @@ async fn unauthenticated_bodies_are_not_amplified_in_memory() {
     let channel = cluster.channel_as(NODE, "spiffe://nobody/at-all").unwrap();
     let mut unauthenticated = JoinSet::new();
     for _ in 0..UNAUTHENTICATED_REQUESTS {
-        let (mut client, certified) = (SecretsClient::new(channel.clone()), certified.clone());
+        let mut client = SecretsClient::new(channel.clone());
+        let certified = certified.clone();
         unauthenticated.spawn(async move { client.create_secret(certified).await.unwrap_err() });
     }
     unauthenticated.join_all().await;
-    let (max, bound) =
-        (peak(&cluster), before + UNAUTHENTICATED_REQUESTS * BYTES_PER_UNAUTHENTICATED_REQUEST + OVERHEAD_BYTES);
+    let max = peak(&cluster);
+    let bound = before + UNAUTHENTICATED_REQUESTS * BYTES_PER_UNAUTHENTICATED_REQUEST + OVERHEAD_BYTES;
     print_line(&format!(
         "memory of the node: {} MiB before, {} MiB at most, bound {} MiB",
         before >> 20,
@@ -235,7 +238,8 @@ impl BackgroundReader {
         let stop = Arc::new(AtomicBool::new(false));
         let stopped = stop.clone();
         let task = tokio::spawn(async move {
-            let (mut reads, mut slowest) = (0, Duration::ZERO);
+            let mut reads = 0;
+            let mut slowest = Duration::ZERO;
             while !stopped.load(Ordering::Relaxed) {
                 let started = Instant::now();
                 let read = node.get_secret_value(requests::secret_value(SECRET, None));
@@ -255,7 +259,8 @@ impl BackgroundReader {
         self.stop.store(true, Ordering::Relaxed);
         let (reads, slowest) = self.task.await.unwrap();
         assert!(reads > 0);
-        let (after, max) = (resident(cluster), peak(cluster));
+        let after = resident(cluster);
+        let max = peak(cluster);
         let bound = before + OVERHEAD_BYTES + clients * BYTES_PER_CLIENT;
         print_line(&format!(
             "{reads} reads meanwhile, the slowest in {slowest:?}; memory of the node: {} MiB before, {} MiB at most, \
@@ -270,7 +275,9 @@ impl BackgroundReader {
 }
 
 async fn over_aws(client: &SignedClient) {
-    let (create, put, get) = ("CreateSecret", "PutSecretValue", "GetSecretValue");
+    let create = "CreateSecret";
+    let put = "PutSecretValue";
+    let get = "GetSecretValue";
     let token = Uuid::new_v4().to_string();
     let large = "v".repeat(limits::SECRET_VALUE_BYTES + 1);
     let nested = format!(r#"{{"SecretId":{}{}}}"#, "[".repeat(10_000), "]".repeat(10_000));
@@ -345,7 +352,8 @@ async fn over_grpc(cluster: &Cluster) {
     both.secret_binary = Some(b"b".to_vec());
     refused(client.put_secret_value(both).await.unwrap_err(), Code::InvalidArgument, "InvalidParameterException");
 
-    let (malformed, serialization) = (Code::InvalidArgument, "SerializationException");
+    let malformed = Code::InvalidArgument;
+    let serialization = "SerializationException";
     let deep = [0x0b].repeat(10_000);
     let cases: Vec<(&str, Vec<u8>, Code, &str)> = vec![
         ("/conclave.secrets.v1.Secrets/Frobnicate", frame(b""), Code::Unimplemented, "UnknownOperationException"),

@@ -13,7 +13,8 @@ async fn review_page_size_is_bounded() {
     let client = cluster.client().unwrap();
     client.create_secret(CreateSecret::new("edited").secret_string("old")).await.unwrap();
     let base = client.get_secret_value("edited").await.unwrap().version_id;
-    let (address, cookie) = (console_address(&cluster), sign_in(&cluster).await);
+    let address = console_address(&cluster);
+    let cookie = sign_in(&cluster).await;
     for (lines, expected) in [(limits::SECRET_VALUE_BYTES, "lines 1-65536"), (520_000, "the limit is 65536")] {
         let form = format!("do=review&token=token&base={base}&text={}", "\n".repeat(lines));
         let page = post_form(address, "/us-east-1/secret?name=edited&tab=value", &cookie, &form).await;

@@ -48,9 +48,11 @@ struct Writers {
 
 impl Writers {
     fn start(cluster: &Cluster) -> Result<Self> {
-        let (acknowledged, mut clients) = (Arc::<Mutex<Vec<SecretArn>>>::default(), JoinSet::<()>::new());
+        let acknowledged = Arc::<Mutex<Vec<SecretArn>>>::default();
+        let mut clients = JoinSet::<()>::new();
         for id in cluster.ids()? {
-            let (mut node, acknowledged) = (cluster.secrets(id)?, acknowledged.clone());
+            let mut node = cluster.secrets(id)?;
+            let acknowledged = acknowledged.clone();
             clients.spawn(async move {
                 loop {
                     let token = Uuid::new_v4().to_string();
@@ -136,7 +138,8 @@ async fn backups_are_complete_despite_crashes() {
     bulk::write(&cluster, LARGE, None).await.unwrap();
     let writers = Writers::start(&cluster).unwrap();
 
-    let (mut last, mut took) = (0, Duration::ZERO);
+    let mut last = 0;
+    let mut took = Duration::ZERO;
     let ids = cluster.ids().unwrap();
     for round in 0..=kills {
         let acknowledged = writers.acknowledged(last).unwrap();
@@ -202,7 +205,8 @@ async fn schedule_writes_backups_to_a_directory() {
 
     // Follow the manual. The keyfile decrypts the backup with both the old and the new keyring.
     let elsewhere = TempDir::new().unwrap();
-    let (directory, keyfile) = (elsewhere.path().display().to_string(), keyfile(&cluster).display().to_string());
+    let directory = elsewhere.path().display().to_string();
+    let keyfile = keyfile(&cluster).display().to_string();
     let path = format!("{}:/usr/bin:/bin", cluster.provision().binary().parent().unwrap().display());
     let bash = || cluster.program("/bin/bash").in_directory(cluster.dir()).envs([("PATH", &path)]);
     let adapt = |command: &str| {
@@ -218,7 +222,8 @@ async fn schedule_writes_backups_to_a_directory() {
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stores_receive_manual_and_scheduled_backups() {
-    let (cluster, store) = (Cluster::start(3).unwrap(), StoreServer::start().await.unwrap());
+    let cluster = Cluster::start(3).unwrap();
+    let store = StoreServer::start().await.unwrap();
     bulk::write(&cluster, LARGE_FOR_PARTS, None).await.unwrap();
     let destination = format!("s3://{BUCKET}/prod");
     let with_store = |arguments: &[&str]| {
@@ -226,12 +231,14 @@ async fn stores_receive_manual_and_scheduled_backups() {
         command.envs([("AWS_CONFIG_FILE", store.aws_config())]).run().unwrap().json().unwrap()
     };
     let created = with_store(&["backup", "create", "--to", &destination]);
-    let (name, keyfile) = (created["name"].as_str().unwrap(), keyfile(&cluster).display().to_string());
+    let name = created["name"].as_str().unwrap();
+    let keyfile = keyfile(&cluster).display().to_string();
     let checked = with_store(&["backup", "check", &format!("{destination}/{name}"), "--keyfile", &keyfile]);
     assert_eq!((&checked["bytes"], &checked["secrets"]), (&created["bytes"], &json!(LARGE_FOR_PARTS)));
     assert_eq!(with_store(&["backup", "list", &destination])["backups"][0]["name"], name);
 
-    let (endpoint, ca) = (store.endpoint(), store.ca_file().display().to_string());
+    let endpoint = store.endpoint();
+    let ca = store.ca_file().display().to_string();
     let set = || {
         let times =
             ["backup", "schedule", "set", "--every", "1h", "--credentials-secret", "ops/s3", "--to", &destination];
@@ -271,8 +278,9 @@ async fn proxied_versioned_bucket_lists_deleted_backups() {
         |arguments: &[&str]| cluster.conclave(arguments).args(["--output", "json"]).run().unwrap().json().unwrap();
     cluster.conclave(["secret", "create", "ops/s3"]).stdin(store.credentials()).run().unwrap().success().unwrap();
     let key = json(&["key", "create"]);
-    let (destination, endpoint, ca) =
-        (format!("s3://{BUCKET}/prod"), store.endpoint(), store.ca_file().display().to_string());
+    let destination = format!("s3://{BUCKET}/prod");
+    let endpoint = store.endpoint();
+    let ca = store.ca_file().display().to_string();
     let set = ["backup", "schedule", "set", "--every", "1h", "--credentials-secret", "ops/s3", "--to", &destination];
     json(&[&set[..], &["--endpoint-url", &endpoint, "--s3-ca", &ca, "--s3-addressing-style", "virtual"]].concat());
     let shown = wait_for_scheduled_backup(&cluster, false).unwrap();

@@ -48,14 +48,18 @@ impl Readers {
         let file = |name| fs::read_to_string(cluster.variable(name).unwrap()).unwrap();
         let key = PrivateKeyPem::new(file("CONCLAVE_KEY"));
         let tls = client_config(&file("CONCLAVE_CA"), Some((&file("CONCLAVE_CERT"), &key))).unwrap();
-        let (stop, reads) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
+        let stop = Arc::new(AtomicBool::new(false));
+        let reads = Arc::new(AtomicU64::new(0));
         let mut tasks = JoinSet::new();
         for id in nodes {
-            let (address, tls) = (cluster.node(*id).unwrap().client_addr, tls.clone());
-            let (stop, reads) = (stop.clone(), reads.clone());
+            let address = cluster.node(*id).unwrap().client_addr;
+            let tls = tls.clone();
+            let stop = stop.clone();
+            let reads = reads.clone();
             tasks.spawn(async move {
                 let connect = || SecretsClient::new(client_channel(&address, tls.clone()).unwrap());
-                let (mut stays, mut failures) = (connect(), Vec::new());
+                let mut stays = connect();
+                let mut failures = Vec::new();
                 while !stop.load(Ordering::Relaxed) {
                     for (kind, client) in [("old", &mut stays), ("new", &mut connect())] {
                         match read(client, NAME, None).await {
@@ -123,7 +127,8 @@ fn authority(cluster: &Cluster, role: &str) -> (u64, bool, Vec<u64>) {
 
 async fn wait_for_no_pending_nodes(cluster: &Cluster) {
     until_async("all nodes to have certificates from the new CAs", WAIT_TIMEOUT, async || {
-        let (node, server) = (authority(cluster, "node"), authority(cluster, "server"));
+        let node = authority(cluster, "node");
+        let server = authority(cluster, "server");
         Ok((!node.1 && server.2.is_empty()).then_some(()))
     })
     .await
@@ -137,10 +142,12 @@ async fn renewal_and_ca_rotation_fail_no_requests() {
     write_secret(&cluster).await;
     wait_for_auto_renewal(&cluster).await;
     let pids = || cluster.nodes().unwrap().into_iter().map(|node| node.pid).collect::<Vec<_>>();
-    let (before, ids) = (pids(), cluster.ids().unwrap());
+    let before = pids();
+    let ids = cluster.ids().unwrap();
 
     let readers = Readers::start(&cluster, &ids);
-    let (started, wanted) = (renewals(&cluster), scaled(RENEWALS));
+    let started = renewals(&cluster);
+    let wanted = scaled(RENEWALS);
     let timeout = WAIT_TIMEOUT + 30 * Duration::from_secs(wanted.try_into().unwrap());
     until_async("renewals", timeout, async || Ok((renewals(&cluster) >= started + wanted).then_some(())))
         .await
@@ -282,7 +289,8 @@ async fn offline_cluster_recovers_after_expiry() {
         cluster.restart_command(node.id).envs(later.clone()).run().unwrap().success().unwrap();
     }
     // The operator's certificate has expired too, and its expiry is enforced, so issue a new one.
-    let (operator, renewed) = (cluster.dir().join("operator"), cluster.dir().join("renewed"));
+    let operator = cluster.dir().join("operator");
+    let renewed = cluster.dir().join("renewed");
     let issue = cluster.conclave(["operator", "issue-root", "--account-id", ACCOUNT, "--dir"]).args([&operator]);
     issue.args(["--out"]).args([&renewed]).envs(later.clone()).run().unwrap().success().unwrap();
     let own = [("CONCLAVE_CERT", renewed.join("root.pem")), ("CONCLAVE_KEY", renewed.join("root.key"))];

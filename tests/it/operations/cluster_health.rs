@@ -110,7 +110,8 @@ async fn stopped_and_sealed_nodes() {
     until_healthy(&all);
 
     // A node without its keyfile, which is also the only endpoint.
-    let (keyfile, aside) = (cluster.dir().join("nodes/2/root.keyfile"), cluster.dir().join("aside"));
+    let keyfile = cluster.dir().join("nodes/2/root.keyfile");
+    let aside = cluster.dir().join("aside");
     cluster.kill_9(&[2]).unwrap();
     fs::rename(&keyfile, &aside).unwrap();
     let mut restart = cluster.restart_command(2).command().spawn().unwrap();
@@ -171,7 +172,8 @@ async fn paused_and_partitioned_nodes() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn audit_trail_and_sink() {
     let home = tempfile::tempdir().unwrap();
-    let (logs, aside) = (home.path().join("logs"), home.path().join("aside"));
+    let logs = home.path().join("logs");
+    let aside = home.path().join("aside");
     fs::create_dir(&logs).unwrap();
     let sink = format!("{{ path = '{}' }}", logs.join("audit.json").display());
     let cluster = Cluster::start_with(1, &[("CONCLAVE_AUDIT_FILE", &sink)]).unwrap();
@@ -188,7 +190,8 @@ async fn audit_trail_and_sink() {
 
     // A trail that cannot be opened. A dangling link stops even root.
     let trail = cluster.node(1).unwrap().data_dir.join("audit");
-    let (aside, target) = (cluster.dir().join("aside"), cluster.dir().join("target"));
+    let aside = cluster.dir().join("aside");
+    let target = cluster.dir().join("target");
     cluster.kill_9(&[1]).unwrap();
     fs::rename(&trail, &aside).unwrap();
     std::os::unix::fs::symlink(&target, &trail).unwrap();
@@ -202,8 +205,10 @@ async fn audit_trail_and_sink() {
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn backups_and_restore() {
-    let (cluster, home) = (Cluster::start(1).unwrap(), tempfile::tempdir().unwrap());
-    let (all, destination) = (health(&cluster), home.path().join("backups"));
+    let cluster = Cluster::start(1).unwrap();
+    let home = tempfile::tempdir().unwrap();
+    let all = health(&cluster);
+    let destination = home.path().join("backups");
     let unscheduled = Health::of(&cluster).expect("backup-schedule", "");
     let printed =
         unscheduled.printed("backups", "conclave backup schedule set --to DIR --full 'cron(0 2 * * ? *)' --every 5m");
@@ -254,14 +259,17 @@ async fn backups_and_restore() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn expiring_certificates() {
     let cluster = Cluster::start(1).unwrap();
-    let (all, operator, now) = (health(&cluster), cluster.dir().join("operator"), SystemTime::now());
+    let all = health(&cluster);
+    let operator = cluster.dir().join("operator");
+    let now = SystemTime::now();
     let read = |name: &str| fs::read_to_string(operator.join(name)).unwrap();
     let write = |directory: &Path, name: &str, pair: &CertificateAndKey| {
         fs::write(directory.join(name).with_extension("key"), pair.key.expose_secret()).unwrap();
         fs::write(directory.join(name).with_extension("pem"), &pair.certificate).unwrap();
     };
     let authority = |days: u32| {
-        let (key, bundle) = (read("client-ca.key"), net::pki::certificates(&read("client-ca.pem")).unwrap());
+        let key = read("client-ca.key");
+        let bundle = net::pki::certificates(&read("client-ca.pem")).unwrap();
         let open = |pem: &String| CertificateAuthority::from_pem(pem, PrivateKeyPem::new(key.clone())).ok();
         bundle.iter().find_map(open).unwrap().with_leaf_validity(days * DAY)
     };
@@ -276,7 +284,8 @@ async fn expiring_certificates() {
     expiring.clears();
 
     // Another client's certificate, as the client itself and as root see it.
-    let (home, uri) = (tempfile::tempdir().unwrap(), "spiffe://corp/monitor");
+    let home = tempfile::tempdir().unwrap();
+    let uri = "spiffe://corp/monitor";
     let policy = r#"{"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "*", "Resource": "*"}]}"#;
     let iam = cluster.signed(1).unwrap();
     iam.iam("CreateUser", &[("UserName", "monitor")]).await.unwrap();
@@ -332,7 +341,8 @@ async fn expiring_certificates() {
 async fn undelivered_alarm() {
     let webhook = Webhook::start().await.unwrap();
     let cluster = webhook.cluster(1).unwrap();
-    let (all, root) = (health(&cluster), cluster.signed(1).unwrap());
+    let all = health(&cluster);
+    let root = cluster.signed(1).unwrap();
     let topic = root.subscribe("private-topic", &webhook.url("/"), &[]).await.unwrap();
     let alarm = [
         ("AlarmName", "private-alarm"),
@@ -438,7 +448,8 @@ async fn filling_disk() {
 async fn hanging_follower() {
     let cluster = Cluster::start(3).unwrap();
     let [leader, slow, _] = leader_and_followers(&cluster).await;
-    let (strace, pid) = (cluster.provision().strace().unwrap(), cluster.node(slow).unwrap().pid);
+    let strace = cluster.provision().strace().unwrap();
+    let pid = cluster.node(slow).unwrap().pid;
     let hang = Strace::attach(strace, pid, &["fdatasync", "fsync"], &["-e", "inject=fdatasync,fsync:delay_enter=600s"])
         .unwrap();
     let endpoint = [("CONCLAVE_ENDPOINTS", cluster.node(leader).unwrap().client_addr)];
@@ -465,14 +476,16 @@ async fn hanging_follower() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unauthorized_callers_learn_nothing() {
     let cluster = Cluster::start(2).unwrap();
-    let (operator, out) = (cluster.dir().join("operator"), cluster.dir().join("unbound"));
+    let operator = cluster.dir().join("operator");
+    let out = cluster.dir().join("unbound");
     let issue = cluster.conclave(["operator", "issue-client", "--uri", "spiffe://corp/unbound", "--dir"]);
     succeed(issue.args([&operator]).args(["--out"]).args([&out]));
     let unbound = [("CONCLAVE_CERT", out.join("client.pem")), ("CONCLAVE_KEY", out.join("client.key"))];
     let root = cluster.signed(1).unwrap();
     root.iam("CreateUser", &[("UserName", "anna")]).await.unwrap();
     let key = root.iam("CreateAccessKey", &[("UserName", "anna")]).await.unwrap();
-    let (id, secret) = (key.element("AccessKeyId").unwrap(), key.element("SecretAccessKey").unwrap());
+    let id = key.element("AccessKeyId").unwrap();
+    let secret = key.element("SecretAccessKey").unwrap();
     let at_first = || health_at(&cluster, 1);
     let callers =
         [(at_first().envs(unbound), "UnrecognizedClient"), (signed_with(at_first(), id, secret), "AccessDenied")];

@@ -31,7 +31,8 @@ async fn drill_leaves_production_and_the_next_restore_intact() {
     let mut site = Site::start().await;
     let (stop, writer) = site.start_writer();
     let outside = |site: &Site| (contents(&site.cluster.safe()), site.statements());
-    let (before, backups_before) = (outside(&site), contents(&site.backups));
+    let before = outside(&site);
+    let backups_before = contents(&site.backups);
 
     let console = site.start_drill();
     site.assert_drill_is_labelled(console).await;
@@ -73,7 +74,8 @@ struct Site {
 
 impl Site {
     async fn start() -> Self {
-        let (receiver, (mut cluster, _)) = (Webhook::start().await.unwrap(), JoinedCluster::init(&[], ""));
+        let receiver = Webhook::start().await.unwrap();
+        let (mut cluster, _) = JoinedCluster::init(&[], "");
         let ca = receiver.ca_file().display().to_string();
         cluster.server_env.extend([
             ("CONCLAVE_NOTIFY_ALLOW_NETWORKS", "['127.0.0.1/32']".to_owned()),
@@ -130,8 +132,8 @@ impl Site {
 
     /// Starts and resumes the drill, and returns its console's address.
     fn start_drill(&mut self) -> SocketAddr {
-        let (console, env) =
-            (SocketAddr::from((Ipv4Addr::LOCALHOST, free_port().unwrap())), self.cluster.server_env.clone());
+        let console = SocketAddr::from((Ipv4Addr::LOCALHOST, free_port().unwrap()));
+        let env = self.cluster.server_env.clone();
         let settings =
             [("CONCLAVE_CONSOLE_LISTEN", console.to_string()), ("CONCLAVE_CONSOLE_PLAIN_HTTP", "true".to_owned())];
         self.cluster.server_env.extend(settings);
@@ -234,8 +236,8 @@ impl Site {
 
     /// Restores to a new machine and starts its node. Returns the command's output.
     fn restore(&mut self, id: u64, options: &[&str]) -> String {
-        let (machine, restore) =
-            (self.cluster.new_machine(), self.cluster.program(["restore", "--host", HOST, "--keyfile"]));
+        let machine = self.cluster.new_machine();
+        let restore = self.cluster.program(["restore", "--host", HOST, "--keyfile"]);
         let output =
             succeed(&restore.args([&self.cluster.keyfile(), &self.backups]).args(machine.options()).args(options));
         self.cluster.put_machine(id, machine);
@@ -250,7 +252,8 @@ impl Site {
 
     /// Runs a command until it succeeds.
     fn json(&self, id: u64, line: &str) -> Value {
-        let (command, mut last) = (self.at(id, line).args(["--output", "json"]), String::new());
+        let command = self.at(id, line).args(["--output", "json"]);
+        let mut last = String::new();
         let printed = until(line, WAIT_TIMEOUT, || {
             let output = command.run()?;
             last.clone_from(&output.stderr);
@@ -271,7 +274,8 @@ impl Site {
     }
 
     fn signed(&self, id: u64) -> SignedClient {
-        let (env, address) = (self.cluster.env(), self.cluster.machine(id).client_address());
+        let env = self.cluster.env();
+        let address = self.cluster.machine(id).client_address();
         let ca = fs::read_to_string(&env["CONCLAVE_CA"]).unwrap();
         SignedClient::new(&address, &ca, &env["AWS_ACCESS_KEY_ID"], &env["AWS_SECRET_ACCESS_KEY"], &env["AWS_REGION"])
             .unwrap()

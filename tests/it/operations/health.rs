@@ -16,7 +16,8 @@ use crate::support::server::{Running, server};
 async fn get(cluster: &Cluster, address: &str, path: &str) -> Result<String, u16> {
     let authority = std::fs::read_to_string(cluster.variable("CONCLAVE_CA").unwrap()).unwrap();
     let address = format!("https://{address}{path}");
-    let (trust, limit) = (Trust::Authorities(&authority), Duration::from_secs(10));
+    let trust = Trust::Authorities(&authority);
+    let limit = Duration::from_secs(10);
     let request = FetchRequest { address: &address, trust, bearer: None, message: None, max_bytes: 1 << 20, limit };
     match fetch(&request, net::Route::default()).await {
         Ok(text) => Ok(String::from_utf8(text).unwrap()),
@@ -86,8 +87,9 @@ async fn missing_audit_trail_fails_readiness() {
     let cluster = Cluster::start(1).unwrap();
     let node = cluster.node(1).unwrap();
     // A dangling link keeps even root from opening or creating the directory.
-    let (trail, aside, target) =
-        (node.data_dir.join("audit"), cluster.dir().join("aside"), cluster.dir().join("target"));
+    let trail = node.data_dir.join("audit");
+    let aside = cluster.dir().join("aside");
+    let target = cluster.dir().join("target");
     cluster.kill_9(&[1]).unwrap();
     std::fs::rename(&trail, &aside).unwrap();
     std::os::unix::fs::symlink(&target, &trail).unwrap();
@@ -104,7 +106,8 @@ async fn missing_audit_trail_fails_readiness() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn hanging_disk_makes_a_node_unready() {
     let cluster = Cluster::start(1).unwrap();
-    let (strace, pid) = (cluster.provision().strace().unwrap(), cluster.node(1).unwrap().pid);
+    let strace = cluster.provision().strace().unwrap();
+    let pid = cluster.node(1).unwrap().pid;
     let hang = Strace::attach(strace, pid, &["fdatasync"], &["-e", "inject=fdatasync:delay_enter=600s"]).unwrap();
     // The result does not matter, only that the request's audit record waits for the disk.
     let _response = cluster.signed(1).unwrap().call("ListSecrets", &serde_json::json!({})).await;
@@ -122,7 +125,8 @@ async fn until_readyz_reports(cluster: &Cluster, matches: impl Fn(&str) -> bool)
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test]
 async fn node_hidden_from_the_leader_is_not_ready() {
-    let (cluster, logs) = (Cluster::start(3).unwrap(), tempfile::tempdir().unwrap());
+    let cluster = Cluster::start(3).unwrap();
+    let logs = tempfile::tempdir().unwrap();
     let follower = cluster.leader(None).await.unwrap() % 3 + 1;
     cluster.kill_9(&[follower]).unwrap();
     // The node can call its peers, but they dial an address where it no longer listens.

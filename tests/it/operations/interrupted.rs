@@ -39,7 +39,8 @@ fn is_in_use(dir: &Path) -> bool {
 #[ignore = "needs `cargo xtask test`"]
 #[test]
 fn signal_removes_temporary_data() {
-    let (cluster, backups) = (Cluster::start(1).unwrap(), tempfile::tempdir().unwrap());
+    let cluster = Cluster::start(1).unwrap();
+    let backups = tempfile::tempdir().unwrap();
     let file = backup(&cluster, backups.path());
     cluster.kill_9(&[1]).unwrap();
     let conclave = |line: &str| cluster.conclave(line.split(' ')).in_directory(&cluster.dir().join("nodes/1"));

@@ -184,7 +184,8 @@ fn status_ignores_a_removed_endpoint() {
         let others = status(&endpoints).json()?;
         let of_each =
             |field: &str| others["nodes"].as_array().unwrap().iter().map(|node| node[field].clone()).collect();
-        let (ids, reachable): (Vec<Value>, Vec<Value>) = (of_each("id"), of_each("reachable"));
+        let ids: Vec<Value> = of_each("id");
+        let reachable: Vec<Value> = of_each("reachable");
         assert_eq!(ids, [1, 2], "{others}");
         Ok((reachable == [true, true]).then_some(()))
     })
@@ -470,7 +471,8 @@ impl Drop for Server {
 #[test]
 fn foreign_node_error_names_both_cas() {
     let cluster = Cluster::start(1).unwrap();
-    let (own, operator) = (TempDir::new().unwrap(), cluster.dir().join("operator"));
+    let own = TempDir::new().unwrap();
+    let operator = cluster.dir().join("operator");
     let import = || cluster.conclave(["cluster", "authority", "import", "node", "--dir"]).args([&operator]).run();
     until("the cluster to have its CA", WAIT_TIMEOUT, || {
         Ok(import()?.stdout.contains("Nothing was changed").then_some(()))
@@ -522,7 +524,8 @@ fn issue(cluster: &Cluster, id: u64, out: &Path, client: u16, peer: u16) -> Path
 }
 
 fn add(cluster: &Cluster, id: u64, peer_addr: &str, client_port: u16) -> ProcessOutput {
-    let (id, client_addr) = (id.to_string(), format!("127.0.0.1:{client_port}"));
+    let id = id.to_string();
+    let client_addr = format!("127.0.0.1:{client_port}");
     let line = ["cluster", "add-node", &id, "--peer-addr", peer_addr, "--client-addr", &client_addr];
     cluster.conclave(line).run().unwrap()
 }

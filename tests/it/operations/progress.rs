@@ -11,7 +11,8 @@ use crate::support::terminal::Terminal;
 #[test]
 fn backup_progress_requires_a_terminal() {
     let cluster = Cluster::start(1).unwrap();
-    let (directory, keyfile) = (TempDir::new().unwrap(), Restored::new(&cluster).keyfile());
+    let directory = TempDir::new().unwrap();
+    let keyfile = Restored::new(&cluster).keyfile();
     let file = backup(&cluster, directory.path());
     for (command, phase) in [
         (cluster.conclave(["backup", "create", "--to"]).args([directory.path()]), "verifying the backup: "),

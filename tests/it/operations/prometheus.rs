@@ -95,7 +95,8 @@ async fn prometheus_queries_work_and_detect_node_loss() {
 
 /// Sends node 1 three reads, a denied read, a request with a wrong signature, and an unknown operation.
 async fn send_requests(cluster: &Cluster) {
-    let (root, secret) = (cluster.signed(1).unwrap(), json!({"SecretId": CANARY}));
+    let root = cluster.signed(1).unwrap();
+    let secret = json!({"SecretId": CANARY});
     cluster.conclave(["secret", "create", CANARY]).stdin(CANARY).run().unwrap().success().unwrap();
     root.iam("CreateUser", &[("UserName", CANARY)]).await.unwrap();
     let key = root.iam("CreateAccessKey", &[("UserName", CANARY)]).await.unwrap();

@@ -123,7 +123,8 @@ fn recovery_records(cluster: &Cluster) -> usize {
 
 /// Creates secrets through one node until `stop` is set, and returns the names of the acknowledged ones.
 fn write_through(cluster: &Cluster, id: u64, stop: &watch::Sender<bool>) -> JoinHandle<Vec<String>> {
-    let (mut node, stop) = (cluster.secrets(id).unwrap(), stop.subscribe());
+    let mut node = cluster.secrets(id).unwrap();
+    let stop = stop.subscribe();
     tokio::spawn(async move {
         let mut acknowledged = Vec::new();
         while !*stop.borrow() {
@@ -237,11 +238,13 @@ async fn returning_majority_loses_no_acknowledged_write() {
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn killed_apply_is_completed_by_the_same_command() {
-    let (cluster, mut random) = (Cluster::start(3).unwrap(), random());
+    let cluster = Cluster::start(3).unwrap();
+    let mut random = random();
     create(&cluster, "before");
     cluster.settled().await.unwrap();
     cluster.kill_9(&[1, 2, 3]).unwrap();
-    let (data_dir, original) = (cluster.node(3).unwrap().data_dir, cluster.dir().join("original"));
+    let data_dir = cluster.node(3).unwrap().data_dir;
+    let original = cluster.dir().join("original");
     let copy = |from: &Path, to: &Path| {
         cluster.program("/bin/cp").args(["-a"]).args([from, to]).run().unwrap().success().unwrap()
     };
@@ -284,7 +287,8 @@ async fn survivor_with_the_longer_log_is_taken() {
         cluster.settled().await.unwrap();
         let mut ids = cluster.ids().unwrap();
         random.shuffle(&mut ids);
-        let (behind, ahead) = (ids[0], ids[1]);
+        let behind = ids[0];
+        let ahead = ids[1];
         cluster.kill_9(&[behind]).unwrap();
         create(&cluster, "newer");
         load::read(&mut cluster.secrets(ahead).unwrap(), "newer", None).await.unwrap().unwrap();
@@ -338,7 +342,8 @@ async fn surviving_leader_keeps_every_acknowledged_write() {
 /// Joins a new node on the ports of the lost node `old`.
 fn join_at(cluster: &Cluster, survivor: u64, old: u64) -> Running {
     let created = json(cluster, &["cluster", "join-token", "create", "--host", "127.0.0.1"]);
-    let (node, dir) = (cluster.node(old).unwrap(), cluster.dir().join(format!("joined-{old}")));
+    let node = cluster.node(old).unwrap();
+    let dir = cluster.dir().join(format!("joined-{old}"));
     let port = |address: &str| address.rsplit_once(':').unwrap().1.to_owned();
     let join = cluster.conclave(["join", "-", "--no-start", "--bind", "127.0.0.1"]);
     let join = join.args(["--client-port", &port(&node.client_addr), "--peer-port", &port(&node.peer_addr)]);
@@ -378,7 +383,8 @@ async fn fenced_disk_is_rescued_into_a_backup() {
     assert_refused(&recover(&cluster, 2).run().unwrap(), FENCED);
     assert_refused(&recover(&cluster, 1).run().unwrap(), "already been restored or recovered");
 
-    let (data_dir, keyfile) = (cluster.node(2).unwrap().data_dir, restored.keyfile());
+    let data_dir = cluster.node(2).unwrap().data_dir;
+    let keyfile = restored.keyfile();
     let before = contents(&data_dir);
     let rescue = cluster.conclave(["backup", "create", "--output", "json", "--from-data-dir"]).args([&data_dir]);
     let rescue = rescue.args(["--to"]).args([directory.path()]);
@@ -435,7 +441,8 @@ fn sealed_nodes_block_the_plan_and_hold_back_old_nodes() {
     }
 
     // Root must leave the files to the user that owns the data directory.
-    let (data_dir, is_root) = (cluster.node_dir(3).join("data"), rustix::process::geteuid().is_root());
+    let data_dir = cluster.node_dir(3).join("data");
+    let is_root = rustix::process::geteuid().is_root();
     let chown = |owner: &str| {
         Program::new("/bin/chown", cluster.path())
             .args(["-R", owner])
@@ -478,7 +485,8 @@ fn sealed_nodes_block_the_plan_and_hold_back_old_nodes() {
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread")]
 async fn new_epoch_is_backed_up_at_once() {
-    let (cluster, destination) = (Cluster::start(2).unwrap(), TempDir::new().unwrap());
+    let cluster = Cluster::start(2).unwrap();
+    let destination = TempDir::new().unwrap();
     let schedule = ["backup", "schedule", "set", "--full", "cron(0 2 1 1 ? *)", "--to"];
     cluster.conclave(schedule).args([destination.path()]).run().unwrap().success().unwrap();
     let wait_for_epoch = |epoch: u64| {

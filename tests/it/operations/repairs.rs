@@ -21,7 +21,8 @@ fn unseal_after_a_year(mut cluster: JoinedCluster, option: &str, credentials: &s
     let unseal = |cluster: &JoinedCluster| cluster.conclave(["operator", "unseal", option]).stdin(credentials);
     cluster.start_node(1);
     until_prints(&unseal(&cluster), "");
-    let (machine, (id, token)) = (cluster.new_machine(), cluster.create_token());
+    let machine = cluster.new_machine();
+    let (id, token) = cluster.create_token();
     until_prints(&cluster.join_without_keyfile(&machine, &format!("{token}\n{credentials}")).args([option]), "");
     cluster.put_machine(id, machine);
     cluster.start_node(id);
@@ -70,10 +71,8 @@ fn unseal_after_a_year(mut cluster: JoinedCluster, option: &str, credentials: &s
 #[ignore = "needs `cargo xtask test`"]
 #[test]
 fn year_off_is_survived_with_a_passphrase() {
-    let (passphrase, options) = (
-        "correct horse battery staple\n",
-        ["--provider", "passphrase", "--passphrase-memory-mib", "64", "--account-id", ACCOUNT],
-    );
+    let passphrase = "correct horse battery staple\n";
+    let options = ["--provider", "passphrase", "--passphrase-memory-mib", "64", "--account-id", ACCOUNT];
     unseal_after_a_year(JoinedCluster::init(&options, passphrase).0, "--with-passphrase", passphrase);
 }
 
@@ -90,11 +89,13 @@ fn year_off_is_survived_with_shares() {
 fn renumber(cluster: &mut JoinedCluster, id: u64) -> String {
     cluster.kill(id);
     let mut machine = cluster.take_machine(id);
-    let (client, peer) = (free_port().unwrap(), free_port().unwrap());
+    let client = free_port().unwrap();
+    let peer = free_port().unwrap();
     for (old, new) in [(machine.client_port, client), (machine.peer_port, peer)] {
         machine.edit_config(|text| text.replace(&format!(":{old}\""), &format!(":{new}\"")));
     }
-    (machine.client_port, machine.peer_port) = (client, peer);
+    machine.client_port = client;
+    machine.peer_port = peer;
     cluster.put_machine(id, machine);
     format!("{HOST}:{peer}")
 }
@@ -153,7 +154,8 @@ fn lost_operator_directory_is_rebuilt() {
     let mut cluster = JoinedCluster::start(2);
     cluster.create_secret("db", "correct horse");
     cluster.json(&["cluster", "join-token", "list"]);
-    let (env, lost) = (cluster.env(), cluster.path().join("lost"));
+    let env = cluster.env();
+    let lost = cluster.path().join("lost");
     fs::rename(cluster.safe(), &lost).unwrap();
     let rebuild = cluster.program(["operator", "rebuild", "--config"]).args([cluster.machine(2).config()]);
     let rebuild = rebuild.args(["--out"]).args([cluster.safe()]);

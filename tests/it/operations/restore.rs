@@ -100,7 +100,8 @@ async fn restore_keeps_credentials_revoked() {
     let mut cluster = Cluster::start(3).unwrap();
     let directory = TempDir::with_prefix("conclave-backups-").unwrap();
     cluster.conclave(["secret", "create", NAME]).stdin("one").run().unwrap().success().unwrap();
-    let (at, mut users) = (cluster.signed(1).unwrap(), Vec::new());
+    let at = cluster.signed(1).unwrap();
+    let mut users = Vec::new();
     for number in 0..scaled(USERS) {
         users.push(create_user(&at, number).await);
     }
@@ -162,7 +163,8 @@ async fn restore_keeps_credentials_revoked() {
 
 /// Checks that a wrong keyfile or a truncated backup is rejected without side effects.
 fn rejects_unreadable_backups(node: &Restored<'_>, backup: &Path, backup_dir: &Path) {
-    let (wrong, cut) = (backup_dir.join("wrong.keyfile"), backup_dir.join("cut"));
+    let wrong = backup_dir.join("wrong.keyfile");
+    let cut = backup_dir.join("cut");
     let mut options = fs::OpenOptions::new();
     let mut file = options.write(true).create_new(true).mode(0o600).open(&wrong).unwrap();
     std::io::Write::write_all(&mut file, &[b'7'; 64]).unwrap();
@@ -343,7 +345,8 @@ async fn new_provider_triggers_a_decryptable_backup() {
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn restore_from_object_finds_newer_backups() {
-    let (cluster, store) = (Cluster::start(1).unwrap(), StoreServer::start().await.unwrap());
+    let cluster = Cluster::start(1).unwrap();
+    let store = StoreServer::start().await.unwrap();
     let with_store = |arguments: &[&str]| {
         let command = cluster.conclave(arguments).args(["--s3-profile", PROFILE, "--output", "json"]);
         command.envs([("AWS_CONFIG_FILE", store.aws_config())]).run().unwrap()

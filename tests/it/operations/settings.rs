@@ -60,7 +60,8 @@ fn file_sink(path: &Path) -> String {
 #[ignore = "needs `cargo xtask test`"]
 #[test]
 fn file_settings_are_compared_imported_and_inherited() {
-    let ((mut cluster, _), logs) = (ManualCluster::init(&[], ""), TempDir::new().unwrap());
+    let (mut cluster, _) = ManualCluster::init(&[], "");
+    let logs = TempDir::new().unwrap();
     cluster.issue(&[]);
     let [first, second] = ["first.json", "missing/second.json"].map(|name| logs.path().join(name));
     let config = cluster.node_dir(1).join("conclave.toml");
@@ -115,7 +116,8 @@ fn file_settings_are_compared_imported_and_inherited() {
 #[ignore = "needs `cargo xtask test`"]
 #[test]
 fn replacement_node_inherits_settings() {
-    let ((mut cluster, _), logs) = (ManualCluster::init(&[], ""), TempDir::new().unwrap());
+    let (mut cluster, _) = ManualCluster::init(&[], "");
+    let logs = TempDir::new().unwrap();
     cluster.issue(&[]);
     cluster.start(&[1, 2, 3]);
     cluster.create("first", "x");
@@ -138,9 +140,11 @@ async fn secret_settings_apply_live_survive_restore_and_never_leak() {
     const TOKEN: &str = "canary-token-of-the-collector";
     const QUERY: &str = "canary-token-in-the-query";
     const KEY: &str = "canary-key-that-signs-webhooks";
-    let (receiver, outside) = (Webhook::start().await.unwrap(), TempDir::new().unwrap());
+    let receiver = Webhook::start().await.unwrap();
+    let outside = TempDir::new().unwrap();
     let cluster = Cluster::start_with(1, &[("CONCLAVE_LOG_FILTER", "debug")]).unwrap();
-    let (ca, key) = (receiver.ca_file().display().to_string(), outside.path().join("key"));
+    let ca = receiver.ca_file().display().to_string();
+    let key = outside.path().join("key");
     fs::write(&key, KEY).unwrap();
     let settings = [
         format!("audit.https.url={}", receiver.url(&format!("/sink?token={QUERY}"))),
@@ -191,8 +195,10 @@ async fn secret_settings_apply_live_survive_restore_and_never_leak() {
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn webhook_allowlist_changes_without_restart() {
-    let (receiver, cluster) = (Webhook::start().await.unwrap(), Cluster::start(1).unwrap());
-    let (client, url) = (cluster.signed(1).unwrap(), receiver.url("/hook"));
+    let receiver = Webhook::start().await.unwrap();
+    let cluster = Cluster::start(1).unwrap();
+    let client = cluster.signed(1).unwrap();
+    let url = receiver.url("/hook");
     assert!(client.subscribe("before", &url, &[]).await.is_err());
 
     let ca = format!("notify.ca={}", receiver.ca_file().display());

@@ -106,7 +106,8 @@ fn stale_keyring_is_reported_and_replaceable() {
 
     cluster.kill(2);
     let data = cluster.node_dir(2).join("data");
-    let (log, aside) = (data.join("log"), cluster.path().join("log-of-2"));
+    let log = data.join("log");
+    let aside = cluster.path().join("log-of-2");
     fs::rename(&log, &aside).unwrap();
     assert_start_fails(
         &cluster,
@@ -133,7 +134,8 @@ fn as_user(cluster: &ManualCluster, user: u32) -> ProcessOutput {
     }
     let output = std::process::Command::new(&program).args(command.get_args()).uid(user).gid(user).output().unwrap();
     let text = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
-    let (stdout, stderr) = (text(output.stdout), text(output.stderr));
+    let stdout = text(output.stdout);
+    let stderr = text(output.stderr);
     ProcessOutput { command: "conclave server".to_owned(), code: output.status.code(), stdout, stderr }
 }
 

@@ -47,7 +47,8 @@ struct Service {
 
 impl Service {
     fn start(name: &'static str, program: &Program, dir: &Path) -> Self {
-        let (status, log) = (dir.join(name), dir.join(format!("{name}.log")));
+        let status = dir.join(name);
+        let log = dir.join(format!("{name}.log"));
         let file = File::create(&log).unwrap();
         let mut command = program.clone().args([Path::new(APP), &status]).command();
         command.stdin(Stdio::null()).stdout(file.try_clone().unwrap()).stderr(file);
@@ -156,7 +157,8 @@ async fn start_fixture(cluster: &Cluster, dir: &Path, strategy: Strategy) -> Fix
         client.create_secret(CreateSecret::new(name).value(SecretValue::string(value.to_string()))).await.unwrap().arn
     };
     let master = create_secret(MASTER, server.secret(MASTER, MASTER_PASSWORD)).await;
-    let (mut value, mut options) = (server.secret(APP, "the first"), Vec::new());
+    let mut value = server.secret(APP, "the first");
+    let mut options = Vec::new();
     if strategy == Strategy::AlternatingUsers {
         value["masterarn"] = master.as_str().into();
         options.extend(["--master-secret", &master, "--allow-user", "app*", "--allow-cidr", "127.0.0.1/32"]);
@@ -210,7 +212,8 @@ async fn services_survive_rotation_failover_and_renewal() {
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn services_survive_alternating_users() {
-    let (cluster, dir) = (Cluster::start_with(1, &[RETRIES]).unwrap(), TempDir::new().unwrap());
+    let cluster = Cluster::start_with(1, &[RETRIES]).unwrap();
+    let dir = TempDir::new().unwrap();
     let mut fixture = start_fixture(&cluster, dir.path(), Strategy::AlternatingUsers).await;
     let languages = Languages::install(&cluster).unwrap();
     issue(&cluster, dir.path(), SystemTime::now() + LEAF_VALIDITY);
@@ -230,7 +233,8 @@ async fn services_survive_alternating_users() {
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn refused_rollback_keeps_the_password_working() {
-    let (cluster, dir) = (Cluster::start_with(1, &[RETRIES]).unwrap(), TempDir::new().unwrap());
+    let cluster = Cluster::start_with(1, &[RETRIES]).unwrap();
+    let dir = TempDir::new().unwrap();
     let fixture = start_fixture(&cluster, dir.path(), Strategy::SingleUser).await;
     let run = |line: &str| cluster.conclave(line.split(' ')).run().unwrap();
     let started = run("secret rotate app --rotator db --automatically-after-days 30 --output json").json().unwrap();

@@ -94,7 +94,8 @@ struct Rotated {
 impl Rotated {
     /// Registers a rotator for a database, and starts an application for each rotation strategy.
     async fn start(cluster: &Cluster, server: &Arc<DatabaseServer>, builtin: &str) -> [Self; 2] {
-        let (client, engine) = (cluster.client().unwrap(), server.engine());
+        let client = cluster.client().unwrap();
+        let engine = server.engine();
         let create = async |user: &str, value: &Value| {
             let create = CreateSecret::new(format!("{engine}/{user}")).value(SecretValue::string(value.to_string()));
             client.create_secret(create).await.unwrap().arn
@@ -118,7 +119,9 @@ impl Rotated {
             let secret = create(user, &value).await;
             let (sender, seen) = watch::channel(String::new());
             let running = application(cluster.client().unwrap(), server.clone(), secret.clone(), sender);
-            let (server, rotator, running) = (server.clone(), rotator.to_owned(), tokio::spawn(running));
+            let server = server.clone();
+            let rotator = rotator.to_owned();
+            let running = tokio::spawn(running);
             Self { secret, takes_turns, server, rotator, seen, running }
         };
         [start("app_single", false).await, start("app_turns", true).await]
@@ -195,7 +198,8 @@ async fn begin(client: &Client, all: &[Rotated]) -> Vec<(String, Value)> {
 async fn databases_rotate_passwords_despite_leader_crashes() {
     let cluster = Cluster::start_with(3, &[RETRIES, ("CONCLAVE_ROTATION_PER_SECOND", "100")]).unwrap();
     let client = cluster.client().unwrap();
-    let (mut servers, mut all) = (Vec::new(), Vec::new());
+    let mut servers = Vec::new();
+    let mut all = Vec::new();
     // Start with the slowest database, so that all of them have a statement in flight at the same time.
     for (software, builtin) in
         [(DatabaseKind::MongoDb, "mongodb"), (DatabaseKind::MariaDb, "mysql"), (DatabaseKind::Postgres, "postgres")]
@@ -328,11 +332,13 @@ async fn python_lambda_functions_rotate_with_own_credentials() {
 
     let arn = "arn:aws:lambda:us-east-1:123456789012:function:rotate-file";
     let root = cluster.signed(cluster.ids().unwrap()[0]).unwrap();
-    let (user, policy) = (("UserName", "rotate-file"), function_policy(arn));
+    let user = ("UserName", "rotate-file");
+    let policy = function_policy(arn);
     root.iam("CreateUser", &[user]).await.unwrap();
     root.iam("PutUserPolicy", &[user, ("PolicyName", "rotate"), ("PolicyDocument", &policy)]).await.unwrap();
     let key = root.iam("CreateAccessKey", &[user]).await.unwrap();
-    let (id, secret) = (key.element("AccessKeyId").unwrap(), key.element("SecretAccessKey").unwrap());
+    let id = key.element("AccessKeyId").unwrap();
+    let secret = key.element("SecretAccessKey").unwrap();
 
     let function = cluster.python(&[&script("invoke_api.py"), "rotation_function"]).unwrap();
     let function = function

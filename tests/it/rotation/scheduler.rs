@@ -57,7 +57,8 @@ impl Rotator for CustomRotator {
     async fn rotate(&self, request: Request<RotateRequest>) -> Result<Response<RotateResponse>, Status> {
         let request = request.into_inner();
         *self.calls.lock().unwrap().entry((request.secret_id.clone(), request.step)).or_default() += 1;
-        let (secret, token) = (request.secret_id.as_str(), request.client_request_token.as_str());
+        let secret = request.secret_id.as_str();
+        let token = request.client_request_token.as_str();
         self.halt(&request, false).await;
         sleep(self.pause).await;
         let done = match request.step() {
@@ -167,7 +168,9 @@ async fn rotations_complete_once_across_leader_changes() {
         let arn = create(format!("killed/{}", own.halts.len())).await;
         own.halts.insert(arn, halt);
     }
-    let (halts, mut halted, calls) = (own.halts.clone(), own.halted.subscribe(), Arc::clone(&own.calls));
+    let halts = own.halts.clone();
+    let mut halted = own.halted.subscribe();
+    let calls = Arc::clone(&own.calls);
     let url = format!("http://{}", serve(own).await);
     let rotator = CreateRotator::new("own", RotatorKind::Grpc { url: url.clone() }).at_once(64);
     let function = client.create_rotator(rotator).await.unwrap();
@@ -267,9 +270,11 @@ async fn cli_registers_rotators_and_shows_rotations() {
 ///
 /// The result is the median of the per-second percentiles, which filters out noise from other processes on the machine.
 async fn p99_read_latency(clients: &[Client], should_continue: impl Fn() -> bool + Clone + Send + 'static) -> Duration {
-    let (origin, mut reading) = (Instant::now(), JoinSet::new());
+    let origin = Instant::now();
+    let mut reading = JoinSet::new();
     for client in clients.iter().cycle().take(READERS) {
-        let (client, should_continue) = (client.clone(), should_continue.clone());
+        let client = client.clone();
+        let should_continue = should_continue.clone();
         reading.spawn(async move {
             let mut times = Vec::new();
             while should_continue() {
@@ -317,7 +322,8 @@ async fn mass_rotation_completes_under_read_load() {
     }
     let is_done = Arc::new(AtomicBool::new(false));
     let reading = tokio::spawn({
-        let (readers, is_done) = (readers.clone(), is_done.clone());
+        let readers = readers.clone();
+        let is_done = is_done.clone();
         async move { p99_read_latency(&readers, move || !is_done.load(Ordering::Relaxed)).await }
     });
     for name in &names {

@@ -127,8 +127,11 @@ fn start_supervised(program: &Program, log: &Path) -> Logged {
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn services_follow_rotations_under_faults() {
-    let (provision, home) = (Provision::from_environment().unwrap(), tempfile::tempdir().unwrap());
-    let (dir, python, service) = (home.path(), provision.python().unwrap(), script("database_service.py"));
+    let provision = Provision::from_environment().unwrap();
+    let home = tempfile::tempdir().unwrap();
+    let dir = home.path();
+    let python = provision.python().unwrap();
+    let service = script("database_service.py");
     let database = DatabaseServer::start(DatabaseKind::Postgres).await.unwrap();
     database.create_user(APP, "the first").await.unwrap();
     let conclave = Program::new(provision.binary(), dir).in_directory(dir).envs([("TMPDIR", dir)]);
@@ -137,7 +140,8 @@ async fn services_follow_rotations_under_faults() {
     let mut run = Logged::start(&run, dir.join("chaos.log"));
 
     let environment = environment(dir);
-    let (client, conclave) = (connect(&environment), conclave.envs(&environment));
+    let client = connect(&environment);
+    let conclave = conclave.envs(&environment);
     let rotator = set_up(&conclave, &client, &database, dir).await;
     // Without polling, only the watch can deliver a new password in time.
     let agent = Agent::start(conclave.clone(), &format!("prefetch = ['{APP}']\npoll_interval = '1h'"));
@@ -150,7 +154,8 @@ async fn services_follow_rotations_under_faults() {
     expect_logins(&client, &mut services).await;
 
     let faults = || run.log().matches("healed: ").count();
-    let (enough_faults, mut rotations) = (faults() + scaled(FAULTS), 0);
+    let enough_faults = faults() + scaled(FAULTS);
+    let mut rotations = 0;
     while rotations < scaled(ROTATIONS) || faults() < enough_faults {
         let version = uuid::Uuid::new_v4().to_string();
         let rotate = || RotateSecret::new(APP).rotation_lambda_arn(&rotator).client_request_token(&version);

@@ -21,7 +21,8 @@ impl Tenants {
         let cluster = Cluster::start(3).unwrap();
         let create = ["account", "create", "payments", "--account-id", TENANT, "--output", "json"];
         let created = cluster.conclave(create).run().unwrap().json().unwrap();
-        let (id, secret) = (created["access_key_id"].as_str().unwrap(), created["secret_access_key"].as_str().unwrap());
+        let id = created["access_key_id"].as_str().unwrap();
+        let secret = created["secret_access_key"].as_str().unwrap();
         let first: Vec<_> = cluster.ids().unwrap().into_iter().map(|id| cluster.signed(id).unwrap()).collect();
         let tenant = first.iter().map(|client| client.with_key(id, secret)).collect();
         Self { cluster, first, tenant }
@@ -57,7 +58,8 @@ async fn shared(owner: &SignedClient, from: &str, to: &str) -> String {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn accounts_are_isolated_except_by_policy() {
     let tenants = Tenants::start();
-    let (first, tenant) = (&tenants.first, &tenants.tenant);
+    let first = &tenants.first;
+    let tenant = &tenants.tenant;
 
     // Both accounts use the same names, and each lists only its own resources.
     let arns = [shared(&first[0], FIRST, TENANT).await, shared(&tenant[1], TENANT, FIRST).await];
@@ -130,10 +132,8 @@ async fn foreign_resources_look_missing(tenants: &Tenants, secret: &str) {
         [(tenants.tenant[1].clone(), model::OPERATIONS), (tenants.tenant[1].kms(), model::key_operations())]
     {
         for operation in operations.iter().filter(is_own) {
-            let (one, other) = (
-                client.call(operation, &body(&there)).await.unwrap(),
-                client.call(operation, &body(&nowhere)).await.unwrap(),
-            );
+            let one = client.call(operation, &body(&there)).await.unwrap();
+            let other = client.call(operation, &body(&nowhere)).await.unwrap();
             assert_eq!(one.status, other.status, "{operation}: {} {}", one.body, other.body);
             let responses = (without_names(&one.body, &there), without_names(&other.body, &nowhere));
             assert_eq!(responses.0, responses.1, "{operation}");
@@ -148,7 +148,8 @@ async fn foreign_resources_look_missing(tenants: &Tenants, secret: &str) {
 fn tenant_root_is_not_a_cluster_admin(tenants: &Tenants) {
     let cluster = &tenants.cluster;
     let out = cluster.dir().join("tenant-root");
-    let (out, operator) = (out.to_str().unwrap(), cluster.dir().join("operator"));
+    let out = out.to_str().unwrap();
+    let operator = cluster.dir().join("operator");
     let issue = ["operator", "issue-root", "--dir", operator.to_str().unwrap(), "--account-id", TENANT, "--out", out];
     cluster.conclave(issue).run().unwrap().success().unwrap();
     let by_tenant = |arguments: &[&str]| {

@@ -56,9 +56,11 @@ async fn publish(client: &SignedClient, topic: &str, message: &str) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unresponsive_receivers_do_not_delay_other_accounts() {
     let fixture = Fixture::start().await;
-    let (mut topics, mut security) = (Vec::new(), String::new());
+    let mut topics = Vec::new();
+    let mut security = String::new();
     for number in 0..160 {
-        let (topic, path) = (format!("topic-{}", number / 20), format!("{UNRESPONSIVE}/{number}"));
+        let topic = format!("topic-{}", number / 20);
+        let path = format!("{UNRESPONSIVE}/{number}");
         topics.push(fixture.subscribe(&fixture.tenant, &topic, &path, &[]).await);
     }
     for number in 0..10 {

@@ -20,9 +20,11 @@ const READ: &str = r#"{"Version":"2012-10-17","Statement":
 async fn unbinding_a_certificate_revokes_its_sessions() {
     let cluster = Cluster::start(3).unwrap();
     cluster.conclave(["secret", "create", NAME]).stdin("v").run().unwrap().success().unwrap();
-    let (identity, user_name) = (cluster.client().unwrap().identity(), "ann".to_owned());
+    let identity = cluster.client().unwrap().identity();
+    let user_name = "ann".to_owned();
     identity.create_user(CreateUserRequest { user_name: user_name.clone(), ..Default::default() }).await.unwrap();
-    let (policy_name, policy_document) = ("own".to_owned(), READ.to_owned());
+    let policy_name = "own".to_owned();
+    let policy_document = READ.to_owned();
     identity.put_user_policy(PutUserPolicyRequest { user_name, policy_name, policy_document }).await.unwrap();
     let run = |arguments: &[&str]| cluster.conclave(arguments).run().unwrap().success().unwrap();
     run(&["iam", "bind-certificate", "--certificate-uri", URI, "--user-name", "ann"]);

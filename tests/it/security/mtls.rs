@@ -27,7 +27,8 @@ async fn certificate_is_bound_to_port_and_identity() {
     let cluster = Cluster::start(3).unwrap();
     let files = Files { dir: cluster.dir().to_owned() };
     let nodes = cluster.nodes().unwrap();
-    let (first, second) = (&nodes[0], &nodes[1]);
+    let first = &nodes[0];
+    let second = &nodes[1];
     let cluster_id = files.cluster_id(&cluster).await;
 
     // Positive controls, so that the rejections below are meaningful.

@@ -59,7 +59,8 @@ impl Caller {
     }
 
     async fn by_grpc(&self, kind: Kind, name: &str) -> Resolution {
-        let (channel, name) = (self.grpc.clone(), name.to_owned());
+        let channel = self.grpc.clone();
+        let name = name.to_owned();
         match kind {
             Kind::Secret => {
                 let request = requests::secret_value(&name, None);
@@ -156,7 +157,8 @@ async fn name_variants_cannot_bypass_deny() {
     }
     let kms = root.aws.kms();
     let key = kms.call("CreateKey", &json!({})).await.unwrap().json().unwrap();
-    let (key_id, key) = (text(&key, "/KeyMetadata/KeyId"), text(&key, "/KeyMetadata/Arn"));
+    let key_id = text(&key, "/KeyMetadata/KeyId");
+    let key = text(&key, "/KeyMetadata/Arn");
     let alias = json!({ "AliasName": "alias/team/app", "TargetKeyId": key_id });
     assert!(kms.call("CreateAlias", &alias).await.unwrap().status.is_success());
 
@@ -202,7 +204,8 @@ async fn name_variants_cannot_bypass_deny() {
         (Kind::User, "carl", &carl),
         (Kind::Policy, &guard, &guard),
     ];
-    let (mut rejected, mut elsewhere) = (0, 0);
+    let mut rejected = 0;
+    let mut elsewhere = 0;
     for (kind, name, arn) in guarded {
         let mut reached = 0;
         for spelled in spellings(name) {

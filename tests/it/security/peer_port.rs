@@ -71,7 +71,8 @@ impl<'a> Peers<'a> {
 
     /// Opens a channel with the certificate of `caller` and whatever proof `exchange` provides.
     fn channel(&self, caller: u64, to: u64, exchange: impl ClientExchange + 'static) -> Channel {
-        let (tls, address) = (self.dialer(caller).config_for(NodeId(to)).unwrap(), self.address(to));
+        let tls = self.dialer(caller).config_for(NodeId(to)).unwrap();
+        let address = self.address(to);
         net::connect::peer_channel(&address, tls, Arc::new(exchange)).unwrap()
     }
 

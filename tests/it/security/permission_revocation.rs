@@ -152,7 +152,8 @@ async fn revocation_takes_effect_immediately() {
         }
     }
 
-    let (mut rejected, mut served) = (0, 0);
+    let mut rejected = 0;
+    let mut served = 0;
     for sender in senders {
         let (what, requests) = sender.finish().await;
         for request in &requests {

@@ -75,7 +75,8 @@ fn errors_never_quote_key_material() {
     };
 
     for name in ["node", "server"] {
-        let (key_file, certificate_file) = (format!("tls/{name}.key"), format!("tls/{name}.pem"));
+        let key_file = format!("tls/{name}.key");
+        let certificate_file = format!("tls/{name}.pem");
         let key = fs::read_to_string(node.join(&key_file)).unwrap();
         let certificate = fs::read_to_string(node.join(&certificate_file)).unwrap();
         let secret = &key.lines().nth(1).unwrap()[40..];

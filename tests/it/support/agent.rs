@@ -32,7 +32,8 @@ impl Agent {
     /// Starts an agent on a free port, and waits until it listens. `settings` is TOML, and `conclave` is the binary with
     /// the environment to use.
     pub(crate) fn start(conclave: Program, settings: &str) -> Self {
-        let (dir, address) = (TempDir::new().unwrap(), format!("127.0.0.1:{}", free_port().unwrap()));
+        let dir = TempDir::new().unwrap();
+        let address = format!("127.0.0.1:{}", free_port().unwrap());
         let config = dir.path().join("agent.toml");
         fs::write(&config, format!("listen = '{address}'\ntoken_file = 'token'\n{settings}")).unwrap();
         let log = File::create(dir.path().join("log")).unwrap();
@@ -107,7 +108,8 @@ impl Agent {
 
     /// Returns the metric `conclave_agent_NAME`.
     pub(crate) fn metric(&self, name: &str) -> u64 {
-        let (metrics, prefix) = (self.get("/metrics").body, format!("conclave_agent_{name} "));
+        let metrics = self.get("/metrics").body;
+        let prefix = format!("conclave_agent_{name} ");
         metrics.lines().find_map(|line| line.strip_prefix(&prefix)).unwrap().parse().unwrap()
     }
 

@@ -31,7 +31,8 @@ pub(crate) async fn write(cluster: &Cluster, count: usize, except: Option<u64>) 
     let mut writers = JoinSet::new();
     for writer in 0..WRITERS {
         let mut node = nodes[writer % nodes.len()].clone();
-        let (value, share) = (value.clone(), (writer..count).step_by(WRITERS).count());
+        let value = value.clone();
+        let share = (writer..count).step_by(WRITERS).count();
         writers.spawn(async move {
             for _ in 0..share {
                 create(&mut node, &value).await?;
@@ -47,7 +48,8 @@ pub(crate) async fn write(cluster: &Cluster, count: usize, except: Option<u64>) 
 
 /// Creates a secret, retrying with the same token while the node is unavailable.
 async fn create(node: &mut SecretsClient<Channel>, value: &str) -> Result<()> {
-    let (token, began) = (Uuid::new_v4().to_string(), Instant::now());
+    let token = Uuid::new_v4().to_string();
+    let began = Instant::now();
     loop {
         let request = requests::create_secret(&format!("bulk/{token}"), &token, value);
         match node.create_secret(request).await {

@@ -177,7 +177,8 @@ impl JoinedCluster {
 
     /// Allocates the directories and ports for another host. Neither of its node directories exists yet.
     pub(crate) fn new_machine(&self) -> Machine {
-        let (client_port, peer_port) = (free_port().unwrap(), free_port().unwrap());
+        let client_port = free_port().unwrap();
+        let peer_port = free_port().unwrap();
         let root = self.path().join(format!("machine-{client_port}"));
         fs::create_dir(&root).unwrap();
         Machine { root, client_port, peer_port, server: None }

@@ -15,7 +15,8 @@ pub(crate) fn script(name: &str) -> String {
 
 /// Builds the client library's wheel and installs it. Returns the directory to use as `PYTHONPATH`.
 pub(crate) fn install_library(provision: &Provision) -> Result<TempDir> {
-    let (wheels, site) = (tempfile::tempdir()?, tempfile::tempdir()?);
+    let wheels = tempfile::tempdir()?;
+    let site = tempfile::tempdir()?;
     let pip = Program::new(provision.python()?, wheels.path()).args(["-B", "-m", "pip", "--no-cache-dir"]);
     let offline = ["--no-index", "--no-deps", "--disable-pip-version-check"];
     let build = pip.clone().args(["wheel", "--no-build-isolation"]).args(offline).in_directory(wheels.path());

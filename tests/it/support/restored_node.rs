@@ -74,14 +74,17 @@ impl<'a> Restored<'a> {
         let provision = self.cluster.provision();
         let path = format!("{}:/usr/bin:/bin", provision.binary().parent().unwrap().display());
         let bash = self.redirect(self.cluster.program("/bin/bash")).envs([("PATH", path)]);
-        let ([dir, data], keyfile) = (self.directories().map(|path| path.display().to_string()), self.keyfile());
-        let (client, peer) = (self.client_port, self.peer_port);
+        let [dir, data] = self.directories().map(|path| path.display().to_string());
+        let keyfile = self.keyfile();
+        let client = self.client_port;
+        let peer = self.peer_port;
         let host = format!(
             "127.0.0.1 --dir {dir} --data-dir {data} --client-port {client} --peer-port {peer} --bind 127.0.0.1"
         );
         let serves = "until conclave secret list > /dev/null 2>&1; do sleep 0.2; done";
         let start = format!("conclave server --config {dir}/conclave.toml & {serves}");
-        let (directory, keyfile) = (directory.display().to_string(), keyfile.display().to_string());
+        let directory = directory.display().to_string();
+        let keyfile = keyfile.display().to_string();
         let shown = [
             ("/mnt/backup", &directory),
             ("root.keyfile", &keyfile),

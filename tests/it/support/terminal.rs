@@ -35,7 +35,8 @@ impl Terminal {
         let program = program.command().stdin(side()).stdout(side()).stderr(side()).spawn().unwrap();
         let screen = Arc::new(Mutex::new(String::new()));
         std::thread::spawn({
-            let (mut shown, screen) = (keyboard.try_clone().unwrap(), screen.clone());
+            let mut shown = keyboard.try_clone().unwrap();
+            let screen = screen.clone();
             move || {
                 let mut chunk = [0; 4096];
                 // The read fails once every handle to the program's end of the pseudo-terminal is closed.

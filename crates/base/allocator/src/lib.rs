@@ -77,7 +77,8 @@ mod tests {
         #[repr(align(64))]
         struct Line(#[expect(dead_code, reason = "only the size matters")] u8);
         for length in 1..300 {
-            let (words, wide) = (Vec::<u64>::with_capacity(length), Vec::<u128>::with_capacity(length));
+            let words = Vec::<u64>::with_capacity(length);
+            let wide = Vec::<u128>::with_capacity(length);
             let mut lines = vec![Line(0)];
             lines.reserve_exact(length);
             assert!(words.as_ptr().is_aligned() && wide.as_ptr().is_aligned() && lines.as_ptr().is_aligned());

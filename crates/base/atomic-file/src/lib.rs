@@ -129,7 +129,8 @@ mod tests {
     #[test]
     fn leftover_temporary_file_is_not_written_through() {
         let dir = tempfile::tempdir().unwrap();
-        let (path, other) = (dir.path().join("marker"), dir.path().join("other"));
+        let path = dir.path().join("marker");
+        let other = dir.path().join("other");
         fs::write(&other, "other").unwrap();
         symlink(&other, dir.path().join("marker.tmp")).unwrap();
         replace(&path, b"new").unwrap();
@@ -139,7 +140,8 @@ mod tests {
     #[test]
     fn failed_or_abandoned_replacement_changes_nothing() {
         let dir = tempfile::tempdir().unwrap();
-        let (path, temporary) = (dir.path().join("file"), dir.path().join("temporary"));
+        let path = dir.path().join("file");
+        let temporary = dir.path().join("temporary");
         replace(&path, b"old").unwrap();
         Replacement::write(&path, temporary.clone(), PRIVATE, |_| Err(io::ErrorKind::StorageFull.into())).unwrap_err();
         drop(Replacement::write(&path, temporary, PRIVATE, |file| file.write_all(b"new")).unwrap());

@@ -89,7 +89,9 @@ impl Resolver {
                 None
             }
         };
-        let ((sender, outcome), lookup, owned_name) = (watch::channel(None), self.lookup, name.to_owned());
+        let (sender, outcome) = watch::channel(None);
+        let lookup = self.lookup;
+        let owned_name = name.to_owned();
         // A thread of Tokio's blocking pool would delay the exit of the process.
         thread::Builder::new().name("dns".to_owned()).spawn(move || {
             sender.send_replace(Some(lookup(&owned_name).map_err(Arc::new)));

@@ -14,7 +14,8 @@ const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 
 /// Returns the first connection that succeeds, with `TCP_NODELAY` set. The caller must apply a timeout.
 pub async fn connect(addresses: &[SocketAddr]) -> io::Result<TcpStream> {
-    let (mut remaining, mut attempts) = (addresses.iter().copied(), FuturesUnordered::new());
+    let mut remaining = addresses.iter().copied();
+    let mut attempts = FuturesUnordered::new();
     let mut last_error = io::Error::new(io::ErrorKind::NotFound, "the host has no address");
     loop {
         attempts.extend(remaining.next().map(TcpStream::connect));
@@ -40,7 +41,8 @@ mod tests {
 
     #[tokio::test]
     async fn later_address_is_used_if_earlier_ones_fail() {
-        let (closed, open) = (TcpSocket::new_v4().unwrap(), TcpListener::bind("127.0.0.1:0").await.unwrap());
+        let closed = TcpSocket::new_v4().unwrap();
+        let open = TcpListener::bind("127.0.0.1:0").await.unwrap();
         closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
         let addresses = [closed.local_addr().unwrap(), open.local_addr().unwrap()];
         assert_eq!(connect(&addresses).await.unwrap().peer_addr().unwrap(), addresses[1]);

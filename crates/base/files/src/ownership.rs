@@ -49,12 +49,15 @@ pub fn explain_denied_access<'a>(paths: impl IntoIterator<Item = &'a Path>, acce
 
 /// Returns advice for a file that another user owns, or `None` if the current user owns it.
 pub fn foreign_owner_advice(path: &Path) -> Option<String> {
-    let (owner, own) = (fs::metadata(path).ok()?.uid(), effective_uid());
+    let owner = fs::metadata(path).ok()?.uid();
+    let own = effective_uid();
     (owner != own).then(|| ownership_advice(&[path], owner, own))
 }
 
 fn directory_advice(dir: &Path, owner: u32, own: u32) -> String {
-    let (shown, owner, own) = (dir.display(), user(owner), user(own));
+    let shown = dir.display();
+    let owner = user(owner);
+    let own = user(own);
     format!(
         "directory {shown} belongs to user {owner} and is not accessible to {own}: put the files where {own} \
          can read them. Only if it is a node's own directory and the node runs as {own}, run `chown {own}: {}` as root",
@@ -67,12 +70,11 @@ fn ownership_advice(paths: &[&Path], owner: u32, own: u32) -> String {
     if owner == own {
         return format!("the file mode denies access to the owner: run `chmod u+r {files}`");
     }
-    let (owner_name, own_name) = (user(owner), user(own));
+    let owner_name = user(owner);
+    let own_name = user(own);
     let belong = if paths.len() == 1 { "it belongs" } else { "they belong" };
-    let (rerun, chown) = (
-        format!("run the command as that user, with `runuser -u {owner_name} -- conclave ...`"),
-        format!("run `chown {own_name}: {files}`, as root"),
-    );
+    let rerun = format!("run the command as that user, with `runuser -u {owner_name} -- conclave ...`");
+    let chown = format!("run `chown {own_name}: {files}`, as root");
     // If another user takes ownership of a node's files, the node starts sealed or fails to start.
     let advice = match (owner, own) {
         (0, _) => chown,

@@ -116,7 +116,10 @@ impl Target {
         let tls = TlsConnector::from(tls);
         let Self { address, server_name, .. } = self;
         endpoint.connect_with_connector_lazy(tower::service_fn(move |_: Uri| {
-            let (address, name, tls, exchange) = (address.clone(), server_name.clone(), tls.clone(), exchange.clone());
+            let address = address.clone();
+            let name = server_name.clone();
+            let tls = tls.clone();
+            let exchange = exchange.clone();
             async move {
                 let mut stream = connect(&address, name, tls, limit).await?;
                 let mut monitor = None;

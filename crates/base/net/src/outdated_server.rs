@@ -74,7 +74,8 @@ impl ServerCertVerifier for Verifier {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        let (leaf, valid_at) = (ParsedCertificate::try_from(end_entity)?, nearest_valid(end_entity, now));
+        let leaf = ParsedCertificate::try_from(end_entity)?;
+        let valid_at = nearest_valid(end_entity, now);
         let algorithms = PROVIDER.signature_verification_algorithms.all;
         verify_server_cert_signed_by_trust_anchor(
             &leaf,

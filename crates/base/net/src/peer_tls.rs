@@ -168,7 +168,8 @@ impl PeerDialer {
     pub fn new(node_ca: &str, certificate: &str, key: &PrivateKeyPem, cluster: ClusterId) -> Result<Self, TlsError> {
         let own = certified_key(certificate, key)?;
         let node = own_node(&own, cluster)?;
-        let (own, configured) = (Arc::new(own), Authorities::read(node_ca)?);
+        let own = Arc::new(own);
+        let configured = Authorities::read(node_ca)?;
         let current = Current::new(Peering { own, configured, of_cluster: None, pins: Pins::new() });
         Ok(Self { cluster, node, current })
     }

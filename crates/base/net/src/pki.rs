@@ -384,7 +384,8 @@ impl CertificateAuthority {
             return Err(PkiError::CannotCrossSign);
         }
         let voucher = other.certify_for(vec![ExtendedKeyUsagePurpose::ServerAuth], &self, now)?;
-        let (certificate_pem, vouchers) = (self.certificate_pem + &voucher, self.vouchers + &voucher);
+        let certificate_pem = self.certificate_pem + &voucher;
+        let vouchers = self.vouchers + &voucher;
         Ok(Self { certificate_pem, vouchers, ..self })
     }
 
@@ -403,7 +404,8 @@ impl CertificateAuthority {
         let common_name = common_name.filter(|_| parsed.subject().iter().count() == 1).ok_or(PkiError::CommonName)?;
         let valid = validity(&self.certificate).ok_or(PkiError::Certificate)?;
         let mut params = params(common_name, *valid.start(), Duration::ZERO)?;
-        (params.not_before, params.not_after) = ((*valid.start()).into(), (*valid.end()).into());
+        params.not_before = (*valid.start()).into();
+        params.not_after = (*valid.end()).into();
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
         // Client certificates have only a URI, which these constraints do not restrict.
@@ -656,7 +658,8 @@ mod tests {
 
     #[test]
     fn cross_certificate_keeps_successor_name_and_key() {
-        let (former, next) = (authority(), CertificateAuthority::create("next CA", now()).unwrap());
+        let former = authority();
+        let next = CertificateAuthority::create("next CA", now()).unwrap();
         let certified = former.certify(&next, now()).unwrap();
         let leaf = next.issue_server(&["localhost".to_owned()], now()).unwrap().certificate;
         assert!(is_signed_by(&certified, former.to_pem().0) && is_signed_by(&leaf, &certified));
@@ -670,7 +673,8 @@ mod tests {
 
     #[test]
     fn cross_certificate_accompanies_ca_and_leaves() {
-        let (older, copy) = (authority(), |key: &PrivateKeyPem| PrivateKeyPem::new(key.expose_secret().to_owned()));
+        let older = authority();
+        let copy = |key: &PrivateKeyPem| PrivateKeyPem::new(key.expose_secret().to_owned());
         let servers = CertificateAuthority::create("servers", now()).unwrap().cross_signed_by(&older, now()).unwrap();
         let (certificate, key) = servers.to_pem();
         let mixed = format!("{certificate}{}", older.to_pem().0);
@@ -693,8 +697,10 @@ mod tests {
 
     #[test]
     fn bundles_split_into_canonical_certificates() {
-        let (one, other) = (authority(), authority());
-        let (one, other) = (one.to_pem().0, other.to_pem().0);
+        let one = authority();
+        let other = authority();
+        let one = one.to_pem().0;
+        let other = other.to_pem().0;
         let windows = format!("a comment\r\n{}{other}", one.replace('\n', "\r\n"));
         assert_eq!(certificates(&windows).unwrap(), [one, other]);
         for bad in ["", "-----BEGIN CERTIFICATE-----", &one[..one.len() / 2], &one.replace("MII", "AAA")] {
@@ -727,7 +733,8 @@ mod tests {
     fn keys_and_serials_are_unique_and_keys_redacted() {
         let ca = authority();
         let issue = || ca.issue_client("spiffe://corp/billing", "billing", now()).unwrap();
-        let (a, b) = (issue(), issue());
+        let a = issue();
+        let b = issue();
         assert_ne!(a.key.expose_secret(), b.key.expose_secret());
         let serial = |pem: &str| with_parsed(pem, |c| c.raw_serial().to_vec());
         assert_ne!(serial(&a.certificate), serial(&b.certificate));

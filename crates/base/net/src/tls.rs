@@ -365,7 +365,8 @@ pub fn check_key_pair(certificate: &str, key: &PrivateKeyPem) -> Result<(), TlsE
 }
 
 pub(crate) fn certified_key(certificate: &str, key: &PrivateKeyPem) -> Result<CertifiedKey, TlsError> {
-    let (chain, what) = (certificates(certificate, "certificate")?, "private key");
+    let chain = certificates(certificate, "certificate")?;
+    let what = "private key";
     let key = pem::private_key(key.expose_secret().as_bytes()).map_err(|cause| TlsError::Pem { what, cause })?;
     let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).map_err(|_| TlsError::Base64(what))?;
     let certified = CertifiedKey::new(chain, PROVIDER.key_provider.load_private_key(key).map_err(TlsError::Key)?);
@@ -502,7 +503,8 @@ mod tests {
     #[test]
     fn concatenated_bundle_keeps_every_ca() {
         let [one, two] = ["one", "two"].map(|name| CertificateAuthority::create(name, SystemTime::now()).unwrap());
-        let (one, two) = (one.to_pem().0, two.to_pem().0);
+        let one = one.to_pem().0;
+        let two = two.to_pem().0;
         for bundle in [format!("{one}\u{feff}{two}"), format!("{}{two}", one.trim_end()), format!("{one}  {two}")] {
             assert_eq!(roots(&bundle, "CA").unwrap().len(), 2, "{bundle}");
         }

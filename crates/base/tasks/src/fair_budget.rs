@@ -43,7 +43,8 @@ impl FairBudget {
     /// Creates a budget in which a key may hold `share_percent` of the units that other keys leave free.
     pub fn new(capacity: usize, share_percent: u8) -> Self {
         let held = std::array::from_fn(|_| std::array::from_fn(|_| AtomicUsize::new(0)));
-        let (in_use, hasher) = (AtomicUsize::new(0), RandomState::new());
+        let in_use = AtomicUsize::new(0);
+        let hasher = RandomState::new();
         Self(Arc::new(Counters { capacity, share_percent, in_use, hasher, held }))
     }
 

@@ -65,7 +65,9 @@ impl From<u64> for Decimal {
 
 impl fmt::Display for Decimal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (sign, parts, scale) = (if self.0 < 0 { "-" } else { "" }, self.0.unsigned_abs(), SCALE.unsigned_abs());
+        let sign = if self.0 < 0 { "-" } else { "" };
+        let parts = self.0.unsigned_abs();
+        let scale = SCALE.unsigned_abs();
         let digits = format!("{}.{:0PLACES$}", parts / scale, parts % scale);
         write!(f, "{sign}{}", digits.trim_end_matches('0').trim_end_matches('.'))
     }

@@ -3,9 +3,11 @@
 /// Returns the edit distance between two strings, counting insertions, deletions, substitutions and transpositions of
 /// adjacent characters.
 pub fn edit_distance(typed: &str, intended: &str) -> usize {
-    let (typed, intended): (Vec<char>, Vec<char>) = (typed.chars().collect(), intended.chars().collect());
+    let typed: Vec<char> = typed.chars().collect();
+    let intended: Vec<char> = intended.chars().collect();
     // Rows correspond to `typed` and columns to `intended`. Only the two previous rows are kept.
-    let (mut before, mut last): (Vec<usize>, Vec<usize>) = (Vec::new(), (0..=intended.len()).collect());
+    let mut before: Vec<usize> = Vec::new();
+    let mut last: Vec<usize> = (0..=intended.len()).collect();
     for (row, letter) in typed.iter().enumerate() {
         let mut next = vec![row + 1];
         for (column, wanted) in intended.iter().enumerate() {
@@ -17,7 +19,8 @@ pub fn edit_distance(typed: &str, intended: &str) -> usize {
             }
             next.push(fewest);
         }
-        (before, last) = (last, next);
+        before = last;
+        last = next;
     }
     last[intended.len()]
 }

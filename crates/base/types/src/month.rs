@@ -32,7 +32,8 @@ impl Month {
     /// Returns the first instant of the month.
     pub fn start(self) -> Timestamp {
         const DAYS_BEFORE: [u64; 12] = [0, 31, 59, 90, 120, 151, 181, 212, 243, 273, 304, 334];
-        let (year, month) = (u64::from(FIRST_YEAR + self.0 / 12), self.0 as usize % 12);
+        let year = u64::from(FIRST_YEAR + self.0 / 12);
+        let month = self.0 as usize % 12;
         let leap_days_through = |year: u64| year / 4 - year / 100 + year / 400;
         let leap_days = leap_days_through(if month < 2 { year - 1 } else { year }) - leap_days_through(1969);
         let days = (year - u64::from(FIRST_YEAR)) * 365 + leap_days + DAYS_BEFORE[month];

@@ -162,7 +162,8 @@ struct Block<'a> {
 impl<'a> Scan<'a> {
     fn of(text: &'a str) -> Result<Self, PemError> {
         let mut scan = Self { blocks: Vec::new(), stray_boundary: None };
-        let (mut rest, mut line) = (text, 1);
+        let mut rest = text;
+        let mut line = 1;
         while let Some((before, block)) = split_at_begin(rest) {
             scan.check_gap(before, line);
             line += before.matches('\n').count();

@@ -492,7 +492,8 @@ impl Keys {
     /// # Errors
     /// Returns an [`Error`] if the request fails.
     pub async fn retire_grant_of(&self, key_id: impl Into<String>, grant_id: impl Into<String>) -> Result<u64, Error> {
-        let (key_id, grant_id) = (Some(key_id.into()), Some(grant_id.into()));
+        let key_id = Some(key_id.into());
+        let grant_id = Some(grant_id.into());
         self.retire(pb::RetireGrantRequest { key_id, grant_id, ..Default::default() }).await
     }
 

@@ -148,13 +148,15 @@ impl GenerateDataKey {
 
     /// Sets the length as `AES_256` or `AES_128`.
     pub fn key_spec(mut self, key_spec: impl Into<String>) -> Self {
-        (self.0.key_spec, self.0.number_of_bytes) = (Some(key_spec.into()), None);
+        self.0.key_spec = Some(key_spec.into());
+        self.0.number_of_bytes = None;
         self
     }
 
     /// Sets the length in bytes, from 1 to 1024.
     pub fn number_of_bytes(mut self, number_of_bytes: i64) -> Self {
-        (self.0.key_spec, self.0.number_of_bytes) = (None, Some(number_of_bytes));
+        self.0.key_spec = None;
+        self.0.number_of_bytes = Some(number_of_bytes);
         self
     }
 

@@ -99,7 +99,8 @@ async fn unused_value_is_no_longer_polled() {
     cluster.put("prod/db", "one");
     cluster.put("prod/api", "two");
     let client = cluster.client();
-    let (db, api) = (client.cached("prod/db").await.unwrap(), client.cached("prod/api").await.unwrap());
+    let db = client.cached("prod/db").await.unwrap();
+    let api = client.cached("prod/api").await.unwrap();
     drop(db);
     sleep(Duration::from_hours(2)).await;
     // Only the other value is read now, about every five minutes.

@@ -24,8 +24,10 @@ fn write(pki: &Pki, dir: &Path, uris: &[&str], last_year: i32) {
 
 #[tokio::test]
 async fn new_connection_uses_renewed_certificate() {
-    let (pki, dir) = (Pki::new(), tempfile::tempdir().unwrap());
-    let (first, second) = (Node::start(&pki, []).await, Node::start(&pki, []).await);
+    let pki = Pki::new();
+    let dir = tempfile::tempdir().unwrap();
+    let first = Node::start(&pki, []).await;
+    let second = Node::start(&pki, []).await;
     let client = client(&pki, dir.path(), &["spiffe://corp/old"], 4096, &[&first, &second]);
     client.get_secret_value("prod/db").await.unwrap();
     write(&pki, dir.path(), &["spiffe://corp/new"], 4096);
@@ -39,7 +41,8 @@ async fn new_connection_uses_renewed_certificate() {
 
 #[tokio::test]
 async fn rejected_certificate_error_names_file() {
-    let (pki, dir) = (Pki::new(), tempfile::tempdir().unwrap());
+    let pki = Pki::new();
+    let dir = tempfile::tempdir().unwrap();
     let node = Node::start(&pki, []).await;
     for (uris, last_year, fault) in [
         (&["spiffe://corp/billing"][..], 2020, "client.pem expired on 2020-12-31T00:00:00Z"),
@@ -57,7 +60,8 @@ async fn rejected_certificate_error_names_file() {
 
 #[tokio::test]
 async fn untrusted_certificate_is_a_rejection() {
-    let (pki, dir) = (Pki::new(), tempfile::tempdir().unwrap());
+    let pki = Pki::new();
+    let dir = tempfile::tempdir().unwrap();
     let node = Node::start(&pki, []).await;
     let client = client(&pki, dir.path(), &["spiffe://corp/app"], 4096, &[&node]);
     write(&Pki::new(), dir.path(), &["spiffe://corp/other"], 4096);

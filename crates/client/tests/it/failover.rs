@@ -32,7 +32,8 @@ async fn dead_endpoint_is_skipped() {
 #[tokio::test]
 async fn last_successful_endpoint_is_preferred() {
     let pki = Pki::new();
-    let (first, second) = (Node::start(&pki, [UNAVAILABLE]).await, Node::start(&pki, []).await);
+    let first = Node::start(&pki, [UNAVAILABLE]).await;
+    let second = Node::start(&pki, []).await;
     let client = pki.client(&[first.address, second.address]).connect().unwrap();
     for _ in 0..3 {
         client.get_secret_value("prod/db").await.unwrap();
@@ -52,7 +53,8 @@ async fn read_is_retried_when_unavailable() {
 #[tokio::test]
 async fn retried_write_reuses_token_and_value() {
     let pki = Pki::new();
-    let (first, second) = (Node::start(&pki, [UNKNOWN]).await, Node::start(&pki, [UNAVAILABLE]).await);
+    let first = Node::start(&pki, [UNKNOWN]).await;
+    let second = Node::start(&pki, [UNAVAILABLE]).await;
     let client = pki.client(&[first.address, second.address]).connect().unwrap();
 
     let version = client.put_secret_value(put()).await.unwrap();
@@ -102,8 +104,8 @@ async fn each_write_gets_its_own_token() {
 async fn tokenless_write_stops_on_unknown_outcome() {
     let pki = Pki::new();
     for reaction in [UNKNOWN, Reaction::Bare(Code::Unavailable), Reaction::Crash] {
-        let (first, second) =
-            (Node::start(&pki, [UNAVAILABLE, reaction]).await, Node::start(&pki, [UNAVAILABLE]).await);
+        let first = Node::start(&pki, [UNAVAILABLE, reaction]).await;
+        let second = Node::start(&pki, [UNAVAILABLE]).await;
         let client = pki.client(&[first.address, second.address]).connect().unwrap();
         let error = client.delete_secret("prod/db").await.unwrap_err();
         assert!(error.is_outcome_unknown(), "{error:?}");
@@ -120,8 +122,8 @@ async fn rejection_is_not_retried() {
         use ErrorCode::{KeyUnavailable, OutcomeUnknown, RequestTimeout, ServiceUnavailable, Throttling};
         !matches!(code, ServiceUnavailable | KeyUnavailable | OutcomeUnknown | RequestTimeout | Throttling)
     });
-    let (first, second) =
-        (Node::start(&pki, unrepeated.clone().map(Reaction::Error)).await, Node::start(&pki, []).await);
+    let first = Node::start(&pki, unrepeated.clone().map(Reaction::Error)).await;
+    let second = Node::start(&pki, []).await;
     let client = pki.client(&[first.address, second.address]).connect().unwrap();
     for (position, code) in unrepeated.enumerate() {
         let error = client.put_secret_value(put()).await.unwrap_err();
@@ -189,7 +191,8 @@ async fn attempts_are_bounded() {
 async fn idempotent_calls_survive_node_crash() {
     let pki = Pki::new();
     for _ in 0..2 {
-        let (first, second) = (Node::start(&pki, [Reaction::Crash]).await, Node::start(&pki, [Reaction::Crash]).await);
+        let first = Node::start(&pki, [Reaction::Crash]).await;
+        let second = Node::start(&pki, [Reaction::Crash]).await;
         let third = Node::start(&pki, []).await;
         let client = pki.client(&[first.address, second.address, third.address]).connect().unwrap();
         client.get_secret_value("prod/db").await.unwrap();
@@ -220,7 +223,8 @@ async fn deadline_fails_read_and_leaves_write_unknown() {
 #[tokio::test]
 async fn keepalive_detects_unresponsive_node() {
     let pki = Pki::new();
-    let (first, second) = (Node::start(&pki, []).await, Node::start(&pki, []).await);
+    let first = Node::start(&pki, []).await;
+    let second = Node::start(&pki, []).await;
     let link = BlackholeProxy::to(&first).await;
     let client = pki.client(&[link.address, second.address]).connect().unwrap();
     client.get_secret_value("prod/db").await.unwrap();
@@ -277,7 +281,8 @@ async fn node_response_outranks_connection_error() {
 #[tokio::test]
 async fn unknown_outcome_outranks_later_rejection() {
     let pki = Pki::new();
-    let (first, second) = (Node::start(&pki, [UNKNOWN]).await, Node::start(&pki, [UNAVAILABLE]).await);
+    let first = Node::start(&pki, [UNKNOWN]).await;
+    let second = Node::start(&pki, [UNAVAILABLE]).await;
     let endpoints: Vec<_> = [first.address, second.address].into_iter().chain((0..8).map(|_| dead_address())).collect();
     let error = pki.client(&endpoints).connect().unwrap().put_secret_value(put()).await.unwrap_err();
     let Error::OutcomeUnknown(reported) = &error else { panic!("{error:?}") };

@@ -51,7 +51,8 @@ pub(crate) struct BlackholeProxy {
 impl BlackholeProxy {
     pub(crate) async fn to(node: &Node) -> Self {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
-        let (address, node) = (listener.local_addr().unwrap(), node.address);
+        let address = listener.local_addr().unwrap();
+        let node = node.address;
         let cut = watch::Sender::new(false);
         let subscriber = cut.subscribe();
         let mut task = JoinSet::new();
@@ -140,7 +141,8 @@ impl Node {
         let routes = Routes::new(SecretsServer::new(script.clone()))
             .add_service(ClusterServer::new(script.clone()))
             .into_axum_router();
-        let (mut alive, callers) = (script.alive.subscribe(), script.callers.clone());
+        let mut alive = script.alive.subscribe();
+        let callers = script.callers.clone();
         let mut tasks = JoinSet::new();
         tasks.spawn(async move {
             let mut connections = JoinSet::new();
@@ -149,7 +151,9 @@ impl Node {
                     _ = alive.wait_for(|alive| !alive) => break,
                     accepted = listener.accept() => accepted.unwrap().0,
                 };
-                let (acceptor, routes, callers) = (acceptor.clone(), routes.clone(), callers.clone());
+                let acceptor = acceptor.clone();
+                let routes = routes.clone();
+                let callers = callers.clone();
                 connections.spawn(async move {
                     let Ok(stream) = acceptor.accept(socket).await else { return };
                     let chain = stream.get_ref().1.peer_certificates().unwrap();
@@ -187,7 +191,8 @@ impl Node {
 impl Script {
     async fn next<M>(&self, request: &Request<M>, call: Call) -> Result<(), Status> {
         let metadata = |name| request.metadata().get(name).map(|value| value.to_str().unwrap().to_owned());
-        let (region, consistency) = (metadata(REGION_METADATA), metadata(CONSISTENCY_HEADER));
+        let region = metadata(REGION_METADATA);
+        let consistency = metadata(CONSISTENCY_HEADER);
         let id = {
             let mut calls = self.calls.lock().unwrap();
             calls.push(Call { region, consistency, ..call });
@@ -255,7 +260,8 @@ impl Secrets for Script {
         request: Request<pb::CancelRotateSecretRequest>,
     ) -> Result<Response<pb::CancelRotateSecretResponse>, Status> {
         self.next(&request, Call::default()).await?;
-        let (arn, name) = (ARN.to_owned(), request.into_inner().secret_id);
+        let arn = ARN.to_owned();
+        let name = request.into_inner().secret_id;
         Ok(Response::new(pb::CancelRotateSecretResponse { arn, name, version_id: None, applied_index: 7 }))
     }
 
@@ -320,7 +326,9 @@ impl Secrets for Script {
         request: Request<pb::PutResourcePolicyRequest>,
     ) -> Result<Response<pb::PutResourcePolicyResponse>, Status> {
         self.next(&request, Call::default()).await?;
-        let (arn, name, policy_name) = (ARN.to_owned(), request.into_inner().secret_id, "default".to_owned());
+        let arn = ARN.to_owned();
+        let name = request.into_inner().secret_id;
+        let policy_name = "default".to_owned();
         Ok(Response::new(pb::PutResourcePolicyResponse { arn, name, policy_name, applied_index: 7 }))
     }
 
@@ -343,7 +351,9 @@ impl Secrets for Script {
         request: Request<pb::DeleteResourcePolicyRequest>,
     ) -> Result<Response<pb::DeleteResourcePolicyResponse>, Status> {
         self.next(&request, Call::default()).await?;
-        let (arn, name, policy_name) = (ARN.to_owned(), request.into_inner().secret_id, "default".to_owned());
+        let arn = ARN.to_owned();
+        let name = request.into_inner().secret_id;
+        let policy_name = "default".to_owned();
         Ok(Response::new(pb::DeleteResourcePolicyResponse { arn, name, policy_name, applied_index: 7 }))
     }
 
@@ -378,7 +388,8 @@ impl Secrets for Script {
         let mut response = pb::BatchGetSecretValueResponse { applied_index: 7, ..Default::default() };
         for secret_id in &request.get_ref().secret_id_list {
             if secret_id == "nothing" {
-                let (error_code, message) = ("ResourceNotFoundException".to_owned(), "It is not there.".to_owned());
+                let error_code = "ResourceNotFoundException".to_owned();
+                let message = "It is not there.".to_owned();
                 response.errors.push(pb::BatchError {
                     secret_id: secret_id.clone(),
                     error_code,
@@ -602,7 +613,8 @@ fn entry(name: &str) -> pb::SecretEntry {
 }
 
 fn quota(name: &str, value: u64) -> cluster_pb::Quota {
-    let (name, description) = (name.to_owned(), "Things.".to_owned());
+    let name = name.to_owned();
+    let description = "Things.".to_owned();
     cluster_pb::Quota { name, description, value, default_value: 4, lowest: 1, highest: 9, used: Some(3) }
 }
 

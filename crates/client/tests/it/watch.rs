@@ -60,7 +60,8 @@ async fn watch_lists_requested_secrets_that_it_has_not_reported() {
 #[tokio::test]
 async fn watch_resumes_on_another_node() {
     let pki = Pki::new();
-    let (first, second) = (Node::start(&pki, []).await, Node::start(&pki, []).await);
+    let first = Node::start(&pki, []).await;
+    let second = Node::start(&pki, []).await;
     let mut watch = client(&pki, &[&first, &second]).watch("prod/db");
     let (received, watching) = tokio::join!(version(&mut watch), async {
         let watching = first.next_watch().await;
@@ -110,7 +111,8 @@ async fn watch_ends_on_rejection_but_survives_outage() {
 async fn nodes_without_watch_support_are_skipped() {
     let pki = Pki::new();
     let old = || Reaction::Error(ErrorCode::UnknownOperation);
-    let (first, second) = (Node::start(&pki, [old()]).await, Node::start(&pki, []).await);
+    let first = Node::start(&pki, [old()]).await;
+    let second = Node::start(&pki, []).await;
     let mut watch = client(&pki, &[&first, &second]).watch("prod/db");
     let (received, _watching) = tokio::join!(version(&mut watch), async {
         let watching = second.next_watch().await;
@@ -119,7 +121,8 @@ async fn nodes_without_watch_support_are_skipped() {
     });
     assert_eq!(received, "v-1");
 
-    let (first, second) = (Node::start(&pki, [old()]).await, Node::start(&pki, [old()]).await);
+    let first = Node::start(&pki, [old()]).await;
+    let second = Node::start(&pki, [old()]).await;
     let mut watch = client(&pki, &[&first, &second]).watch("prod/db");
     let rejected = watch.next().await.unwrap().unwrap_err();
     assert!(matches!(&rejected, Error::Refused(refusal) if refusal.code == Some(ErrorCode::UnknownOperation)));

@@ -95,7 +95,8 @@ mod tests {
     const SECOND: Duration = Duration::from_secs(1);
 
     fn start(prefetch: &[&str]) -> (TestCluster, Arc<Cache>, Readiness) {
-        let (cluster, mut readiness) = (TestCluster::default(), Readiness::default());
+        let cluster = TestCluster::default();
+        let mut readiness = Readiness::default();
         cluster.put("db", "one");
         let cache =
             Cache::start(cluster.client(), Config::default().cache_limits(), &tasks::Supervisor::default().critical());

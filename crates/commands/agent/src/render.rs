@@ -27,7 +27,8 @@ impl Files {
     /// Reads the templates and checks their syntax. From now on, SIGHUP does not terminate the process.
     pub(crate) fn load(files: &[FileConfig]) -> anyhow::Result<Self> {
         let load = |(id, file): (usize, &FileConfig)| {
-            let (template_path, path) = (file.template.clone(), file.path.clone());
+            let template_path = file.template.clone();
+            let path = file.path.clone();
             let template = Template::read(&template_path)?;
             let output = path.canonicalize().ok();
             let is_template =
@@ -69,7 +70,8 @@ struct Reporter {
 
 impl Reporter {
     fn report(&mut self, event: Event) {
-        let (position, path) = (self.position, &self.path);
+        let position = self.position;
+        let path = &self.path;
         let is_written = matches!(event, Event::Written(_));
         match event {
             Event::Written(written) => {

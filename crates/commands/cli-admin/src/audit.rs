@@ -366,7 +366,8 @@ mod tests {
             TrailChain { node, first: 1, last: 9, anchors, fault }
         };
         let judge = |chains, allow| verdict(&[NodeTrail { id: 101, result: Ok(chains) }], true, allow);
-        let (own, gap) = (chain(101, 1, None), chain(1, 1, Some(&format!("{KNOWN_GAP}lost"))));
+        let own = chain(101, 1, None);
+        let gap = chain(1, 1, Some(&format!("{KNOWN_GAP}lost")));
         assert!(judge(vec![own.clone(), gap.clone()], false).unwrap_err().is::<Different>());
         assert!(judge(vec![own.clone(), gap.clone()], true).is_ok());
         let tampered = vec![own, gap, chain(2, 0, Some("records are missing"))];

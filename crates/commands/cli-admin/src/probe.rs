@@ -23,7 +23,8 @@ pub struct ProbeArgs {
 }
 
 pub fn run(args: &ProbeArgs, output: Output) -> anyhow::Result<()> {
-    let (address, ca) = (&args.address, read_certificates(&args.ca)?);
+    let address = &args.address;
+    let ca = read_certificates(&args.ca)?;
     let url = format!("https://{address}/readyz");
     let request = FetchRequest {
         address: &url,

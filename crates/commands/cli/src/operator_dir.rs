@@ -104,13 +104,15 @@ impl OperatorDir {
     /// Fails if `client` is connected to a drill or a clone. They accept this directory's credentials, but their
     /// changes must not be recorded in it.
     pub async fn ensure_same_cluster(&self, client: &Client) -> anyhow::Result<()> {
-        let (cluster, dir) = (client.cluster_health().await?, self.0.display());
+        let cluster = client.cluster_health().await?;
+        let dir = self.0.display();
         anyhow::ensure!(
             !cluster.drill,
             "this cluster is a restore drill, so it cannot change {dir}. Check that \
             CONCLAVE_ENDPOINTS (--endpoints) lists the nodes of the original cluster"
         );
-        let (own, other) = (self.read_cluster()?.0.cluster_id, cluster.status.cluster_id);
+        let own = self.read_cluster()?.0.cluster_id;
+        let other = cluster.status.cluster_id;
         anyhow::ensure!(
             own == other,
             "{dir} belongs to cluster {own}, but the endpoints belong to cluster {other}. \

@@ -101,7 +101,8 @@ impl Plan {
         let fatal = OnceLock::new();
         let items: Vec<&mut Item> = self.items.iter_mut().filter(|item| !item.steps.is_empty()).collect();
         progress.start(items.len());
-        let (kms_key_id, first_error) = (self.kms_key_id.as_deref(), &fatal);
+        let kms_key_id = self.kms_key_id.as_deref();
+        let first_error = &fatal;
         let writes = stream::iter(items).for_each_concurrent(MAX_IN_FLIGHT, |item| async move {
             if stop.load(Ordering::Relaxed) || first_error.get().is_some() {
                 item.outcome.action = Action::Pending;
@@ -198,7 +199,8 @@ impl Item {
             if matches!(step, Step::SetPolicy)
                 && let Err(reason) = check_denials(secret, arn)
             {
-                (outcome.action, outcome.reason) = (Action::Fail, Some(reason));
+                outcome.action = Action::Fail;
+                outcome.reason = Some(reason);
                 break;
             }
             let Err(error) = destination.write(step, arn, kms_key_id).await else {
@@ -215,7 +217,8 @@ impl Item {
                     _ => continue,
                 }
             }
-            (outcome.action, outcome.reason) = (Action::Fail, Some(error.to_string()));
+            outcome.action = Action::Fail;
+            outcome.reason = Some(error.to_string());
             outcome.error = Some(error.clone());
             return if is_fatal(&error) { Err(error) } else { Ok(()) };
         }

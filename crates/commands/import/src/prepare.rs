@@ -114,7 +114,8 @@ fn fit_versions(secret: &mut Secret, warnings: &mut Vec<String>) -> Result<(), S
 
 /// Policies can depend on tags, so tags other than AWS's own are only dropped on request.
 fn fit_tags(tags: &mut Vec<(String, String)>, drops_tags: bool, warnings: &mut Vec<String>) -> Result<(), String> {
-    let (mut kept, mut reserved) = (Vec::new(), Vec::new());
+    let mut kept = Vec::new();
+    let mut reserved = Vec::new();
     for (key, value) in tags.drain(..) {
         if Tag::is_reserved_key(&key) {
             reserved.push(key);

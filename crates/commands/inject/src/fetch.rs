@@ -155,7 +155,8 @@ pub fn find_version<'v>(
         Version::IdOrLabel(id) => versions.iter().find(|version| version.version_id == *id).or_else(|| labeled(id)),
     };
     found.ok_or_else(|| {
-        let (code, quoted_id) = (ErrorCode::ResourceNotFound, quoted(secret_id));
+        let code = ErrorCode::ResourceNotFound;
+        let quoted_id = quoted(secret_id);
         let message = format!(
             "{secret_id} has no version {wanted}: run `conclave secret history {quoted_id}` to list its versions"
         );

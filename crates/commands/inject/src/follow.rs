@@ -45,7 +45,8 @@ pub async fn follow(
     mut report: impl FnMut(usize, Event),
 ) -> Infallible {
     let mut groups: Vec<Followed> = groups.into_iter().map(Followed::new).collect();
-    let (mut watched, mut changes) = (BTreeSet::new(), Changes::new(&client, BTreeSet::new(), Vec::new()));
+    let mut watched = BTreeSet::new();
+    let mut changes = Changes::new(&client, BTreeSet::new(), Vec::new());
     let mut commands = JoinSet::new();
     let mut checks = interval(CHECK_INTERVAL);
     checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -126,7 +127,8 @@ impl Followed {
     }
 
     async fn deliver(&mut self, report: &mut impl FnMut(usize, Event)) {
-        (self.state, self.last_failure) = (State::Idle, None);
+        self.state = State::Idle;
+        self.last_failure = None;
         self.expected.clear();
         for file in &self.group.files {
             if tokio::fs::try_exists(&file.path).await.unwrap_or(false) {

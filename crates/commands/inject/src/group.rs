@@ -102,7 +102,8 @@ impl FileGroup {
             outputs.push(Output { id: file.id, path: file.path.clone(), options: file.options, rendered });
         }
         self.secrets = outputs.iter().flat_map(|output| output.rendered.secret_ids()).collect();
-        let (compare, has_reload) = (self.compare, self.reload.is_some());
+        let compare = self.compare;
+        let has_reload = self.reload.is_some();
         let task = spawn_blocking(move || {
             let mut is_marked = false;
             (write_all(&outputs, compare, has_reload.then_some(&mut is_marked)), is_marked)
@@ -117,7 +118,8 @@ impl FileGroup {
     /// [`Self::mark_reloaded`] when it succeeds, and do not write the files meanwhile.
     pub(crate) fn due_reload(&self) -> Option<impl Future<Output = Result<(), UpdateError>> + use<>> {
         let reload = self.reload.clone().filter(|_| self.is_reload_due)?;
-        let (id, markers) = (self.first_id(), self.files.iter().map(|file| marker(&file.path)).collect::<Vec<_>>());
+        let id = self.first_id();
+        let markers = self.files.iter().map(|file| marker(&file.path)).collect::<Vec<_>>();
         Some(async move {
             reload.run().await.map_err(failed(id, Stage::Reload))?;
             for marker in markers {
@@ -198,7 +200,8 @@ mod tests {
         fn group(&self, command: &str) -> FileGroup {
             let groups = ["cert", "key"].into_iter().enumerate().map(|(id, name)| {
                 let template = Template::parse(name, &format!("{{{{ secret('tls').{name} }}}}")).unwrap();
-                let (path, options) = (self.dir.path().join(name), FileOptions::default());
+                let path = self.dir.path().join(name);
+                let options = FileOptions::default();
                 let file = RenderedFile { id, template_path: PathBuf::new(), template, path, options };
                 FileGroup::new(file, Some(Reload::shell(command).unwrap()))
             });

@@ -80,7 +80,8 @@ mod tests {
 
     fn offers(shell: &str, line: &str) -> Vec<String> {
         let words: Vec<_> = line.split(' ').map(Into::into).collect();
-        let (last, word) = (words.len() - 1, line.rsplit(' ').next().unwrap());
+        let last = words.len() - 1;
+        let word = line.rsplit(' ').next().unwrap();
         let mut command = filter_candidates(command_line(), OsStr::new(shell), OsStr::new(word));
         let offers = clap_complete::engine::complete(&mut command, words, last, None).unwrap();
         offers.iter().map(|offer| offer.get_value().to_string_lossy().into_owned()).collect()

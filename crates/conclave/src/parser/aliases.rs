@@ -56,10 +56,12 @@ fn parse_strict(words: &[OsString]) -> Result<Cli, Error> {
 /// Rewrites AWS-style options as positional arguments. Returns `None` if there are none.
 fn options_to_positionals(words: &[OsString]) -> Option<Vec<OsString>> {
     let command = tree();
-    let (mut last, mut end) = (&command, 1);
+    let mut last = &command;
+    let mut end = 1;
     for (index, word) in words.iter().enumerate().skip(1) {
         if let Some(next) = last.find_subcommand(word) {
-            (last, end) = (next, index + 1);
+            last = next;
+            end = index + 1;
         }
     }
     let (before, behind) = words.split_at_checked(end)?;

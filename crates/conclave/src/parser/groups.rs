@@ -246,7 +246,9 @@ fn ungrouped(parent: &Command, groups: Groups) -> impl Iterator<Item = &Command>
 }
 
 fn template(parent: &Command, words: &str) -> String {
-    let (header, examples, commands) = (*STYLES.get_header(), examples_section(words), command_list(parent, words));
+    let header = *STYLES.get_header();
+    let examples = examples_section(words);
+    let commands = command_list(parent, words);
     let (path, footer) = match words {
         "" => (String::new(), format!("\n{MANUAL}\n{EXIT_CODES}")),
         _ => (format!("{words} "), String::new()),

@@ -57,7 +57,8 @@ pub(super) fn add(command: Command, words: &str) -> Command {
         taken.extend(look_up(&SPECIFIC, &path(subcommand)).iter().map(|name| (*name).to_owned()));
     }
     command.mut_subcommands(|subcommand| {
-        let (name, path) = (subcommand.get_name().to_owned(), path(&subcommand));
+        let name = subcommand.get_name().to_owned();
+        let path = path(&subcommand);
         let mut claim = |synonym: &&str| {
             let is_free = !taken.iter().any(|name| name == synonym);
             taken.push((*synonym).to_owned());
@@ -80,7 +81,8 @@ mod tests {
     use crate::parser::tree;
 
     fn resolve(root: &Command, words: &str) -> Option<String> {
-        let (mut command, mut names) = (root, Vec::new());
+        let mut command = root;
+        let mut names = Vec::new();
         for word in words.split(' ') {
             command = command.find_subcommand(word)?;
             names.push(command.get_name());

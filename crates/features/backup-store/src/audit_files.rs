@@ -59,7 +59,9 @@ impl BackupDestination {
     pub async fn put_audit_file(&self, name: &str, bytes: Bytes) -> Result<(), DestinationError> {
         match self {
             Self::Directory(root) => {
-                let (root, name, bytes) = (root.clone(), name.to_owned(), bytes.clone());
+                let root = root.clone();
+                let name = name.to_owned();
+                let bytes = bytes.clone();
                 let failed = DestinationError::file("write to", &root.join(DIRECTORY));
                 blocking(move || write(&root, &name, &bytes).map_err(failed)).await?;
             }
@@ -103,7 +105,8 @@ fn list(root: &Path) -> io::Result<BTreeMap<String, u64>> {
 }
 
 fn write(root: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
-    let (dir, permissions) = (root.join(DIRECTORY), fs::metadata(root)?.permissions());
+    let dir = root.join(DIRECTORY);
+    let permissions = fs::metadata(root)?.permissions();
     // The files are encrypted, so anyone with access to the destination may read them. Nodes can run under different
     // user IDs.
     let mode = permissions.mode() & 0o644 | 0o600;

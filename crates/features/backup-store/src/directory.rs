@@ -65,16 +65,19 @@ pub(crate) async fn put(
     mut chunks: BackupChunks,
     barrier: Option<Arc<Barrier>>,
 ) -> Result<BackupChecksum, DestinationError> {
-    let (directory, name) = (directory.to_owned(), name.to_owned());
+    let directory = directory.to_owned();
+    let name = name.to_owned();
     let (part, file) = blocking({
-        let (directory, name) = (directory.clone(), name.clone());
+        let directory = directory.clone();
+        let name = name.clone();
         move || {
             remove_leftovers(&directory);
             create(&directory, &name).map_err(DestinationError::file("write to", &directory))
         }
     })
     .await?;
-    let (mut file, mut written) = (tokio::fs::File::from_std(file), WrittenDigest::default());
+    let mut file = tokio::fs::File::from_std(file);
+    let mut written = WrittenDigest::default();
     while let Some(chunk) = chunks.next().await {
         let chunk = chunk.map_err(DestinationError::SourceFailed)?;
         file.write_all(&chunk).await.map_err(DestinationError::file("write", &part.0))?;
@@ -82,7 +85,8 @@ pub(crate) async fn put(
     }
     file.flush().await.map_err(DestinationError::file("write", &part.0))?;
     file.sync_all().await.map_err(DestinationError::file("sync", &part.0))?;
-    let (file, path) = (file.into_std().await, part.0.clone());
+    let file = file.into_std().await;
+    let path = part.0.clone();
     let (reader, file) = blocking(move || {
         let reader = reread(&file).map_err(DestinationError::file("read back", &path))?;
         Ok((reader, file))
@@ -194,7 +198,8 @@ fn remove_if_abandoned(path: &Path) -> io::Result<()> {
 
 /// Opens a file so that it is read from the disk instead of the page cache.
 pub(crate) async fn open(path: &Path, meter: &Meter) -> Result<Box<dyn Read + Send>, DestinationError> {
-    let (path, meter) = (path.to_owned(), meter.clone());
+    let path = path.to_owned();
+    let meter = meter.clone();
     blocking(move || {
         let file = File::open(&path).map_err(DestinationError::file("read", &path))?;
         let size = file.metadata().map_err(DestinationError::file("read", &path))?.len();
@@ -248,7 +253,8 @@ fn inspect(path: &Path, name: &Path) -> Result<Option<BackupInfo>, BackupError> 
 
 /// Returns the size of a file, and whether its trailer matches that size.
 fn read_trailer(mut file: &File) -> io::Result<(u64, bool)> {
-    let (bytes, mut trailer) = (file.metadata()?.len(), [0; BACKUP_TRAILER_BYTES]);
+    let bytes = file.metadata()?.len();
+    let mut trailer = [0; BACKUP_TRAILER_BYTES];
     let Some(offset) = bytes.checked_sub(BACKUP_TRAILER_BYTES as u64) else { return Ok((bytes, false)) };
     file.seek(SeekFrom::Start(offset))?;
     file.read_exact(&mut trailer)?;

@@ -29,7 +29,8 @@ pub struct BackupName {
 impl BackupName {
     /// Derives the name from a backup's header.
     pub fn of(header: &BackupHeader) -> Self {
-        let (cluster, epoch) = (Self::short(header.cluster), header.cluster_epoch.epoch);
+        let cluster = Self::short(header.cluster);
+        let epoch = header.cluster_epoch.epoch;
         Self { cluster, epoch, index: header.index, since: header.since }
     }
 

@@ -43,8 +43,9 @@ pub fn describe_providers(keyring: &Keyring) -> String {
 
 /// Returns the error message for a provider that is not in a backup's keyring.
 pub fn wrong_provider_message(provider: &ProviderName, backup: &BackupHeader) -> String {
-    let (provider, day, right) =
-        (short_provider_name(provider), format_date(backup.at), describe_providers(&backup.keyring));
+    let provider = short_provider_name(provider);
+    let day = format_date(backup.at);
+    let right = describe_providers(&backup.keyring);
     format!("{provider} cannot decrypt this backup from {day}. It requires {right}")
 }
 

@@ -44,7 +44,8 @@ impl BackupDestination {
         let Self::Directory(directory) = self else { return None };
         let (directory, path) = (directory.clone(), directory.join(file));
         let resolve = move || {
-            let (own, target) = (directory.canonicalize().ok()?, path.canonicalize().ok()?);
+            let own = directory.canonicalize().ok()?;
+            let target = path.canonicalize().ok()?;
             target.parent().filter(|parent| *parent != own).map(Path::to_owned)
         };
         tasks::blocking(resolve).await.ok()?

@@ -37,7 +37,8 @@ impl BackupDestination {
         now: Timestamp,
     ) -> Result<Listing, DestinationError> {
         let mut listing = self.list_of(history.cluster).await?;
-        let (mut own, has_fork) = (listing.backups.clone(), !history.forks(&listing.backups).is_empty());
+        let mut own = listing.backups.clone();
+        let has_fork = !history.forks(&listing.backups).is_empty();
         own.retain(|found| !has_fork || found.lineage() == history.lineage());
         // An abandoned fork must not take the daily slots, or count toward the minimum.
         let (own, abandoned): (Vec<_>, Vec<_>) = own.into_iter().partition(|found| history.can_select(found));
@@ -110,8 +111,10 @@ fn outdated(found: &[BackupInfo], keep: Duration, verified: &[u64], now: Timesta
     let mut own: Vec<&BackupInfo> = found.iter().filter(|found| found.has_generated_name()).collect();
     own.sort_by(|one, other| other.name.cmp(&one.name));
     let newest = own.iter().find(|found| found.is_whole).map(|found| &found.name);
-    let (mut days, mut needed) = (BTreeSet::new(), BTreeSet::new());
-    let (mut spared, mut outdated) = (0, Vec::new());
+    let mut days = BTreeSet::new();
+    let mut needed = BTreeSet::new();
+    let mut spared = 0;
+    let mut outdated = Vec::new();
     for found in &own {
         let is_full = found.is_whole && found.name.since.is_none();
         let is_first_of_day = is_full && days.insert(found.at.as_millis() / DAY_MS);

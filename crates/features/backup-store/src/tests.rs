@@ -107,7 +107,8 @@ async fn bucket(objects: Vec<(&'static str, Option<Vec<u8>>)>) -> BackupDestinat
         ..S3ClientOptions::default()
     };
     let entry = |(name, content): &(&str, Option<Vec<u8>>)| {
-        let (size, time) = (content.as_ref().map_or(1, Vec::len), "<LastModified>2026-01-01T00:00:00Z</LastModified>");
+        let size = content.as_ref().map_or(1, Vec::len);
+        let time = "<LastModified>2026-01-01T00:00:00Z</LastModified>";
         format!("<Contents><Key>prod/{name}</Key>{time}<Size>{size}</Size></Contents>")
     };
     let listing = format!("<ListBucketResult>{}</ListBucketResult>", objects.iter().map(entry).collect::<String>());

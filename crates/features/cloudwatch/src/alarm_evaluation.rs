@@ -42,7 +42,8 @@ pub fn evaluate(
         return Ok(None);
     };
     charge(steps, ALARM_STEPS + 4 * window.periods as usize)?;
-    let (range, mut found) = ((window.start, window.end), Vec::new());
+    let range = (window.start, window.end);
+    let mut found = Vec::new();
     for series in series_of(all, &alarm.home, &watch.metric, watch.unit.as_deref()) {
         found = periods(all, series, range, watch.period_seconds, now, statistic.is_percentile(), steps)?;
         if !found.is_empty() {
@@ -66,7 +67,8 @@ struct Window {
 
 impl Window {
     fn of(watch: &MetricWatch, now: Timestamp) -> Option<Self> {
-        let (end, period_ms) = (evaluated_through(watch, now), u64::from(watch.period_seconds.max(1)) * 1_000);
+        let end = evaluated_through(watch, now);
+        let period_ms = u64::from(watch.period_seconds.max(1)) * 1_000;
         let periods = watch.evaluation_periods + EARLIER_PERIODS;
         let start = Timestamp::from_millis(end.as_millis().checked_sub(u64::from(periods) * period_ms)?);
         Some(Self { start, end, period_ms, periods })
@@ -92,7 +94,8 @@ fn decide(
         let index = usize::try_from((point.at.as_millis() - start.as_millis()) / period_ms).ok()?;
         *breaches.get_mut(index)? = Some(is_breach(watch.comparison, *value, threshold));
     }
-    let (periods, needed) = (watch.evaluation_periods, watch.datapoints_to_alarm.unwrap_or(watch.evaluation_periods));
+    let periods = watch.evaluation_periods;
+    let needed = watch.datapoints_to_alarm.unwrap_or(watch.evaluation_periods);
     let missing = watch.missing_data.unwrap_or(MissingData::Missing);
     let value =
         state_of(&breaches, periods as usize, needed as usize, missing).filter(|next| *next != alarm.status.value)?;

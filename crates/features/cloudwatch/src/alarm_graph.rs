@@ -138,7 +138,9 @@ impl<'a> AlarmGraph<'a> {
 
     /// Returns whether `target` is among `starts` or their descendants.
     fn reaches(&self, starts: &[Option<usize>], target: usize, steps: &Steps) -> Result<bool, OverBudget> {
-        let (mut visited, mut stack, mut edges) = (vec![false; self.nodes.len()], Vec::new(), starts);
+        let mut visited = vec![false; self.nodes.len()];
+        let mut stack = Vec::new();
+        let mut edges = starts;
         loop {
             charge(steps, 16 + 4 * edges.len())?;
             for &child in edges.iter().flatten() {

@@ -68,7 +68,8 @@ impl Rule {
     pub fn holds(&self, states: &[Option<AlarmState>], steps: &Steps) -> Result<bool, OverBudget> {
         charge(steps, 4 * self.program.len() + 16 * states.len())?;
         // The top of the operand stack is kept out of the vector.
-        let (mut top, mut below) = (false, Vec::new());
+        let mut top = false;
+        let mut below = Vec::new();
         for operation in &self.program {
             match *operation {
                 Operation::Constant(truth) => below.push(std::mem::replace(&mut top, truth)),
@@ -98,7 +99,8 @@ impl Rule {
 
     /// Evaluates the rule in three-valued logic, knowing only one child's state: -1 is false, 0 unknown and 1 true.
     fn is_false_if(&self, known: u16, known_state: AlarmState) -> bool {
-        let (mut top, mut below) = (0_i8, Vec::new());
+        let mut top = 0_i8;
+        let mut below = Vec::new();
         for operation in &self.program {
             match *operation {
                 Operation::Is(state, child) if child == known => {
@@ -187,7 +189,8 @@ impl<'a> Parser<'a> {
             self.rest = rest;
             return Some(name.trim()).filter(|name| !name.is_empty()).map(Cow::Borrowed);
         }
-        let (mut name, mut characters) = (String::new(), self.rest.chars());
+        let mut name = String::new();
+        let mut characters = self.rest.chars();
         loop {
             match characters.next()? {
                 '"' => break,

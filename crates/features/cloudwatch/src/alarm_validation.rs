@@ -127,7 +127,8 @@ pub fn check_can_fire(watch: &MetricWatch) -> Result<(), String> {
 
 /// Returns the built-in metric that an alarm watches, or `None` for a custom namespace.
 fn find_built_in(watch: &MetricWatch) -> Result<Option<&'static BuiltIn>, String> {
-    let (namespace, name) = (&*watch.metric.namespace, &*watch.metric.name);
+    let namespace = &*watch.metric.namespace;
+    let name = &*watch.metric.name;
     if !RESERVED_NAMESPACES.iter().any(|prefix| namespace.starts_with(prefix)) {
         return Ok(None);
     }
@@ -241,7 +242,8 @@ mod tests {
 
     #[test]
     fn thresholds_that_cannot_be_breached_are_rejected() {
-        let (denied, custom) = (|| metric(SECURITY, "AccessDenied", &[]), || metric("Shop", "orders", &[]));
+        let denied = || metric(SECURITY, "AccessDenied", &[]);
+        let custom = || metric("Shop", "orders", &[]);
         for (watch, can_fire) in [
             (watch(denied(), "Maximum", Comparison::Above, "1"), false),
             (watch(denied(), "Maximum", Comparison::AtLeast, "1"), true),

@@ -11,7 +11,8 @@ pub fn decimal(float: f64) -> Option<Decimal> {
 /// Converts a decimal to the nearest float.
 pub fn float(decimal: Decimal) -> f64 {
     // Fast path: counts are almost always small integers, and a percentile converts thousands of them.
-    let (parts, one) = (decimal.parts(), Decimal::ONE.parts());
+    let parts = decimal.parts();
+    let one = Decimal::ONE.parts();
     match i32::try_from(parts / one) {
         Ok(whole) if i128::from(whole) * one == parts => whole.into(),
         _ => decimal.to_string().parse().unwrap_or_default(),

@@ -74,7 +74,8 @@ impl Labeled<'_> {
 
     /// Returns `None` for an unknown name, and `Some(None)` if there are no data points.
     fn aggregate(&self, name: &str) -> Option<Option<String>> {
-        let (first, last) = (self.points.first(), self.points.last());
+        let first = self.points.first();
+        let last = self.points.last();
         let min = self.points.iter().min_by(|one, other| one.1.total_cmp(&other.1));
         let max = self.points.iter().max_by(|one, other| one.1.total_cmp(&other.1));
         let sum = first.map(|_| self.points.iter().map(|(_, value)| value).sum::<f64>());

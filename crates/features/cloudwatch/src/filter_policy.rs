@@ -358,7 +358,8 @@ mod tests {
             (r#"{"numeric":["<",1]}, {"numeric":[">",1]}"#, "1", false),
             (r#"{"exists":true}"#, "[]", false),
         ] {
-            let (policy, message) = (format!(r#"{{"a":[{policy}]}}"#), format!(r#"{{"a":{value}}}"#));
+            let policy = format!(r#"{{"a":[{policy}]}}"#);
+            let message = format!(r#"{{"a":{value}}}"#);
             assert_eq!(matches_body(&policy, &message, u64::MAX), Ok(expected), "{policy} {message}");
         }
     }
@@ -392,7 +393,8 @@ mod tests {
 
     #[test]
     fn lists_of_objects_are_charged() {
-        let (policy, message) = (format!(r#"{{"a{}":[1]}}"#, ".b".repeat(1_000)), field((0..100).map(|_| "{}".into())));
+        let policy = format!(r#"{{"a{}":[1]}}"#, ".b".repeat(1_000));
+        let message = field((0..100).map(|_| "{}".into()));
         assert_eq!(matches_body(&policy, &message, 2_000_000), Err(OverBudget));
     }
 

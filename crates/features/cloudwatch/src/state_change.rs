@@ -106,7 +106,8 @@ impl NewState {
             "SampleCount" => ("Statistic", "SAMPLE_COUNT".to_owned()),
             named => ("Statistic", named.to_uppercase()),
         };
-        (trigger["StatisticType"], trigger[kind]) = (kind.into(), statistic.into());
+        trigger["StatisticType"] = kind.into();
+        trigger[kind] = statistic.into();
         if let Some(needed) = watch.datapoints_to_alarm {
             trigger["DatapointsToAlarm"] = needed.into();
         }
@@ -119,7 +120,9 @@ impl NewState {
 pub fn email_text(message: &str) -> Option<String> {
     let message: Value = serde_json::from_str(message).ok()?;
     let text = |pointer: &str| message.pointer(pointer).and_then(Value::as_str);
-    let (name, before, state) = (text("/AlarmName")?, text("/OldStateValue")?, text("/NewStateValue")?);
+    let name = text("/AlarmName")?;
+    let before = text("/OldStateValue")?;
+    let state = text("/NewStateValue")?;
     let mut out =
         format!("The alarm \"{name}\" has changed from {before} to {state}.\n\n{}\n\n", text("/NewStateReason")?);
     let facts = [

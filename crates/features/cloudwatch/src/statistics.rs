@@ -70,7 +70,8 @@ impl Statistic {
             Self::Minimum => float(point.min),
             Self::Maximum => float(point.max),
             Self::Percentile(percent) => {
-                let (rank, mut seen) = (float(point.count) * percent / 100.0, 0.0);
+                let rank = float(point.count) * percent / 100.0;
+                let mut seen = 0.0;
                 let reached = point.distribution()?.into_iter().find(|one| {
                     seen += float(one.count);
                     seen >= rank

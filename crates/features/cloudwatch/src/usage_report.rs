@@ -151,7 +151,8 @@ pub fn report(
     }
 
     for (home, index) in state.namespaces().filter(|(home, _)| is_wanted(home.account)) {
-        let (began, rest) = (state.trial_began(home.account).unwrap_or(now), name_of_rest(home.account, &home.region));
+        let began = state.trial_began(home.account).unwrap_or(now);
+        let rest = name_of_rest(home.account, &home.region);
         for secret in index.by_creation.iter().filter_map(|uid| state.secret(*uid)) {
             let tag = secret.tags.iter().flatten().find(|tag| matches!(by, GroupBy::Tag(key) if *key == tag.key));
             let name = tag.map_or(&rest, |tag| &tag.value);

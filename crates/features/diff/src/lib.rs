@@ -169,15 +169,18 @@ fn diff_fields(before: &[(String, &str)], after: &[(String, &str)]) -> Vec<Chang
     fn by_key<'a>(members: &'a [(String, &'a str)]) -> std::collections::BTreeMap<&'a str, &'a str> {
         members.iter().map(|(key, raw)| (key.as_str(), *raw)).collect()
     }
-    let (mut old, mut new) = (by_key(before), by_key(after));
+    let mut old = by_key(before);
+    let mut new = by_key(after);
     let change = |(key, _): &(String, &str)| {
-        let (before, after) = (old.remove(key.as_str()), new.remove(key.as_str()));
+        let before = old.remove(key.as_str());
+        let after = new.remove(key.as_str());
         // Keep the quotes if the type changed, to distinguish `"1"` from `1`.
         let has_other_type =
             before.zip(after).is_some_and(|(before, after)| is_json_string(before) != is_json_string(after));
         let shown = |raw: &str| if has_other_type { Part::new(raw.to_owned()) } else { unquoted(raw) };
         let [before_type, after_type] = [before, after].map(|raw| raw.map_or("", json_type));
-        let (before, after) = (before.map(shown), after.map(shown));
+        let before = before.map(shown);
+        let after = after.map(shown);
         (before != after).then(|| Change { location: key.clone(), before, after, before_type, after_type })
     };
     after.iter().chain(before).filter_map(change).collect()
@@ -186,9 +189,11 @@ fn diff_fields(before: &[(String, &str)], after: &[(String, &str)]) -> Vec<Chang
 fn diff_lines(before: &str, after: &str) -> Vec<Change> {
     let [old, new] = [before, after].map(|text| text.split_inclusive('\n').collect::<Vec<_>>());
     let start = old.iter().zip(&new).take_while(|(old, new)| old == new).count();
-    let (old, new) = (&old[start..], &new[start..]);
+    let old = &old[start..];
+    let new = &new[start..];
     let end = old.iter().rev().zip(new.iter().rev()).take_while(|(old, new)| old == new).count();
-    let (old, new) = (&old[..old.len() - end], &new[..new.len() - end]);
+    let old = &old[..old.len() - end];
+    let new = &new[..new.len() - end];
     if old.len() + new.len() > MAX_LINES {
         let joined = |lines: &[&str]| (!lines.is_empty()).then(|| Part::new(lines.concat()));
         let location = format!("lines {}-{}", start + 1, start + old.len().max(new.len()));
@@ -206,7 +211,8 @@ fn diff_lines(before: &str, after: &str) -> Vec<Change> {
     };
     let mut changes = Vec::new();
     for edit in edits.into_inner().into_ops().iter().filter(|edit| edit.tag() != DiffTag::Equal) {
-        let (removed, added) = (numbered(old, edit.old_range()), numbered(new, edit.new_range()));
+        let removed = numbered(old, edit.old_range());
+        let added = numbered(new, edit.new_range());
         changes.extend(removed.into_iter().map(|(location, before)| Change::of_lines(location, before, None)));
         changes.extend(added.into_iter().map(|(location, after)| Change::of_lines(location, None, after)));
     }

@@ -186,7 +186,8 @@ mod tests {
         fn shells_read_values_literally(values in prop::collection::vec(AWKWARD, 100)) {
             let dir = tempfile::tempdir().unwrap();
             for format in [Format::Dotenv, Format::Shell] {
-                let (mut script, mut expected) = (String::new(), String::new());
+                let mut script = String::new();
+                let mut expected = String::new();
                 for value in &values {
                     let Ok(line) = format.write([("A", value.as_str())]) else { continue };
                     script.extend([line.as_str(), "printf '%s\\0' \"$A\"\n"]);

@@ -157,8 +157,10 @@ pub fn parse(text: &str) -> Result<Vec<Entry>, ParseError> {
 /// Reports the first assignment that is invalid or ambiguous.
 pub fn assignments(text: &str) -> Result<Vec<Entry>, ParseError> {
     let text = Zeroizing::new(text.replace(if text.contains('\n') { "\r\n" } else { "\r" }, "\n"));
-    let (mut rest, mut line) = (text.as_str(), 1);
-    let (mut entries, mut variables) = (Vec::new(), Variables::default());
+    let mut rest = text.as_str();
+    let mut line = 1;
+    let mut entries = Vec::new();
+    let mut variables = Variables::default();
     while !rest.is_empty() {
         let start = rest;
         let parsed = statement(&mut rest, &mut variables);
@@ -255,7 +257,8 @@ fn bare(text: &str, dialect: Dialect, variables: &mut Variables) -> Result<Value
     if value.strip_prefix(FOREIGN_QUOTES).is_some() && text.matches(FOREIGN_QUOTES).count() > 1 {
         return Err(Problem::ForeignQuote);
     }
-    let (mut expanded, mut rest) = (Zeroizing::new(String::new()), value);
+    let mut expanded = Zeroizing::new(String::new());
+    let mut rest = value;
     let mut literals = Vec::new();
     while let Some((before, variable)) = rest.split_once("${").filter(|_| has_interpolation(rest)) {
         if before.ends_with(['\\', '$']) {
@@ -327,7 +330,8 @@ fn single_quoted(text: &str) -> Result<(Value, &str), Problem> {
 
 /// Reads single quotes in which `\'` and `\\` are escapes, as python-dotenv writes them.
 fn python_quoted(text: &str) -> Result<(Value, &str), Problem> {
-    let (mut value, mut chars) = (Zeroizing::new(String::new()), text.chars());
+    let mut value = Zeroizing::new(String::new());
+    let mut chars = text.chars();
     loop {
         match chars.next().ok_or(Problem::TextAfterQuote)? {
             '\'' => return Ok(((value, None), chars.as_str())),
@@ -339,7 +343,8 @@ fn python_quoted(text: &str) -> Result<(Value, &str), Problem> {
 
 /// Returns the value and the text after the closing quote.
 fn double_quoted<'t>(text: &'t str, dialect: Dialect, variables: &mut Variables) -> Result<(Value, &'t str), Problem> {
-    let (mut value, mut warning) = (Zeroizing::new(String::new()), None);
+    let mut value = Zeroizing::new(String::new());
+    let mut warning = None;
     let mut chars = text.chars();
     // Escapes are the usual way to write a line break, except in a shell script, a Windows path or JSON.
     let may_be_literal = dialect == Dialect::Shell || text.get(1..3) == Some(r":\") || text.starts_with(r#"{\""#);

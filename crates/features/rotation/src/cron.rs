@@ -76,7 +76,8 @@ impl BitSet {
 
 impl Days {
     fn contains(&self, date: Date) -> bool {
-        let (day, length) = (unsigned(date.day()), unsigned(date.days_in_month()));
+        let day = unsigned(date.day());
+        let length = unsigned(date.days_in_month());
         let of_week = unsigned(date.weekday().to_sunday_one_offset());
         self.of_month.contains(day)
             || (self.last_of_month && day == length)

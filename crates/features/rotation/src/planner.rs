@@ -210,7 +210,8 @@ fn due(secret: u64, entry: &Entry, now: Timestamp) -> Option<(QueueClass, Timest
 
 /// Returns a secret's start time within a window. It differs between secrets but is the same on every node.
 fn start_time_in(secret: u64, window: Window) -> Timestamp {
-    let (start, end) = (window.start.as_millis(), window.end.as_millis());
+    let start = window.start.as_millis();
+    let end = window.end.as_millis();
     let span = (end.saturating_sub(start) / SPREAD_OVER).max(1);
     Timestamp::from_millis(start + splitmix64(secret ^ start.rotate_left(32)) % span)
 }

@@ -159,7 +159,9 @@ mod tests {
 
     fn granted(hosts: &[&str], cidrs: &[&str], users: &[&str]) -> Result<ParsedAllowlist, InvalidConfig> {
         let strings = |entries: &[&str]| entries.iter().map(|&entry| entry.to_owned()).collect();
-        let (hosts, cidrs, users) = (strings(hosts), strings(cidrs), strings(users));
+        let hosts = strings(hosts);
+        let cidrs = strings(cidrs);
+        let users = strings(users);
         ParsedAllowlist::parse(&RotatorAllowlist { hosts, cidrs, users, master_secrets: Vec::new() })
     }
 

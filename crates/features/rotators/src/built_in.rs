@@ -147,7 +147,8 @@ pub(crate) fn rotator(config: &Config) -> Result<Box<dyn Rotator>, InvalidConfig
     let Kind::BuiltIn { database, reach, tls_mode } = &config.kind else {
         return Err(InvalidConfig::Missing("a database"));
     };
-    let (granted, authorities) = (ParsedAllowlist::parse(reach)?, TrustAnchors::read(config.ca.as_deref())?);
+    let granted = ParsedAllowlist::parse(reach)?;
+    let authorities = TrustAnchors::read(config.ca.as_deref())?;
     Ok(match database {
         Database::Postgres => Box::new(BuiltIn::new(Postgres, granted, authorities, *tls_mode)),
         Database::MySql => Box::new(BuiltIn::new(MySql, granted, authorities, *tls_mode)),
@@ -340,7 +341,8 @@ impl<S: Server> BuiltIn<S> {
         let mode = self.least.max(login.tls_mode().map_err(LoginError::Failed)?).unwrap_or(TlsMode::Prefer);
         let tls = Tls { mode, authorities: self.authorities.clone() };
         let named = S::members(login).map_err(LoginError::Failed)?;
-        let (mut left, mut tried) = (VecDeque::from(named.clone()), Vec::new());
+        let mut left = VecDeque::from(named.clone());
+        let mut tried = Vec::new();
         // Keep the most informative failure. An unreachable member is irrelevant if another one responded.
         let mut message = (0, Failure::new(INVALID_HOST));
         while let Some(member) = left.pop_front().filter(|_| tried.len() < MAX_MEMBERS) {

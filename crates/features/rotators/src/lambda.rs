@@ -61,7 +61,8 @@ impl Function {
     }
 
     async fn send(&self, event: &Value, header: Option<(&str, &str)>) -> Result<InvokeResponse, Failure> {
-        let (request, url) = (self.request(event, header)?, &self.0.url);
+        let request = self.request(event, header)?;
+        let url = &self.0.url;
         // Use one connection per call. Calls are rare, and a step can take minutes.
         let response = async { self.0.http_client().await?.read(request, MAX_RESPONSE_BYTES).await };
         let (head, body) = response.await.map(Response::into_parts).map_err(|error| match error {

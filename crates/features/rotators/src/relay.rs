@@ -165,7 +165,9 @@ impl Relay {
         };
         let directory = create_socket_directory().map_err(no_socket)?;
         let listener = UnixListener::bind(socket_in(&directory)).map_err(no_socket)?;
-        let (gate, protocol, mut tasks) = (Gate::default(), upstream.protocol, JoinSet::new());
+        let gate = Gate::default();
+        let protocol = upstream.protocol;
+        let mut tasks = JoinSet::new();
         tasks.spawn(serve(listener, first, upstream, gate.clone(), session.clone()));
         Ok(Self { directory, gate, session, protocol, tasks })
     }

@@ -208,7 +208,8 @@ mod tests {
 
     #[test]
     fn configured_self_signed_certificate_is_trusted() {
-        let (own, other) = (self_signed_certificate(), self_signed_certificate());
+        let own = self_signed_certificate();
+        let other = self_signed_certificate();
         for (given, demand, host, is_valid) in [
             (&own, Verification::Host, "db", true),
             (&own, Verification::Host, "db2", false),

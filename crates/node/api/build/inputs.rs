@@ -34,7 +34,8 @@ impl Generator {
                 "pub mod {module} {{\nuse std::collections::BTreeMap;\nuse types::Plaintext;\nuse crate::*;\n"
             )?;
             for (method, _) in self.methods().into_iter().filter(|(_, of)| *of == module) {
-                let (name, index) = (operation_name(&method), indexes[&path(&method)]);
+                let name = operation_name(&method);
+                let index = indexes[&path(&method)];
                 let type_name = format!("{name}Input");
                 let members = self.members(module, &method.input())?;
                 self.input(&type_name, &format!("The unvalidated input of {name}."), &method.input(), &members)?;

@@ -28,7 +28,8 @@ impl Generator {
         )?;
         for (index, (aws_service, name, path)) in sorted.iter().enumerate() {
             let method = &methods[path];
-            let (request, response) = (table(&method.input()), table(&method.output()));
+            let request = table(&method.input());
+            let response = table(&method.output());
             write!(
                 self.out,
                 "Operation {{ name: {name:?}, aws_service: {aws_service:?}, path: {path:?}, index: {index}, "
@@ -50,7 +51,8 @@ impl Generator {
     pub(crate) fn streams(&mut self) -> std::fmt::Result {
         let methods = self.all_methods().into_iter().filter(|(method, _)| method.is_server_streaming());
         let rows = methods.map(|(method, _)| {
-            let (request, response) = (table(&method.input()), table(&method.output()));
+            let request = table(&method.input());
+            let response = table(&method.output());
             format!(
                 "Stream {{ path: {:?}, request: &messages::{request}, response: &messages::{response} }},\n",
                 path(&method)

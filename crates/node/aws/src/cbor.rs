@@ -45,7 +45,8 @@ pub(crate) fn read(mut body: &[u8], message: &Message, input: &mut dyn Input) ->
 fn count_items(mut body: &[u8]) -> usize {
     let mut count = 0;
     while let Some((head, rest)) = body.split_first() {
-        let (major, short) = (head >> 5, head & 31);
+        let major = head >> 5;
+        let short = head & 31;
         let Some((argument, rest)) =
             rest.split_at_checked(if (24..28).contains(&short) { 1 << (short - 24) } else { 0 })
         else {
@@ -59,7 +60,8 @@ fn count_items(mut body: &[u8]) -> usize {
             2 | 3 => long,
             _ => 0,
         };
-        (body, count) = (rest.get(content..).unwrap_or_default(), count + 1);
+        body = rest.get(content..).unwrap_or_default();
+        count += 1;
     }
     count
 }

@@ -69,7 +69,8 @@ async fn handle<A: UseCases>(frontend: Arc<AwsFrontend<A>>, request: Request) ->
     let request_id = &*Uuid::from_bytes(new_request_id()).hyphenated().encode_lower(&mut hyphenated);
     let operation = RequestedOperation::of(&request);
     let wants_json = accepts_json(request.headers());
-    let (protocol, is_query_mode) = (operation.protocol(), request.headers().contains_key(QUERY_MODE));
+    let protocol = operation.protocol();
+    let is_query_mode = request.headers().contains_key(QUERY_MODE);
     let mut service = operation.service(request.headers());
     let result = frontend.serve(operation, request, request_id, &mut service).await;
     if let Err(error) = &result {
@@ -94,7 +95,9 @@ enum RequestedOperation {
 
 impl RequestedOperation {
     fn of(request: &Request) -> Self {
-        let (method, uri, headers) = (request.method(), request.uri(), request.headers());
+        let method = request.method();
+        let uri = request.uri();
+        let headers = request.headers();
         let named = || Self::Named(Protocol::of(uri, headers), Operation::of(method, uri, headers));
         Form::of(method, uri, headers).map_or_else(named, Self::InForm)
     }
@@ -153,7 +156,8 @@ impl<A: UseCases> AwsFrontend<A> {
         spoken_for: &mut AwsService,
     ) -> Result<ServiceResponse<Bytes>, ApiError> {
         let (head, body) = request.into_parts();
-        let (mut operation, protocol) = (requested.named(), requested.protocol());
+        let mut operation = requested.named();
+        let protocol = requested.protocol();
         let received = self.receive(requested, &head, body, request_id, &mut operation).await;
         *spoken_for = operation.map_or(*spoken_for, Operation::service);
         let (held, caller, body) = received.inspect_err(|error| {

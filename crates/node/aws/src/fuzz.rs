@@ -25,7 +25,8 @@ const NOW: Timestamp = Timestamp::from_millis(1_727_176_691_830);
 /// If a property does not hold.
 pub fn signature(text: &[u8]) {
     let end = text.windows(2).position(|two| two == b"\n\n").unwrap_or(text.len());
-    let (head, body) = (&text[..end], text.get(end + 2..).unwrap_or_default());
+    let head = &text[..end];
+    let body = text.get(end + 2..).unwrap_or_default();
     let mut lines = head.split(|byte| *byte == b'\n');
     let mut first = lines.next().unwrap_or_default().splitn(2, |byte| *byte == b' ');
     let method = Method::from_bytes(first.next().unwrap_or_default()).unwrap_or(Method::POST);

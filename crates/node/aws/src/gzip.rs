@@ -34,7 +34,8 @@ pub(crate) fn is_used(headers: &HeaderMap) -> bool {
 pub(crate) fn decompress(compressed: &[u8], held: &IntakePermit) -> Result<Zeroizing<Vec<u8>>, ApiError> {
     let invalid = || ApiError::new(ErrorCode::Serialization, "The request body is not valid gzip.");
     let mut inflate = Inflate::new(true, GZIP_WINDOW_BITS);
-    let (mut body, mut chunk) = (Zeroizing::new(Vec::new()), Zeroizing::new(vec![0; CHUNK_BYTES]));
+    let mut body = Zeroizing::new(Vec::new());
+    let mut chunk = Zeroizing::new(vec![0; CHUNK_BYTES]);
     let mut blocks = 0;
     while blocks <= MAX_BLOCKS {
         let input = usize::try_from(inflate.total_in()).ok().and_then(|read| compressed.get(read..));

@@ -22,7 +22,8 @@ impl Chart {
     /// Plots the field `figure` of `samples`, scaling their time range to the full width.
     pub(crate) fn plot(title: &'static str, figure: &'static str, samples: &[Doc]) -> Self {
         let time = |sample: &Doc| sample["Time"].timestamp().unwrap_or_default().as_millis() as f64;
-        let (start, end) = (samples.first().map_or(0.0, time), samples.last().map_or(0.0, time));
+        let start = samples.first().map_or(0.0, time);
+        let end = samples.last().map_or(0.0, time);
         let peak = samples.iter().map(|sample| sample[figure].number()).fold(0.0, f64::max);
         let top = if figure.ends_with("Percent") { 100.0 } else { round_up(peak) };
         let point = |sample: &Doc| {

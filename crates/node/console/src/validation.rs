@@ -23,7 +23,8 @@ const LATIN_1: &str = "Latin-1 characters, which exclude curly quotes and long d
 
 /// Checks the name of a new secret.
 pub(crate) fn check_secret_name(name: &str) -> Result<(), ApiError> {
-    let (length, limit) = (name.chars().count(), limits::SECRET_NAME_CHARS);
+    let length = name.chars().count();
+    let limit = limits::SECRET_NAME_CHARS;
     if length > limit {
         return Err(form_error(format!("The secret name has {length} characters, but the limit is {limit}.")));
     }
@@ -51,7 +52,8 @@ pub(crate) fn reword(error: ApiError) -> ApiError {
 /// Converts a path such as `tags.1.member.key` or `userName` into "The key" or "The user name".
 fn label(path: &str) -> String {
     let is_field = |part: &&str| *part != "member" && part.parse::<usize>().is_err();
-    let (mut label, mut is_in_word) = ("The ".to_owned(), false);
+    let mut label = "The ".to_owned();
+    let mut is_in_word = false;
     for character in path.rsplit('.').find(is_field).unwrap_or(path).chars() {
         if is_in_word && character.is_ascii_uppercase() {
             label.push(' ');

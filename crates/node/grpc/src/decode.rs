@@ -87,7 +87,8 @@ fn read_field(
         Slot::Numbers(target) => target.get_or_insert_default().push(double(bytes, wire_type)?),
         Slot::Texts(target) => target.get_or_insert_default().push(text(bytes, wire_type)?.to_owned()),
         Slot::Map(target) => {
-            let (mut key, mut value) = (String::new(), String::new());
+            let mut key = String::new();
+            let mut value = String::new();
             each_field(delimited(bytes, wire_type)?, |bytes, number, wire_type| {
                 match number {
                     1 => text(bytes, wire_type)?.clone_into(&mut key),
@@ -110,7 +111,8 @@ fn read_field(
 
 /// Decodes a `google.protobuf.Timestamp`.
 fn read_timestamp(bytes: &[u8]) -> Result<Timestamp, MalformedMessage> {
-    let (mut seconds, mut nanos) = (0, 0);
+    let mut seconds = 0;
+    let mut nanos = 0;
     each_field(bytes, |bytes, number, wire_type| {
         match number {
             1 => seconds = varint(bytes, wire_type)?,

@@ -11,7 +11,8 @@ const CONSTRAINT_SUFFIX: &str = "' failed to satisfy constraint: ";
 /// becomes `client_request_token`.
 pub(crate) fn with_proto_field_names(error: ApiError, request: &Message) -> ApiError {
     let mut text = String::with_capacity(error.message.len());
-    let (mut rest, mut before) = (&*error.message, "");
+    let mut rest = &*error.message;
+    let mut before = "";
     while let Some(start) = rest.find(|c: char| c.is_ascii_alphanumeric()) {
         let (between, word) = rest.split_at(start);
         let end = word.find(|c: char| !c.is_ascii_alphanumeric() && c != '.').unwrap_or(word.len());
@@ -25,7 +26,8 @@ pub(crate) fn with_proto_field_names(error: ApiError, request: &Message) -> ApiE
         } else {
             text.push_str(word);
         }
-        (rest, before) = (behind, word);
+        rest = behind;
+        before = word;
     }
     text.push_str(rest);
     error.with_message(text)

@@ -74,7 +74,8 @@ mod tests {
             let headers = HeaderMap::from_iter([(http::HeaderName::from_static(HEADER), text.parse().unwrap())]);
             ResponseDeadline::from_headers(&headers).map(ResponseDeadline::remaining)
         };
-        let (short, long) = (left("1S").unwrap(), left("10S").unwrap());
+        let short = left("1S").unwrap();
+        let long = left("10S").unwrap();
         assert!(short > Duration::from_millis(800) && short <= Duration::from_millis(900), "{short:?}");
         assert!(long > Duration::from_millis(9_650) && long <= Duration::from_millis(9_750), "{long:?}");
         assert_eq!(left("soon"), None);

@@ -16,7 +16,8 @@ pub(crate) struct Signals(CancellationToken);
 impl Signals {
     /// Installs the handlers. From then on, these signals no longer terminate the process directly.
     pub(crate) fn listen() -> anyhow::Result<Self> {
-        let (mut interrupt, mut terminate) = (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
+        let mut interrupt = listen(SignalKind::interrupt())?;
+        let mut terminate = listen(SignalKind::terminate())?;
         let signals = Self(CancellationToken::new());
         let come = signals.0.clone();
         tokio::spawn(async move {

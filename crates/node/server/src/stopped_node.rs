@@ -36,7 +36,8 @@ impl StoppedNode {
         let is_in_use = |error: anyhow::Error| {
             error.downcast_ref::<io::Error>().is_some_and(|error| error.kind() == io::ErrorKind::AddrInUse)
         };
-        let (node, address) = (config.node.id, config.peer.listen);
+        let node = config.node.id;
+        let address = config.peer.listen;
         anyhow::ensure!(
             !bind(address).is_err_and(is_in_use),
             "node {node} is running: its peer port {address} is in use. Stop the node first"

@@ -46,9 +46,11 @@ impl State {
             // rejected too.
             return Err(Refusal::Forgotten);
         }
-        (self.stamped, self.applying) = (stamped, index);
+        self.stamped = stamped;
+        self.applying = index;
         let outcome = self.perform(index, &principal, decided_at, command);
-        (self.stamped, self.applying) = (Timestamp::ZERO, 0);
+        self.stamped = Timestamp::ZERO;
+        self.applying = 0;
         self.proposals.insert_result(ProposalResult { index, at: self.time, proposal, outcome: outcome.clone() });
         outcome
     }
@@ -160,7 +162,8 @@ impl State {
             return Err(Refusal::Conflict);
         }
         self.check_create_quotas(&command)?;
-        let (uid, index) = (SecretUid(self.allocate_uid()), self.change_index());
+        let uid = SecretUid(self.allocate_uid());
+        let index = self.change_index();
         let details = SecretDetails {
             description: command.description,
             kms_key_id: command.kms_key_id,

@@ -94,7 +94,8 @@ impl Proposals {
     /// Evicts all results, as if they had expired.
     pub(crate) fn evict_all(&mut self) {
         self.forgotten_through = self.by_index.get_max().map_or(self.forgotten_through, |(last, _)| *last);
-        (self.by_index, self.by_id) = (Table::default(), OrdMap::new());
+        self.by_index = Table::default();
+        self.by_id = OrdMap::new();
     }
 
     /// Rebuilds `by_id` after loading.

@@ -72,7 +72,8 @@ impl Errors {
     }
 
     pub(crate) fn quota_out_of_bounds(self, quota: Quota) -> ApiError {
-        let (name, (min, max)) = (quota.name(), quota.bounds().into_inner());
+        let name = quota.name();
+        let (min, max) = quota.bounds().into_inner();
         self.error(
             ErrorCode::InvalidParameter,
             format!("The quota {name} must be between {min} and {max}."),

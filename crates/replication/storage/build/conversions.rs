@@ -170,7 +170,9 @@ fn members(message: &MessageDescriptor, of: &str) -> Vec<Member> {
 fn write_message(out: &mut String, message: &MessageDescriptor) {
     let has = |field: &str| message.get_field_by_name(field).is_some();
     let pairs: Vec<_> = PAIRS.iter().filter(|(first, second, _)| has(first) && has(second)).collect();
-    let (mut lets, mut to, mut from) = (String::new(), String::new(), String::new());
+    let mut lets = String::new();
+    let mut to = String::new();
+    let mut from = String::new();
     for (first, second, name) in &pairs {
         lets += &format!("let ({first}, {second}) = self.{name}.to_schema();\n");
         to += &format!("{first}, {second},\n");
@@ -183,7 +185,8 @@ fn write_message(out: &mut String, message: &MessageDescriptor) {
             from += &format!("{name}: InSchema::from_schema(form.{field}, {path:?})?,\n");
         }
     }
-    let (mut to, mut from) = (format!("{{\n{to}}}"), format!("Ok(Self {{\n{from}}})"));
+    let mut to = format!("{{\n{to}}}");
+    let mut from = format!("Ok(Self {{\n{from}}})");
     if let Some(oneof) = only_oneof(message) {
         // The message contains only a `oneof`, so it maps directly to the enum.
         to = format!("{{ {}: self.to_schema() }}", oneof.name());
@@ -207,7 +210,9 @@ fn only_oneof(message: &MessageDescriptor) -> Option<OneofDescriptor> {
 fn write_oneof(out: &mut String, oneof: &OneofDescriptor) {
     let message = oneof.parent_message();
     let form = format!("pb::{}::{}", snake_case(message.name()), camel_case(oneof.name()));
-    let (mut to, mut from, mut others) = (String::new(), String::new(), "");
+    let mut to = String::new();
+    let mut from = String::new();
+    let mut others = "";
     for field in oneof.fields() {
         if is_in(MANUAL_CONVERSIONS, field.full_name()) {
             others = "_ => return Err(DecodeError::Invalid(field)),\n";
@@ -235,7 +240,9 @@ fn variant(field: &FieldDescriptor) -> (String, String, String) {
             (variant, format!("pb::{} {{}}", message.name()), from)
         }
         Kind::Message(message) if is_in(INLINE, message.full_name()) => {
-            let (mut names, mut to, mut from) = (String::new(), String::new(), String::new());
+            let mut names = String::new();
+            let mut to = String::new();
+            let mut from = String::new();
             for Member { name, field, path } in members(&message, of) {
                 names += &format!("{name}, ");
                 to += &format!("{field}: InSchema::to_schema({name}), ");
@@ -255,7 +262,8 @@ fn variant(field: &FieldDescriptor) -> (String, String, String) {
 fn write_enum(out: &mut String, of: &EnumDescriptor) {
     let form = format!("pb::{}", of.name());
     let prefix = format!("{}_", snake_case(of.name()));
-    let (mut to, mut from) = (String::new(), String::new());
+    let mut to = String::new();
+    let mut from = String::new();
     for value in of.values().filter(|value| value.number() != 0) {
         let value = value.name().to_lowercase();
         let variant = camel_case(value.strip_prefix(&prefix).unwrap_or(&value));

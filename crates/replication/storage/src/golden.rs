@@ -226,7 +226,8 @@ fn commands() -> [(&'static str, Command); 32] {
     let purge = |secrets| Command::Purge(Purge { secrets, not_after: at(60) });
     let delete = |mode| Command::DeleteSecret(DeleteSecret { target: arn(), mode });
     let update = |description: Option<&str>, kms_key_id: Option<&str>, value| {
-        let (description, kms_key_id) = (description.map(Into::into), kms_key_id.map(Into::into));
+        let description = description.map(Into::into);
+        let kms_key_id = kms_key_id.map(Into::into);
         let token = version_id('e');
         let update = UpdateSecret {
             target: arn(),
@@ -674,7 +675,8 @@ fn records_match_golden() {
         golden!("mfa-device"),
         golden!("oidc-provider"),
     ];
-    let (rotator, rotation_job) = (golden!("rotator"), golden!("rotation-job"));
+    let rotator = golden!("rotator");
+    let rotation_job = golden!("rotation-job");
     let trail_anchors = golden!("trail-anchors");
     for (name, key, record) in identity::records()
         .into_iter()

@@ -162,7 +162,8 @@ mod tests {
 
     #[test]
     fn command_round_trips() {
-        let (codec, envelope) = (codec(), golden::envelope());
+        let codec = codec();
+        let envelope = golden::envelope();
         let payload = codec.seal_command(&envelope);
         assert_eq!(payload[..16], envelope.proposal.id.0);
         assert_eq!(codec.open_command(&payload).unwrap(), envelope);
@@ -170,7 +171,8 @@ mod tests {
 
     #[test]
     fn cache_matches_only_same_buffer_while_guarded() {
-        let (codec, envelope) = (codec(), golden::envelope());
+        let codec = codec();
+        let envelope = golden::envelope();
         // The marked envelope differs from the encrypted one, which shows whether a result came from the cache.
         let marked = Envelope { stamped: types::Timestamp::ZERO, ..envelope.clone() };
         let payload = codec.seal_command(&envelope);

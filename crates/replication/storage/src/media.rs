@@ -90,7 +90,8 @@ fn read_or_fill(file: &File, buffer: &mut [u8], offset: u64) -> io::Result<usize
 fn read_sectors(file: &File, buffer: &mut [u8], offset: u64, sync: fn(&File) -> io::Result<()>) -> io::Result<usize> {
     let remaining = usize::try_from(file.metadata()?.len().saturating_sub(offset)).unwrap_or(usize::MAX);
     let length = buffer.len().min(remaining);
-    let (mut done, mut sectors) = (0, 0_usize);
+    let mut done = 0;
+    let mut sectors = 0_usize;
     while done < length {
         let at = offset + done as u64;
         let within = usize::try_from(at % SECTOR_BYTES as u64).unwrap_or(0);
@@ -211,7 +212,8 @@ mod tests {
             let mut expected = CONTENTS;
             expected[sector].fill(FILLER);
             assert_eq!(read(&path).unwrap(), expected);
-            let (file, mut part) = (File::open(&path).unwrap(), [0; 600]);
+            let file = File::open(&path).unwrap();
+            let mut part = [0; 600];
             read_exact_at(&file, &mut part, 500).unwrap();
             assert_eq!(part, expected[500..1_100]);
             assert_eq!(read_exact_at(&file, &mut part, 900).unwrap_err().kind(), io::ErrorKind::UnexpectedEof);

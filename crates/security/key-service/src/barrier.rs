@@ -218,7 +218,8 @@ impl Barrier {
     /// # Panics
     /// If the OS random number generator fails.
     pub fn seal_successor(&self, newer: &Self) -> Option<Vec<u8>> {
-        let (under, new) = (self.active(), newer.active());
+        let under = self.active();
+        let new = newer.active();
         if new.number <= under.number {
             return None;
         }
@@ -414,7 +415,9 @@ pub fn record_term(sealed: &[u8]) -> Option<u32> {
 }
 
 fn successors(chain: &[u8]) -> Result<Vec<&[u8]>, OpenError> {
-    let (mut reader, mut found, mut read) = (Reader::new(chain), Vec::new(), 0);
+    let mut reader = Reader::new(chain);
+    let mut found = Vec::new();
+    let mut read = 0;
     while read < chain.len() {
         let successor = reader.prefixed().ok_or(OpenError::Malformed)?;
         read += 2 + successor.len();
@@ -442,7 +445,8 @@ impl Term {
                 Ok::<(), Infallible>(())
             })
         };
-        let (Ok(records), Ok(keys)) = (copy(records), copy(keys));
+        let Ok(records) = copy(records);
+        let Ok(keys) = copy(keys);
         Self { number, records, keys, sealed: AtomicU64::new(0) }
     }
 
@@ -507,8 +511,10 @@ mod tests {
         let golden = Golden::parse(include_str!("../../../../tests/golden/key-service/barrier.txt"));
         let term = LockedKey::copy_from(golden.array("term"));
         let barrier = Barrier::from_first_term(golden::CLUSTER, 7, &term);
-        let (key, plaintext) = (golden.bytes("key"), golden.bytes("plaintext"));
-        let (active, nonce) = (barrier.active(), golden.array("nonce"));
+        let key = golden.bytes("key");
+        let plaintext = golden.bytes("plaintext");
+        let active = barrier.active();
+        let nonce = golden.array("nonce");
         let sealed = barrier.seal_under(&active, nonce, b"front", SealedKind::StateRecord, key, plaintext);
         golden.check("record", sealed.strip_prefix(b"front").unwrap());
         let opened = barrier.open(SealedKind::StateRecord, key, golden.bytes("record")).unwrap();
@@ -525,7 +531,8 @@ mod tests {
     fn records_of_all_sizes_round_trip() {
         let barrier = barrier();
         for (key_bytes, bytes) in [(0, 0), (1, 1), (101, 63), (102, 64), (103, 65), (5_000, 300_000)] {
-            let (key, plaintext) = (vec![3; key_bytes], vec![5; bytes]);
+            let key = vec![3; key_bytes];
+            let plaintext = vec![5; bytes];
             let sealed = barrier.seal(SealedKind::LogPayload, &key, &plaintext);
             assert_eq!(sealed.len(), sealed.capacity());
             assert_eq!(barrier.open(SealedKind::LogPayload, &key, &sealed).unwrap().as_slice(), plaintext);
@@ -603,11 +610,14 @@ mod tests {
     #[test]
     fn successor_requires_preceding_term() {
         let old = || Barrier::from_first_term(golden::CLUSTER, 1, &LockedKey::copy_from(&[1; 32]));
-        let (first, second, third) = (old(), old(), old());
+        let first = old();
+        let second = old();
+        let third = old();
         second.insert_term(2, &LockedKey::copy_from(&[2; 32]));
         third.insert_term(2, &LockedKey::copy_from(&[2; 32]));
         third.insert_term(3, &LockedKey::copy_from(&[3; 32]));
-        let (to_second, to_third) = (first.seal_successor(&second).unwrap(), second.seal_successor(&third).unwrap());
+        let to_second = first.seal_successor(&second).unwrap();
+        let to_third = second.seal_successor(&third).unwrap();
         assert_eq!(second.seal_successor(&first), None);
 
         assert_eq!(first.admit_successor(&to_third), Err(OpenError::UnknownTerm(2)));

@@ -123,7 +123,8 @@ mod tests {
     /// A bit flip outside the ciphertext and tag is rejected before anything is decrypted.
     #[test]
     fn blob_or_context_bit_flip_is_rejected() {
-        let (material, context) = (material(), context());
+        let material = material();
+        let context = context();
         let blob = material.encrypt(&context, &Plaintext::copy_from(b"value")).unwrap();
         assert_eq!(blob.len(), OVERHEAD_BYTES + 5);
         for bit in 0..blob.len() * 8 {

@@ -113,7 +113,8 @@ impl SealingKey {
             _ => return None,
         };
         let account: AccountId = std::str::from_utf8(reader.array::<12>()?).ok()?.parse().ok()?;
-        let (id, number) = (*reader.array()?, reader.u32()?);
+        let id = *reader.array()?;
+        let number = reader.u32()?;
         Some(Self { kind, account: (kind == KeyKind::Material).then_some(account), id, number })
     }
 }
@@ -305,7 +306,8 @@ mod tests {
 
     #[test]
     fn key_blob_bit_flip_is_rejected() {
-        let (key, aad) = (key(1), b"aad of the key");
+        let key = key(1);
+        let aad = b"aad of the key";
         let blob = wrap_key(&SALT, &BY, &key, aad, &LockedKey::copy_from(&[9; 32]));
         assert_eq!(unwrap_key(&BY, &key, aad, &blob).unwrap().expose_secret(), &[9; 32]);
         for bit in 0..blob.len() * 8 {
@@ -319,7 +321,8 @@ mod tests {
 
     #[test]
     fn value_bit_flip_is_rejected() {
-        let (key, aad) = (key(1), b"aad of the value");
+        let key = key(1);
+        let aad = b"aad of the value";
         let blob = seal_value(&SALT, &key, aad, b"value");
         assert_eq!(open_value(&key, aad, &blob).unwrap().as_slice(), b"value");
         for bit in 0..blob.len() * 8 {
@@ -382,8 +385,10 @@ mod tests {
 
     #[test]
     fn commitment_rejects_key_collision() {
-        let (mine, theirs) = (key(1), key(2));
-        let (derived, other) = (Derived::new(&mine, &SALT, b"aad"), Derived::new(&theirs, &SALT, b"aad"));
+        let mine = key(1);
+        let theirs = key(2);
+        let derived = Derived::new(&mine, &SALT, b"aad");
+        let other = Derived::new(&theirs, &SALT, b"aad");
         let mut blob = [VALUE_PREFIX.as_slice(), &SALT, derived.commitment()].concat();
         let (ciphertext, tag) =
             colliding_ciphertext(&blob, (derived.key(), derived.nonce()), (other.key(), other.nonce()));

@@ -88,7 +88,8 @@ pub fn secret_context(arn: &SecretArn, version: &VersionId) -> EncryptionContext
 
 /// Returns the AAD of a value: `suite u8 | ARN length u16 | ARN | version id length u16 | version id | kind u8`.
 pub(crate) fn value_aad(suite: u8, arn: &SecretArn, version: &VersionId, kind: u8) -> Vec<u8> {
-    let (arn, version) = (arn.as_str().as_bytes(), version.as_str().as_bytes());
+    let arn = arn.as_str().as_bytes();
+    let version = version.as_str().as_bytes();
     [&[suite][..], &length(arn), arn, &length(version), version, &[kind]].concat()
 }
 
@@ -137,7 +138,8 @@ mod tests {
 
     #[test]
     fn secret_context_equals_its_pairs() {
-        let (arn, version) = (golden::arn(), golden::version());
+        let arn = golden::arn();
+        let version = golden::version();
         let pairs = [("SecretVersionId", version.as_str()), ("SecretARN", arn.as_str())];
         assert_eq!(secret_context(&arn, &version), EncryptionContext::new(&pairs).unwrap());
     }

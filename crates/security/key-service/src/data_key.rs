@@ -83,7 +83,9 @@ mod tests {
         let golden = Golden::parse(include_str!("../../../../tests/golden/key-service/value.txt"));
         let data_key = DataKey::from_secret(LockedKey::copy_from(golden.array("data-key")));
         let value = Plaintext::copy_from(golden.bytes("plaintext"));
-        let (arn, version, salt) = (golden::arn(), golden::version(), golden.array("salt"));
+        let arn = golden::arn();
+        let version = golden::version();
+        let salt = golden.array("salt");
         for (entry, kind) in [("string", ValueKind::String), ("binary", ValueKind::Binary)] {
             golden.check(entry, &data_key.encrypt_value_with(salt, &arn, &version, kind, &value));
             let decrypted = data_key.decrypt_value(&arn, &version, kind, golden.bytes(entry)).unwrap();
@@ -94,7 +96,8 @@ mod tests {
     #[test]
     fn value_is_bound_to_arn_version_and_kind() {
         let data_key = DataKey::generate();
-        let (arn, version) = (golden::arn(), golden::version());
+        let arn = golden::arn();
+        let version = golden::version();
         let value = Plaintext::copy_from(b"value");
         let sealed = data_key.encrypt_value(&arn, &version, ValueKind::String, &value);
         assert!(data_key.decrypt_value(&arn, &version, ValueKind::String, &sealed).is_ok());
@@ -109,7 +112,8 @@ mod tests {
     #[test]
     fn values_of_all_sizes_round_trip() {
         let data_key = DataKey::generate();
-        let (arn, version) = (golden::arn(), golden::version());
+        let arn = golden::arn();
+        let version = golden::version();
         for bytes in [0, 1, 64, 65, types::limits::SECRET_VALUE_BYTES] {
             let value = Plaintext::new(vec![0x5a; bytes]);
             let sealed = data_key.encrypt_value(&arn, &version, ValueKind::Binary, &value);

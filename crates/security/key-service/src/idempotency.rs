@@ -100,7 +100,9 @@ mod tests {
     #[test]
     fn fingerprint_covers_every_request_field() {
         let key = IdempotencyKey::generate();
-        let (namespace, name, token) = (golden::namespace(), golden::name(), golden::version());
+        let namespace = golden::namespace();
+        let name = golden::name();
+        let token = golden::version();
         let value = Plaintext::copy_from(b"value");
         let base = key.fingerprint(&namespace, &name, &token, ValueKind::String, &value);
         assert_eq!(base, key.fingerprint(&namespace, &name, &token, ValueKind::String, &value));

@@ -181,7 +181,8 @@ mod tests {
     fn material_is_bound_to_account_key_and_version() {
         let barrier = Barrier::ephemeral(golden::CLUSTER);
         let sealed = material().seal(&barrier);
-        let (account, key) = (golden::account(), golden::KEY);
+        let account = golden::account();
+        let key = golden::KEY;
         let open = |account, key, number| KeyMaterial::open(&barrier, account, key, number, &sealed).map(drop);
         assert_eq!(open(account, key, 3), Ok(()));
         assert_eq!(open(account, key, 4), Err(DecryptionError(Cause::Commitment)));
@@ -227,7 +228,8 @@ mod tests {
 
     #[test]
     fn rewrapping_preserves_data_key() {
-        let (old, new) = (material(), KeyMaterial::generate(golden::account(), KeyId([9; 16]), 1));
+        let old = material();
+        let new = KeyMaterial::generate(golden::account(), KeyId([9; 16]), 1);
         let (data_key, wrapped) = old.generate_data_key(&golden_context());
         let rewrapped =
             new.wrap_data_key(&old.unwrap_data_key(&wrapped, &golden_context()).unwrap(), &golden_context());

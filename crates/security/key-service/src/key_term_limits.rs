@@ -54,7 +54,8 @@ mod tests {
 
     #[test]
     fn term_is_due_exactly_at_limits() {
-        let (bounds, created) = (TermBounds::default(), Timestamp::from_millis(5));
+        let bounds = TermBounds::default();
+        let created = Timestamp::from_millis(5);
         let at = |day: u64, millis: u64| Timestamp::from_millis(5 + day * DAY_MS - millis);
         assert_eq!(bounds.due(Some(created), u64::from(u32::MAX), at(90, 1)), None);
         assert_eq!(bounds.due(Some(created), 0, at(90, 0)), Some(TermDue::Age));

@@ -92,8 +92,10 @@ mod tests {
 
     #[test]
     fn only_term_holder_can_sign() {
-        let (barrier, other) = (barrier(), Barrier::ephemeral(ClusterId([7; 16])));
-        let (key, signature) = (barrier.public_key(1).unwrap(), barrier.sign(1, b"message").unwrap());
+        let barrier = barrier();
+        let other = Barrier::ephemeral(ClusterId([7; 16]));
+        let key = barrier.public_key(1).unwrap();
+        let signature = barrier.sign(1, b"message").unwrap();
         assert!(key.verify_signature(b"message", &signature));
         assert!(!key.verify_signature(b"messagf", &signature));
         assert!(!key.verify_signature(b"message", &other.sign(1, b"message").unwrap()));
@@ -106,7 +108,8 @@ mod tests {
     /// Nodes receive newer terms as subkeys and must derive the same key from them.
     #[test]
     fn transferred_term_yields_same_public_key() {
-        let (old, new) = (barrier(), barrier());
+        let old = barrier();
+        let new = barrier();
         new.insert_term(2, &LockedKey::copy_from(&[2; 32]));
         old.admit_successor(&old.seal_successor(&new).unwrap()).unwrap();
         assert_eq!(old.public_key(2), new.public_key(2));

@@ -122,7 +122,8 @@ impl Keyring {
         now: Timestamp,
     ) -> Result<(Self, Unsealed), ChangeError> {
         let (first, others) = providers.split_first().ok_or(ChangeError::NoProviders)?;
-        let (root, term) = (RootKey::generate(), random::key());
+        let root = RootKey::generate();
+        let term = random::key();
         let wraps = vec![Wrap::new(cluster, *first, &root, now)?];
         let terms = vec![SealedTerm::new(&random::bytes(), cluster, 1, Some(now), &root, &term)];
         let mut keyring = Self { cluster, wraps, terms };
@@ -193,7 +194,8 @@ impl Keyring {
             let Some(wrap) = self.find_wrap(*provider) else { continue };
             match wrap.open(self.cluster, *provider) {
                 Ok(root) => {
-                    let (barrier, opened_by) = (self.open_terms(&root)?, wrap.name.clone());
+                    let barrier = self.open_terms(&root)?;
+                    let opened_by = wrap.name.clone();
                     return Ok(Unsealed { barrier, root, opened_by, failures });
                 }
                 Err(failure) => failures.push(failure),

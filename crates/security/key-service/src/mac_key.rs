@@ -85,7 +85,8 @@ mod tests {
             let field = |name: &str| vectors.bytes(&format!("{case}-{name}"));
             for &spec in HmacSpec::ALL {
                 let key = MacKey { spec, secret: Zeroizing::new(field("key").to_vec()) };
-                let (message, mac) = (field("data"), field(spec.name()));
+                let message = field("data");
+                let mac = field(spec.name());
                 assert_eq!(key.mac(message).expose_secret(), mac, "case {case}, {spec}");
                 assert!(key.verify(message, mac));
                 assert!(!key.verify(&message[1..], mac) && !key.verify(message, &mac[..16]));
@@ -96,7 +97,8 @@ mod tests {
     #[test]
     fn generated_keys_are_random_and_of_the_specified_size() {
         for (&spec, bits) in HmacSpec::ALL.iter().zip([224, 256, 384, 512]) {
-            let (one, other) = (MacKey::generate(spec), MacKey::generate(spec));
+            let one = MacKey::generate(spec);
+            let other = MacKey::generate(spec);
             assert_eq!(one.secret.len() * 8, bits);
             assert_ne!(one.secret, other.secret);
             assert_eq!(format!("{one:?}"), format!("MacKey(HMAC_{bits})"));

@@ -55,7 +55,8 @@ impl PassphraseCost {
     /// Returns `None` if a parameter is below [`Self::FLOOR`] or above 4 GiB, 16 passes or 16 lanes.
     pub fn new(memory_kib: u32, passes: u32, lanes: u32) -> Option<Self> {
         let within = |value, floor, ceiling| (floor..=ceiling).contains(&value);
-        let (floor, ceiling) = (Self::FLOOR, Self::CEILING);
+        let floor = Self::FLOOR;
+        let ceiling = Self::CEILING;
         let may_be = within(memory_kib, floor.memory_kib, ceiling.memory_kib)
             && within(passes, floor.passes, ceiling.passes)
             && within(lanes, floor.lanes, ceiling.lanes);
@@ -261,7 +262,8 @@ mod tests {
         let golden = Golden::parse(include_str!("../../../../tests/golden/key-service/passphrase.txt"));
         let text = std::str::from_utf8(golden.bytes("passphrase")).unwrap();
         let provider = passphrase(text);
-        let (root, aad) = (RootKey::from_secret(LockedKey::copy_from(golden.array("root"))), golden.bytes("aad"));
+        let root = RootKey::from_secret(LockedKey::copy_from(golden.array("root")));
+        let aad = golden.bytes("aad");
         let wrap = provider
             .wrap_with(PassphraseCost::FLOOR, golden.array("argon2-salt"), golden.array("salt"), &root, aad)
             .unwrap();
@@ -282,7 +284,8 @@ mod tests {
     #[test]
     fn out_of_range_cost_is_rejected_before_derivation() {
         let golden = Golden::parse(include_str!("../../../../tests/golden/key-service/passphrase.txt"));
-        let (provider, wrap) = (passphrase("correct horse battery"), golden.bytes("wrap"));
+        let provider = passphrase("correct horse battery");
+        let wrap = golden.bytes("wrap");
         for (memory, passes, lanes) in [
             ((64 << 10) - 1, 3, 4),
             (64 << 10, 2, 4),

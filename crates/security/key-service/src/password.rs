@@ -23,7 +23,8 @@ pub fn verify(password: &[u8], hash: Option<&[u8]>) -> bool {
 }
 
 fn with_salt(password: &[u8], salt: &[u8; SALT_BYTES]) -> Option<Vec<u8>> {
-    let (params, mut output) = (Params::new(MEMORY_KIB, PASSES, 1, None).ok()?, [0; 32]);
+    let params = Params::new(MEMORY_KIB, PASSES, 1, None).ok()?;
+    let mut output = [0; 32];
     Argon2::new(Algorithm::Argon2id, Version::V0x13, params).hash_password_into(password, salt, &mut output).ok()?;
     Some([&[FORMAT_VERSION], &salt[..], &output].concat())
 }

@@ -164,7 +164,9 @@ impl Pkcs11 {
     /// Starts a helper and makes it open or create the key.
     fn start(&self, create: bool) -> Result<HelperProcess, ProviderError> {
         let config = &self.config;
-        let (pin, state, note) = (self.pin(), self.pin_state()?, config.refused_pin_note.as_deref());
+        let pin = self.pin();
+        let state = self.pin_state()?;
+        let note = config.refused_pin_note.as_deref();
         if REJECTED_PINS.contains(&pin, &state, note) {
             return Err(self.pin_rejected_error());
         }
@@ -509,7 +511,8 @@ mod tests {
         // Responses to the open and decrypt requests.
         let script = format!("printf '\\001\\000\\000\\000\\000{message}'; exec cat > /dev/null");
         let provider = with_script(dir.path(), &script, Duration::from_secs(60));
-        let (wrap, aad) = (golden.bytes("wrap"), golden.bytes("aad"));
+        let wrap = golden.bytes("wrap");
+        let aad = golden.bytes("aad");
         let root = provider.unwrap(wrap, aad).unwrap();
         assert_eq!(root.expose_secret().expose_secret(), golden.array("root"));
 

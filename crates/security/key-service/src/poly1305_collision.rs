@@ -19,10 +19,12 @@ pub(crate) fn colliding_ciphertext(
     two: KeyAndNonce<'_>,
 ) -> ([u8; CIPHERTEXT_BYTES], [u8; 16]) {
     let field = Field::new();
-    let (one, two) = (Equation::new(&field, aad, one), Equation::new(&field, aad, two));
+    let one = Equation::new(&field, aad, one);
+    let two = Equation::new(&field, aad, two);
     for tag in 1u128.. {
         // first * r + second = d, for each key
-        let (d_one, d_two) = (one.right_side(&field, tag), two.right_side(&field, tag));
+        let d_one = one.right_side(&field, tag);
+        let d_two = two.right_side(&field, tag);
         let first = field.div(&field.sub(&d_one, &d_two), &field.sub(&one.r, &two.r));
         let second = field.sub(&d_one, &(&first * &one.r));
         if let (Some(first), Some(second)) = (as_block(&first), as_block(&second)) {

@@ -74,7 +74,8 @@ mod tests {
     fn sealed_keys_match_golden_file() {
         let golden = Golden::parse(include_str!("../../../../tests/golden/key-service/sealed-key.txt"));
         let barrier = Barrier::from_first_term(golden::CLUSTER, 7, &LockedKey::copy_from(golden.array("term")));
-        let (identity, salt) = (golden::identity(), golden.array("salt"));
+        let identity = golden::identity();
+        let salt = golden.array("salt");
         golden.check("sealed-hmac", &identity.seal_with(salt, HMAC, golden.bytes("hmac"), &barrier));
         let key = MacKey::open(&barrier, identity, HmacSpec::Sha256, golden.bytes("sealed-hmac")).unwrap();
         golden.check("mac", key.mac(b"r").expose_secret());
@@ -90,7 +91,8 @@ mod tests {
 
     #[test]
     fn key_is_bound_to_account_id_and_spec() {
-        let (barrier, identity) = (Barrier::ephemeral(golden::CLUSTER), golden::identity());
+        let barrier = Barrier::ephemeral(golden::CLUSTER);
+        let identity = golden::identity();
         let sealed = identity.seal(HMAC, &[7; 32], &barrier);
         assert_eq!(*identity.open(HMAC, &sealed, &barrier).unwrap(), [7; 32]);
         for (identity, spec) in [
@@ -105,7 +107,8 @@ mod tests {
     /// Both are 32 bytes long.
     #[test]
     fn hmac_key_and_encryption_key_are_not_interchangeable() {
-        let (barrier, identity) = (Barrier::ephemeral(golden::CLUSTER), golden::identity());
+        let barrier = Barrier::ephemeral(golden::CLUSTER);
+        let identity = golden::identity();
         let KeyIdentity { account, key } = identity;
         let hmac = MacKey::generate(HmacSpec::Sha256).seal(&barrier, identity);
         assert!(KeyMaterial::open(&barrier, account, key, 1, &hmac).is_err());

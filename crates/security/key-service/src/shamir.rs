@@ -97,7 +97,8 @@ impl Shamir {
         if threshold < MIN_THRESHOLD || threshold > count || count > MAX_SHARES {
             return Err(ShareError::InvalidParameters);
         }
-        let (key, set) = (random::key(), ShareSet(random::bytes()));
+        let key = random::key();
+        let set = ShareSet(random::bytes());
         let deal = || {
             let dealt = gf256::split(&key, threshold, count, random::fill);
             let number = |(index, secret)| Share { set, threshold, count, index, secret };
@@ -118,7 +119,9 @@ impl Shamir {
     /// A [`ShareError`] that identifies the offending share.
     pub fn from_shares(shares: Vec<Share>, expected: Option<ShareSet>) -> Result<Self, ShareError> {
         let first = shares.first().ok_or(ShareError::TooFew { given: 0, needed: MIN_THRESHOLD })?;
-        let (set, threshold, count) = (expected.unwrap_or(first.set), first.threshold, first.count);
+        let set = expected.unwrap_or(first.set);
+        let threshold = first.threshold;
+        let count = first.count;
         for (position, share) in shares.iter().enumerate() {
             let index = share.index;
             if share.set != set {
@@ -344,7 +347,8 @@ mod tests {
         let (_, strange, _) = wrapped();
         let mut mixed = picked(&shares, &[0, 1]);
         mixed.push(strange[3].duplicate());
-        let (found, expected) = (strange[0].set, shares[0].set);
+        let found = strange[0].set;
+        let expected = shares[0].set;
         let rejected = Shamir::from_shares(mixed, Some(expected)).unwrap_err();
         assert_eq!(rejected, ShareError::WrongSet { index: 4, found, expected });
 

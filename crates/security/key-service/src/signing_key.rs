@@ -263,14 +263,17 @@ mod tests {
 
     #[test]
     fn reopened_key_signs_messages_and_digests_alike() {
-        let (barrier, identity) = (Barrier::ephemeral(golden::CLUSTER), golden::identity());
+        let barrier = Barrier::ephemeral(golden::CLUSTER);
+        let identity = golden::identity();
         for &spec in SigningSpec::ALL {
             let generated = SigningKey::generate(spec).unwrap();
-            let (sealed, public_key) = (generated.seal(&barrier, identity).unwrap(), generated.public_key().unwrap());
+            let sealed = generated.seal(&barrier, identity).unwrap();
+            let public_key = generated.public_key().unwrap();
             let key = SigningKey::open(&barrier, identity, spec, &sealed).unwrap();
             assert_eq!(format!("{key:?}"), format!("SigningKey({spec})"));
             for &algorithm in spec.algorithms() {
-                let (message, digest) = (raw(algorithm, MESSAGE), digest_of(algorithm));
+                let message = raw(algorithm, MESSAGE);
+                let digest = digest_of(algorithm);
                 let hashed = digest.as_ref().map(|bytes| SignedMessage { algorithm, kind: MessageType::Digest, bytes });
                 let forms: Vec<_> = [message].into_iter().chain(hashed).collect();
                 for signature in forms.iter().map(|form| key.sign(*form).unwrap()) {

@@ -174,7 +174,8 @@ mod tests {
 
     #[test]
     fn transfer_includes_all_terms() {
-        let (responder, key) = (responder(), TransferKey::generate());
+        let responder = responder();
+        let key = TransferKey::generate();
         let transfer = responder.seal_for(key.public(), b"binding").unwrap();
         let taken = key.open(CLUSTER, b"binding", &transfer).unwrap();
         assert_eq!(taken.terms(), [1, 2]);
@@ -186,7 +187,8 @@ mod tests {
     fn wrong_key_cluster_or_binding_is_rejected() {
         let responder = responder();
         let rejected = TransferRefused("the message failed authentication");
-        let (key, other) = (TransferKey::generate(), TransferKey::generate());
+        let key = TransferKey::generate();
+        let other = TransferKey::generate();
         let transfer = responder.seal_for(key.public(), b"binding").unwrap();
         assert_eq!(other.open(CLUSTER, b"binding", &transfer).unwrap_err(), rejected);
         assert_eq!(key.open(CLUSTER, b"bindinh", &transfer).unwrap_err(), rejected);

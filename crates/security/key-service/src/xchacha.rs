@@ -46,8 +46,11 @@ mod tests {
 
     #[test]
     fn failed_authentication_writes_no_plaintext() {
-        let (key, nonce) = ([1; 32], [2; NONCE_BYTES]);
-        let (plaintext, mut sealed, mut opened) = ([0x5a; 100], [0; 100], [0; 100]);
+        let key = [1; 32];
+        let nonce = [2; NONCE_BYTES];
+        let plaintext = [0x5a; 100];
+        let mut sealed = [0; 100];
+        let mut opened = [0; 100];
         let tag = encrypt(&key, &nonce, b"aad", &plaintext, &mut sealed);
         decrypt(&key, &nonce, b"other", &sealed, &tag, &mut opened).unwrap_err();
         assert_eq!(opened, [0; 100]);

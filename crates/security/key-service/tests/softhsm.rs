@@ -128,7 +128,8 @@ fn token_unwraps_root_key_after_restart() {
 #[ignore = "needs `cargo xtask test --all`"]
 fn unwrap_requires_matching_key_and_aad() {
     let hsm = SoftHsm::new();
-    let (one, other) = (hsm.with_key("one"), hsm.with_key("other"));
+    let one = hsm.with_key("one");
+    let other = hsm.with_key("other");
     let (_, unsealed) = Keyring::create(CLUSTER, &[&one], NOW).unwrap();
     let wrap = one.wrap(&unsealed.root, b"aad").unwrap();
     assert!(one.unwrap(&wrap, b"aad").unwrap().expose_secret().ct_eq(unsealed.root.expose_secret()));

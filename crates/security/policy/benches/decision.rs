@@ -34,7 +34,8 @@ fn mixed(number: usize) -> String {
         r#"["kms:Decrypt","kms:GenerateDataKey"]"#,
         r#""sts:AssumeRole""#,
     ];
-    let (action, condition) = (actions[number % 4], CONDITIONS[number / 4 % 4]);
+    let action = actions[number % 4];
+    let condition = CONDITIONS[number / 4 % 4];
     format!(
         r#"{{"Effect":"Allow","Action":{action},"Resource":"arn:aws:secretsmanager:eu-west-1:111122223333:secret:team{number}/*"{condition}}}"#
     )

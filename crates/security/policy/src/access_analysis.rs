@@ -198,7 +198,8 @@ mod tests {
     }
 
     fn conditions(own: &[(&str, &str)], boundary: Option<&[(&str, &str)]>) -> Option<Vec<String>> {
-        let (own, boundary) = (policy(own), boundary.map(policy));
+        let own = policy(own);
+        let boundary = boundary.map(policy);
         let layers = Layers {
             identity: &[Named { name: "own", policy: &own }],
             boundary: boundary.as_ref().map(|policy| Named { name: "boundary", policy }),

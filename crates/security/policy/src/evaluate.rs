@@ -154,7 +154,8 @@ pub(crate) fn resource_policy<'a>(subject: &Subject<'_>, layers: &Layers<'a>) ->
 }
 
 fn verdict<'a>(request: &Request<'_>, policies: &[Named<'a>]) -> Verdict<'a> {
-    let (mut verdict, traits) = (Verdict::default(), request.summary());
+    let mut verdict = Verdict::default();
+    let traits = request.summary();
     for policy in policies {
         for (number, statement) in policy.policy.compiled.candidates(&traits, &request.effort) {
             if statement.applies_in_identity_policy() && statement.matches_request(request) {

@@ -94,7 +94,9 @@ impl<'de> Visitor<'de> for PolicyReader {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut members: A) -> Result<Read, A::Error> {
-        let (mut version, mut id, mut statements) = (None, None, None);
+        let mut version = None;
+        let mut id = None;
+        let mut statements = None;
         while let Some(element) = members.next_key::<String>()? {
             match element.as_str() {
                 "Version" => {
@@ -139,7 +141,8 @@ impl<'de> Visitor<'de> for Statements {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut entries: A) -> Result<Self::Value, A::Error> {
-        let (mut statements, mut sids) = (Vec::new(), BTreeSet::new());
+        let mut statements = Vec::new();
+        let mut sids = BTreeSet::new();
         while let Some(statement) = entries.next_element_seed(StatementReader(self.0))? {
             if statement.sid.clone().is_some_and(|sid| !sids.insert(sid)) {
                 return Err(A::Error::custom("two statements have the same Sid"));
@@ -174,8 +177,12 @@ impl<'de> Visitor<'de> for StatementReader {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut members: A) -> Result<Statement, A::Error> {
-        let (mut sid, mut effect, mut principals) = (None, None, None);
-        let (mut actions, mut resources, mut conditions) = (None, None, None);
+        let mut sid = None;
+        let mut effect = None;
+        let mut principals = None;
+        let mut actions = None;
+        let mut resources = None;
+        let mut conditions = None;
         while let Some(element) = members.next_key::<String>()? {
             match element.as_str() {
                 "Sid" => set_once(&mut sid, sid_of(members.next_value()?, self.0)?, &element)?,
@@ -291,7 +298,8 @@ impl<'de> Visitor<'de> for PrincipalsReader {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut members: A) -> Result<Self::Value, A::Error> {
-        let (mut principals, mut seen) = (Vec::new(), BTreeSet::new());
+        let mut principals = Vec::new();
+        let mut seen = BTreeSet::new();
         while let Some(sort) = members.next_key::<String>()? {
             let parse = match sort.as_str() {
                 "AWS" => PrincipalPattern::aws,
@@ -333,7 +341,8 @@ impl<'de> Visitor<'de> for ConditionsReader {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut members: A) -> Result<Self::Value, A::Error> {
-        let (mut conditions, mut seen) = (Vec::new(), BTreeSet::new());
+        let mut conditions = Vec::new();
+        let mut seen = BTreeSet::new();
         while let Some(name) = members.next_key::<String>()? {
             let operator = Operator::parse(&name).ok_or_else(|| {
                 A::Error::custom(format_args!("{} is not a condition operator", quote_truncated(&name)))
@@ -365,7 +374,8 @@ impl<'de> Visitor<'de> for Keys {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut members: A) -> Result<Self::Value, A::Error> {
-        let (mut conditions, mut seen) = (Vec::new(), BTreeSet::new());
+        let mut conditions = Vec::new();
+        let mut seen = BTreeSet::new();
         while let Some(key) = members.next_key::<String>()? {
             let is_key = key.split_once(':').is_some_and(|(prefix, name)| !prefix.is_empty() && !name.is_empty());
             if !is_key {

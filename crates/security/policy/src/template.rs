@@ -259,7 +259,8 @@ fn find<'t>(segment: &[Token], substitutes: &Substitutes<'_>, text: &'t str) -> 
 /// Returns the offset of `wanted` in `text`. The strings are short, so scanning for the first byte is cheaper than
 /// setting up a smarter search.
 fn position(text: &str, wanted: &str) -> Option<usize> {
-    let (text, wanted) = (text.as_bytes(), wanted.as_bytes());
+    let text = text.as_bytes();
+    let wanted = wanted.as_bytes();
     let Some(first) = wanted.first() else { return Some(0) };
     let mut from = 0;
     loop {

@@ -34,7 +34,8 @@ impl<'a> Decimal<'a> {
         if text.len() > DECIMAL_BYTES || !are_digits(whole) || !are_digits(fraction) {
             return None;
         }
-        let (whole, fraction) = (whole.trim_start_matches('0'), fraction.trim_end_matches('0'));
+        let whole = whole.trim_start_matches('0');
+        let fraction = fraction.trim_end_matches('0');
         let is_zero = whole.is_empty() && fraction.is_empty();
         Some(Self { is_negative: is_negative && !is_zero, whole, fraction })
     }
@@ -112,7 +113,8 @@ fn offset(clock: &str) -> Option<(&str, Offset)> {
     let (clock, offset) = clock.split_at_checked(at)?;
     let sign = if offset.starts_with('-') { -1 } else { 1 };
     let (hours, minutes) = offset.get(1..)?.split_once(':')?;
-    let (hours, minutes) = (parse_fixed_width(hours, 2)?, parse_fixed_width(minutes, 2)?);
+    let hours = parse_fixed_width(hours, 2)?;
+    let minutes = parse_fixed_width(minutes, 2)?;
     if hours > 23 || minutes > 59 {
         return None;
     }

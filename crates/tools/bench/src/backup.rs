@@ -114,9 +114,12 @@ struct Writers {
 
 impl Writers {
     fn start(root: &SignedClient, value: &str) -> Self {
-        let (written, mut clients) = (Arc::<AtomicU64>::default(), JoinSet::<Result<()>>::new());
+        let written = Arc::<AtomicU64>::default();
+        let mut clients = JoinSet::<Result<()>>::new();
         for _ in 0..WRITERS {
-            let (root, value, written) = (root.clone(), value.to_owned(), written.clone());
+            let root = root.clone();
+            let value = value.to_owned();
+            let written = written.clone();
             clients.spawn(async move {
                 let mut caller = Caller::new(&root).await?;
                 loop {
@@ -130,7 +133,8 @@ impl Writers {
 
     /// Awaits `done` and returns its result, along with the writes per second during that time.
     async fn during<T>(&self, done: impl Future<Output = Result<T>>) -> Result<(T, f64)> {
-        let (before, began) = (self.written.load(Ordering::Relaxed), Instant::now());
+        let before = self.written.load(Ordering::Relaxed);
+        let began = Instant::now();
         let done = done.await?;
         let written = self.written.load(Ordering::Relaxed) - before;
         ensure!(written > 0, "no writes completed during the measurement");
@@ -173,7 +177,9 @@ fn through_pipe(cluster: &Cluster, each_second: f64) -> Result<f64> {
     let mut command = cluster.conclave(["backup", "create", "--to", "-"]).command();
     let mut process = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn()?;
     let mut pipe = process.stdout.take().context("the command has no stdout")?;
-    let (mut chunk, mut bytes, began) = (vec![0; 64 << 10], 0.0, Instant::now());
+    let mut chunk = vec![0; 64 << 10];
+    let mut bytes = 0.0;
+    let began = Instant::now();
     loop {
         let read = pipe.read(&mut chunk)?;
         if read == 0 {

@@ -107,7 +107,8 @@ impl Subject {
         let id = cluster.leader(None).await?;
         let root = cluster.signed(id)?;
         let count = size * scale;
-        let (reader, granted) = (user(&root, "reader").await?, user(&root, "granted").await?);
+        let reader = user(&root, "reader").await?;
+        let granted = user(&root, "granted").await?;
         let mut caller = Caller::new(&root).await?;
         let everything = [("UserName", "reader"), ("PolicyName", "all"), ("PolicyDocument", ALLOW_ALL)];
         caller.send(&Call::iam("PutUserPolicy", &everything)).await?;

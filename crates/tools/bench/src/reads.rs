@@ -88,7 +88,9 @@ pub(crate) async fn run(args: &Args) -> Result<()> {
         // Warm up, because the first read of each day writes the last-accessed date.
         read_throughput(scenario, args).await?;
     }
-    let (mut usual, mut other, mut ratios) = (Vec::new(), Vec::new(), Vec::new());
+    let mut usual = Vec::new();
+    let mut other = Vec::new();
+    let mut ratios = Vec::new();
     for number in 0..args.pairs {
         let (one, two) = match number % 2 {
             0 => {
@@ -104,7 +106,8 @@ pub(crate) async fn run(args: &Args) -> Result<()> {
         other.push(two);
         ratios.push(two / one);
     }
-    let (ratio, bar) = (upper_median(ratios), pair.bar);
+    let ratio = upper_median(ratios);
+    let bar = pair.bar;
     let verdict = if ratio >= bar { "" } else { "  MISSED TARGET" };
     let mut out = std::io::stdout().lock();
     writeln!(
@@ -189,7 +192,9 @@ async fn fill(clients: &[SecretsClient<Channel>], args: &Args, group: &'static s
     let value: Arc<str> = "v".repeat(usize::try_from(args.value_bytes)?).into();
     let mut writers = JoinSet::new();
     for (writer, client) in clients.iter().cycle().take(WRITERS).enumerate() {
-        let (mut client, value, key) = (client.clone(), value.clone(), key.map(str::to_owned));
+        let mut client = client.clone();
+        let value = value.clone();
+        let key = key.map(str::to_owned);
         let numbers = (writer as u64..args.secrets).step_by(WRITERS);
         writers.spawn(async move {
             for number in numbers {
@@ -209,12 +214,15 @@ async fn fill(clients: &[SecretsClient<Channel>], args: &Args, group: &'static s
 
 /// Reads secrets for one run and returns the reads per second.
 async fn read_throughput(scenario: &Scenario, args: &Args) -> Result<f64> {
-    let (run, group) = (Duration::from_secs(args.seconds), scenario.group);
+    let run = Duration::from_secs(args.seconds);
+    let group = scenario.group;
     let reads = Arc::new(AtomicUsize::new(0));
     let began = Instant::now();
     let mut readers = JoinSet::new();
     for (client, first) in scenario.clients.iter().cycle().zip(0..args.clients) {
-        let (mut client, reads, secrets) = (client.clone(), reads.clone(), args.secrets);
+        let mut client = client.clone();
+        let reads = reads.clone();
+        let secrets = args.secrets;
         readers.spawn(async move {
             let mut number = first;
             while began.elapsed() < run {

@@ -82,7 +82,8 @@ impl Caller {
 pub async fn fill(client: &SignedClient, calls: Vec<Call>) -> Result<()> {
     let mut writers = JoinSet::new();
     for part in calls.chunks(calls.len().div_ceil(WRITERS).max(1)) {
-        let (client, part) = (client.clone(), part.to_vec());
+        let client = client.clone();
+        let part = part.to_vec();
         writers.spawn(async move {
             let mut caller = Caller::new(&client).await?;
             for call in &part {

@@ -128,7 +128,8 @@ impl Canary {
         scan.files += 1;
         let mut window: Vec<u8> = Vec::with_capacity(WINDOW_BYTES + self.longest);
         // The number of bytes in the window that were already searched, and the window's file offset.
-        let (mut kept, mut start) = (0, 0u64);
+        let mut kept = 0;
+        let mut start = 0u64;
         loop {
             let read = file.by_ref().take(WINDOW_BYTES as u64).read_to_end(&mut window)?;
             if read == 0 {

@@ -88,7 +88,8 @@ impl StoreServer {
     }
 
     fn profile(&self) -> String {
-        let (endpoint, ca) = (self.endpoint(), self.ca_file());
+        let endpoint = self.endpoint();
+        let ca = self.ca_file();
         format!(
             "[profile {PROFILE}]\naws_access_key_id = {ACCESS_KEY_ID}\naws_secret_access_key = {SECRET_ACCESS_KEY}\n\
              region = {REGION}\nendpoint_url = {endpoint}\nca_bundle = {}\n",

@@ -119,7 +119,8 @@ impl SignedClient {
 
     #[must_use]
     pub fn with_key(&self, access_key_id: &str, secret_access_key: &str) -> Self {
-        let (id, secret) = (access_key_id.to_owned(), secret_access_key.to_owned());
+        let id = access_key_id.to_owned();
+        let secret = secret_access_key.to_owned();
         Self { access_key_id: id, secret_access_key: secret, session_token: None, ..self.clone() }
     }
 

@@ -34,7 +34,8 @@ pub struct VaultServer {
 impl VaultServer {
     /// Starts a server on 127.0.0.1.
     pub async fn start() -> Result<Self> {
-        let (dir, port) = (TempDir::with_prefix("conclave-vault-")?, free_ports(4)?);
+        let dir = TempDir::with_prefix("conclave-vault-")?;
+        let port = free_ports(4)?;
         write_certificates(dir.path())?;
         let tls = ClientTls::from(Trust::System { thumbprints: &[] });
         let client = HttpClient::new(&format!("http://127.0.0.1:{port}").parse()?, tls, Route::default())?;

@@ -61,7 +61,8 @@ impl Webhook {
         let mut key = OpenOptions::new().write(true).create_new(true).mode(0o600).open(directory.path().join("key"))?;
         key.write_all(SIGNING_KEY.as_bytes())?;
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
-        let (port, received) = (listener.local_addr()?.port(), Arc::default());
+        let port = listener.local_addr()?.port();
+        let received = Arc::default();
         let server = tokio::spawn(serve(listener, acceptor, Arc::clone(&received)));
         Ok(Self { directory, port, received, server })
     }
@@ -102,7 +103,9 @@ impl Drop for Webhook {
 
 /// Returns a TLS acceptor for 127.0.0.1, and its CA certificate in PEM.
 fn tls() -> Result<(TlsAcceptor, String)> {
-    let (mut ca, ca_key, key) = (CertificateParams::default(), KeyPair::generate()?, KeyPair::generate()?);
+    let mut ca = CertificateParams::default();
+    let ca_key = KeyPair::generate()?;
+    let key = KeyPair::generate()?;
     ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     ca.distinguished_name.push(DnType::CommonName, "webhook CA");
     let ca_pem = ca.self_signed(&ca_key)?.pem();
@@ -117,7 +120,8 @@ fn tls() -> Result<(TlsAcceptor, String)> {
 async fn serve(listener: TcpListener, acceptor: TlsAcceptor, received: Arc<Mutex<Vec<Received>>>) {
     let mut connections = JoinSet::new();
     while let Ok((socket, _)) = listener.accept().await {
-        let (acceptor, received) = (acceptor.clone(), received.clone());
+        let acceptor = acceptor.clone();
+        let received = received.clone();
         connections.spawn(async move {
             let service = service_fn(|request| respond(request, received.clone()));
             http1::Builder::new().serve_connection(TokioIo::new(acceptor.accept(socket).await?), service).await?;

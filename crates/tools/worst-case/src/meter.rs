@@ -64,7 +64,8 @@ impl Meter {
         PeakAlloc.reset_peak_usage();
         let before = PeakAlloc.current_usage();
         let output = case.await;
-        let (bytes, [raft, other]) = (PeakAlloc.peak_usage().saturating_sub(before), *longest_stretches());
+        let bytes = PeakAlloc.peak_usage().saturating_sub(before);
+        let [raft, other] = *longest_stretches();
         self.cases.push(Case { name: name.into(), bytes, raft, other });
         output
     }

@@ -60,7 +60,8 @@ pub fn trust(chars: usize) -> String {
 }
 
 fn conditional(principal: &str, number: usize) -> String {
-    let (effect, condition) = (["Allow", "Deny"][number % 2], format!(r#"{{"StringLike":{{"iam:a":"{number}"}}}}"#));
+    let effect = ["Allow", "Deny"][number % 2];
+    let condition = format!(r#"{{"StringLike":{{"iam:a":"{number}"}}}}"#);
     format!(r#"{{"Effect":"{effect}",{principal}"Action":"*","Resource":"*","Condition":{condition}}}"#)
 }
 

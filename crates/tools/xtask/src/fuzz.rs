@@ -20,7 +20,8 @@ pub(crate) fn check_prerequisites() -> Result<()> {
 
 /// Runs every target, and fails at the end if any of them did.
 pub(crate) fn run() -> Result<()> {
-    let (sources, output) = (root().join("tests/fuzz"), target()?.join("fuzz"));
+    let sources = root().join("tests/fuzz");
+    let output = target()?.join("fuzz");
     let program = build_cargo_tool(&target()?, "cargo-fuzz", CARGO_FUZZ)?;
     // Fuzz the dependency versions that the product uses. Git ignores the copy.
     fs::copy(root().join("Cargo.lock"), sources.join("Cargo.lock"))?;
@@ -35,7 +36,8 @@ pub(crate) fn run() -> Result<()> {
     let mut failed = Vec::new();
     for name in cargo_fuzz("list").output()?.lines() {
         // libFuzzer adds its inputs to the first corpus directory, which must not be the committed one.
-        let (generated, committed) = (output.join("corpus").join(name), sources.join("corpus").join(name));
+        let generated = output.join("corpus").join(name);
+        let committed = sources.join("corpus").join(name);
         fs::create_dir_all(&generated)?;
         let corpus = [generated, committed].into_iter().filter(|directory| directory.is_dir());
         if let Err(error) = with_build("run").args([name]).args(corpus).args(["--"]).args(LIMITS).run_quietly() {

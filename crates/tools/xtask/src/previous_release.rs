@@ -33,7 +33,8 @@ pub(crate) fn run(args: &PreviousArgs) -> Result<()> {
 pub(crate) fn build(revision: &str) -> Result<PathBuf> {
     let target = target()?;
     let directory = target.join("previous");
-    let (tree, binary) = (directory.join("tree"), directory.join("conclave"));
+    let tree = directory.join("tree");
+    let binary = directory.join("conclave");
     std::fs::create_dir_all(&directory)?;
     check_out(revision, &tree)?;
     // Link to a separate path, so that a concurrent test run does not pick up this binary.

@@ -30,7 +30,8 @@ pub(crate) fn lint(target: &Path, skip_missing: bool) -> Result<()> {
     let with_extension = |extensions: &[&str]| -> Vec<&PathBuf> {
         files.iter().filter(|file| extensions.iter().any(|wanted| file.extension() == Some(wanted.as_ref()))).collect()
     };
-    let (python, javascript) = (with_extension(&["py"]), with_extension(&["js", "cjs", "mjs"]));
+    let python = with_extension(&["py"]);
+    let javascript = with_extension(&["js", "cjs", "mjs"]);
 
     let interpreter = sources::PYTHON.install(target)?;
     let module = |name| Step::new(name, &interpreter).args(["-m", name]);
@@ -59,7 +60,8 @@ fn lint_go(target: &Path, files: &[&PathBuf]) -> Result<()> {
     let unformatted = Step::new("gofmt", gofmt).args(["-l"]).args(files).output()?;
     ensure!(unformatted.is_empty(), "gofmt: run `gofmt -w` on these files:\n{unformatted}");
 
-    let (module, library) = (tempfile::tempdir()?, Path::new(go::LIBRARY));
+    let module = tempfile::tempdir()?;
+    let library = Path::new(go::LIBRARY);
     let vet = go::module(target, &root().join(library), module.path())?.args(["vet"]);
     vet.clone().args([go::IMPORT_PATH]).run_quietly()?;
     // Every other file is a whole program.

@@ -12,11 +12,13 @@ const IGNORED: [&str; 3] = [".git", "target", "node_modules"];
 
 /// Returns the regular files in the source tree, sorted and relative to the workspace root.
 pub(crate) fn source_files() -> Result<Vec<PathBuf>> {
-    let (mut files, mut directories) = (Vec::new(), vec![PathBuf::new()]);
+    let mut files = Vec::new();
+    let mut directories = vec![PathBuf::new()];
     while let Some(directory) = directories.pop() {
         for entry in fs::read_dir(root().join(&directory))? {
             let entry = entry?;
-            let (name, kind) = (entry.file_name(), entry.file_type()?);
+            let name = entry.file_name();
+            let kind = entry.file_type()?;
             if IGNORED.iter().any(|ignored| name == *ignored) {
                 continue;
             }

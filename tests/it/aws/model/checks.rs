@@ -48,7 +48,9 @@ pub(super) struct Checks<'a> {
 impl<'a> Checks<'a> {
     pub(super) async fn new(model: &'a Model, tables: &'static Tables, client: &SignedClient) -> Self {
         let connection = client.connect().await.unwrap();
-        let (seen, findings, names) = (BTreeMap::new(), Vec::new(), Vec::new());
+        let seen = BTreeMap::new();
+        let findings = Vec::new();
+        let names = Vec::new();
         Self { model, tables, client: client.clone(), connection, seen, findings, names, calls: 0 }
     }
 

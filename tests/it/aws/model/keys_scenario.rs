@@ -18,7 +18,8 @@ pub(super) async fn play(checks: &mut Checks<'_>) {
     let root = format!("arn:aws:iam::{account}:root");
     aliases(checks, &kept).await;
     encryption(checks, &kept).await;
-    let (signing, hmac) = (signing(checks).await, macs(checks).await);
+    let signing = signing(checks).await;
+    let hmac = macs(checks).await;
     rotation(checks, &kept).await;
     policies(checks, &kept).await;
     grants(checks, &kept, &root).await;
@@ -126,7 +127,8 @@ async fn policies(checks: &mut Checks<'_>, key: &str) {
     let named = json!({"KeyId": key, "PolicyName": "default"});
     let policy = text(&checks.call_ok("GetKeyPolicy", named.clone()).await, "Policy");
     let mut put = named;
-    (put["Policy"], put["BypassPolicyLockoutSafetyCheck"]) = (json!(policy), json!(true));
+    put["Policy"] = json!(policy);
+    put["BypassPolicyLockoutSafetyCheck"] = json!(true);
     checks.call_ok("PutKeyPolicy", put).await;
     checks.call_ok("CreateKey", json!({"Policy": policy, "BypassPolicyLockoutSafetyCheck": false})).await;
     checks.call_ok("ListKeyPolicies", json!({"KeyId": key, "Limit": 1})).await;

@@ -94,7 +94,8 @@ async fn policies(checks: &mut Checks<'_>) {
     let policy = json!({"Version": "2012-10-17", "Statement": [statement]}).to_string();
     let named = json!({"SecretId": KEPT, "PolicyName": "default"});
     let mut put = named.clone();
-    (put["ResourcePolicy"], put["BlockPublicPolicy"]) = (json!(policy), json!(false));
+    put["ResourcePolicy"] = json!(policy);
+    put["BlockPublicPolicy"] = json!(false);
     checks.call_ok("PutResourcePolicy", put).await;
     checks.call_ok("GetResourcePolicy", named.clone()).await;
     checks.call_ok("ListResourcePolicies", json!({"SecretId": KEPT, "MaxResults": 1})).await;

@@ -62,7 +62,8 @@ struct Reasons(Vec<&'static str>);
 impl Reasons {
     /// Renders a cell: the exercised entries, then the others with their reason numbers.
     fn cell(&mut self, entries: impl IntoIterator<Item = (String, Option<&'static str>)>) -> String {
-        let (mut exercised, mut not) = (Vec::new(), Vec::new());
+        let mut exercised = Vec::new();
+        let mut not = Vec::new();
         for (name, reason) in entries {
             match reason {
                 None => exercised.push(format!("`{name}`")),

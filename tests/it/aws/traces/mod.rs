@@ -214,7 +214,8 @@ fn match_response(location: &str, expected: &Value, response: &Value, whole: boo
             Ok(())
         }
         (Value::Array(expected), Value::Array(given)) if expected.len() == given.len() => {
-            let (mut expected, mut given) = (expected.clone(), given.clone());
+            let mut expected = expected.clone();
+            let mut given = given.clone();
             if expected.iter().all(Value::is_string) {
                 expected.sort_by_key(Value::to_string);
                 given.sort_by_key(Value::to_string);

@@ -40,11 +40,13 @@ fn create_role(cluster: &Cluster, name: &str, trust: &Value) -> String {
 fn sessions_are_renewed() {
     let cluster = Cluster::start(1).unwrap();
     create(&cluster, "db", "one");
-    let (jwks, token_file) = (cluster.dir().join("jwks.json"), cluster.dir().join("token"));
+    let jwks = cluster.dir().join("jwks.json");
+    let token_file = cluster.dir().join("token");
     let key = Ed25519KeyPair::generate().unwrap();
     let jwk = json!({"kty": "OKP", "kid": "1", "crv": "Ed25519", "x": URL_SAFE_NO_PAD.encode(key.public_key())});
     fs::write(&jwks, json!({ "keys": [jwk] }).to_string()).unwrap();
-    let (url, jwks) = (format!("https://{ISSUER}"), jwks.to_str().unwrap());
+    let url = format!("https://{ISSUER}");
+    let jwks = jwks.to_str().unwrap();
     let provider =
         run(&cluster, &["iam", "oidc-provider", "create", "--url", &url, "--client-id", AUDIENCE, "--jwks", jwks]);
     let provider = provider["OpenIDConnectProviderArn"].as_str().unwrap();

@@ -19,7 +19,8 @@ fn wait_for_content(path: &Path, expected: &str) {
 #[ignore = "needs `cargo xtask test`"]
 #[test]
 fn files_follow_changes_after_a_start_without_the_cluster() {
-    let (cluster, dir) = (Cluster::start(1).unwrap(), tempfile::tempdir().unwrap());
+    let cluster = Cluster::start(1).unwrap();
+    let dir = tempfile::tempdir().unwrap();
     create(&cluster, "app/db", r#"{"password": "one"}"#);
     create(&cluster, "app/api", "key");
     create(&cluster, "apple", "other");
@@ -57,14 +58,16 @@ fn files_follow_changes_after_a_start_without_the_cluster() {
 #[ignore = "needs `cargo xtask test`"]
 #[test]
 fn change_reaches_the_service_or_shows_in_the_status() {
-    let (cluster, dir) = (Cluster::start(1).unwrap(), tempfile::tempdir().unwrap());
+    let cluster = Cluster::start(1).unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let path = |name: &str| dir.path().join(name);
     let pair = |number: u32| format!(r#"{{"cert": {number}, "key": {number}}}"#);
     create(&cluster, "tls", &pair(1));
     fs::create_dir(path("out")).unwrap();
     let script = "cd \"$0\" && test ! -e busy && echo $(cat out/cert out/key) >> loaded";
     let settings = ["cert", "key"].map(|name| {
-        let (template, output) = (path(name), path("out").join(name));
+        let template = path(name);
+        let output = path("out").join(name);
         fs::write(&template, format!("{{{{ secret('tls').{name} }}}}\n")).unwrap();
         format!(
             "[[file]]\ntemplate = {template:?}\npath = {output:?}\non_change = ['sh', '-c', {script:?}, {:?}]\n",

@@ -23,7 +23,8 @@ fn sdks_need_only_three_variables() {
     let cluster = Cluster::start(1).unwrap();
     create(&cluster, "my-twitter-api-key", r#"{"TwitterAPIKey": "k-123"}"#);
     let agent = Agent::start(as_root(&cluster), WATCH_ONLY);
-    let (python, node) = (cluster.provision().python().unwrap(), cluster.provision().node().unwrap());
+    let python = cluster.provision().python().unwrap();
+    let node = cluster.provision().node().unwrap();
     assert_eq!(agent.program(python).args([script("get_secret.py")]).run().unwrap().success().unwrap(), "k-123\n");
     let aws = agent.program(python.with_file_name("aws")).args(["secretsmanager", "get-secret-value"]);
     let aws = aws.args(["--secret-id", "my-twitter-api-key", "--region", "us-east-1"]);

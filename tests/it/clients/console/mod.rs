@@ -102,7 +102,8 @@ fn browser_pages_through_many_secrets() {
     let count = scaled(MANY);
     let cluster = Cluster::start(1).unwrap();
     tokio::runtime::Runtime::new().unwrap().block_on(async {
-        let (client, mut writers) = (cluster.client().unwrap(), JoinSet::new());
+        let client = cluster.client().unwrap();
+        let mut writers = JoinSet::new();
         for first in 0..32 {
             let client = client.clone();
             writers.spawn(async move {
@@ -129,7 +130,8 @@ fn only_one_conditional_write_wins() {
         let first = client.get_secret_value("raced").await.unwrap().version_id;
         let mut writers = JoinSet::new();
         for writer in 0..12 {
-            let (client, first) = (cluster.client_at(1 + writer % 3).unwrap(), first.clone());
+            let client = cluster.client_at(1 + writer % 3).unwrap();
+            let first = first.clone();
             writers.spawn(async move {
                 let value = SecretValue::string(writer.to_string());
                 let stored = if writer % 2 == 0 {

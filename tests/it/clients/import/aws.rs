@@ -53,7 +53,8 @@ async fn seed(source: &Cluster) -> String {
     let key = conclave(source, "key create --output json").run().unwrap().json().unwrap();
     let keyed = CreateSecret::new("keyed").secret_string("value");
     client.create_secret(keyed.kms_key_id(key["KeyMetadata"]["KeyId"].as_str().unwrap())).await.unwrap();
-    let (root, reader) = (format!("arn:aws:iam::{account}:root"), format!("arn:aws:iam::{account}:user/other"));
+    let root = format!("arn:aws:iam::{account}:root");
+    let reader = format!("arn:aws:iam::{account}:user/other");
     create_with_policy(&client, "shared", "Allow", &root).await;
     create_with_policy(&client, "public", "Allow", "*").await;
     create_with_policy(&client, "allows-unknown", "Allow", &reader).await;
@@ -64,7 +65,8 @@ async fn seed(source: &Cluster) -> String {
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test]
 async fn labels_metadata_and_policies_are_kept() {
-    let (cluster, source) = (Cluster::start(1).unwrap(), Cluster::start(1).unwrap());
+    let cluster = Cluster::start(1).unwrap();
+    let source = Cluster::start(1).unwrap();
     let actions = ["ListSecrets", "DescribeSecret", "GetSecretValue", "GetResourcePolicy", "ListSecretVersionIds"];
     let reader = user(&source, "reader", &actions, "*").await;
     let decrypt = r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"kms:Decrypt","Resource":"*"}]}"#;
@@ -75,7 +77,8 @@ async fn labels_metadata_and_policies_are_kept() {
     );
     let other = user(&source, "other", &actions[..3], "*").await;
     let root = seed(&source).await;
-    let (from, to) = (source.client().unwrap(), cluster.client().unwrap());
+    let from = source.client().unwrap();
+    let to = cluster.client().unwrap();
 
     let restricted = import(&cluster, &source, &other).args(["--prefix", "binary"]);
     Imported::run(&restricted).expect(1, [0, 0, 0, 0, 1]).reports("binary", "fail", "ListSecretVersionIds");
@@ -124,7 +127,8 @@ async fn labels_metadata_and_policies_are_kept() {
 #[tokio::test]
 async fn new_name_or_region_does_not_disarm_a_deny() {
     let cluster = Cluster::start(1).unwrap();
-    let (client, reader) = (cluster.client().unwrap(), user(&cluster, "reader", &["*"], "*").await);
+    let client = cluster.client().unwrap();
+    let reader = user(&cluster, "reader", &["*"], "*").await;
     write(&cluster, "iam create-user intern", "");
     write(&cluster, r#"cluster config set cluster.regions=["us-east-1","eu-west-1"]"#, "");
     write(&cluster, "secret create db", "value");

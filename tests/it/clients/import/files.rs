@@ -14,7 +14,8 @@ const STORED: &str = r#"{"USER":"anna","PASSWORD":"pä#ss \"x\"","KEY":"a\nb"}"#
 fn saved_forms(text: &str) -> [Vec<u8>; 6] {
     let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
     let utf16 = |bytes: fn(u16) -> [u8; 2]| -> Vec<u8> { windows.encode_utf16().flat_map(bytes).collect() };
-    let (little, big) = (utf16(u16::to_le_bytes), utf16(u16::to_be_bytes));
+    let little = utf16(u16::to_le_bytes);
+    let big = utf16(u16::to_be_bytes);
     [text.into(), text.trim_end().into(), text.replace('\n', "\r").into(), windows.into(), little, big]
 }
 

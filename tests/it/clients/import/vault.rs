@@ -60,8 +60,10 @@ async fn interrupt(program: &Program, client: &Client, after: usize, with: Signa
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test]
 async fn interrupted_import_writes_each_version_once() {
-    let (cluster, vault) = (Cluster::start(1).unwrap(), VaultServer::start().await.unwrap());
-    let (count, client) = (scaled(250_usize), &cluster.client().unwrap());
+    let cluster = Cluster::start(1).unwrap();
+    let vault = VaultServer::start().await.unwrap();
+    let count = scaled(250_usize);
+    let client = &cluster.client().unwrap();
     seed(&vault, count, 1..4).await;
     let program = import(&cluster, &vault, "--mount secret --versions 3 --yes");
 
@@ -96,7 +98,8 @@ async fn interrupted_import_writes_each_version_once() {
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test]
 async fn bulk_import_into_three_nodes() {
-    let (cluster, vault) = (Cluster::start(3).unwrap(), VaultServer::start().await.unwrap());
+    let cluster = Cluster::start(3).unwrap();
+    let vault = VaultServer::start().await.unwrap();
     let count = scaled(100_usize);
     seed(&vault, count, 1..2).await;
     let start = Instant::now();
@@ -108,7 +111,8 @@ async fn bulk_import_into_three_nodes() {
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test]
 async fn every_problem_is_reported() {
-    let (cluster, vault) = (Cluster::start(1).unwrap(), VaultServer::start().await.unwrap());
+    let cluster = Cluster::start(1).unwrap();
+    let vault = VaultServer::start().await.unwrap();
     let data = json!({ "password": CANARY });
     for name in ["a%20b", "a-b", "c%3F%25", "deleted", "deleted", "gaps", "gaps", "gaps", "hidden/x", "unreadable"] {
         vault.put(name, data.clone()).await.unwrap();
@@ -175,7 +179,8 @@ async fn every_problem_is_reported() {
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test]
 async fn later_changes_are_imported_with_least_privilege() {
-    let (cluster, vault) = (Cluster::start(1).unwrap(), VaultServer::start().await.unwrap());
+    let cluster = Cluster::start(1).unwrap();
+    let vault = VaultServer::start().await.unwrap();
     for name in ["prod/db", "prod/api", "stage/db"] {
         vault.put(name, json!({ "v": 1 })).await.unwrap();
     }
@@ -226,7 +231,8 @@ async fn later_changes_are_imported_with_least_privilege() {
 #[tokio::test]
 async fn vault_settings_and_rate_limits_are_honored() {
     let limits = [("CONCLAVE_LIMITS_REQUESTS_PER_SECOND", "20"), ("CONCLAVE_LIMITS_REQUEST_BURST", "5")];
-    let (cluster, vault) = (Cluster::start_with(1, &limits).unwrap(), VaultServer::start().await.unwrap());
+    let cluster = Cluster::start_with(1, &limits).unwrap();
+    let vault = VaultServer::start().await.unwrap();
     seed(&vault, 30, 1..2).await;
     for (options, text) in [
         ("--mount missing", "cannot open the mount missing"),

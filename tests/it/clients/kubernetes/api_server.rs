@@ -35,7 +35,8 @@ impl Drop for ApiServer {
 impl ApiServer {
     /// Starts the server with kubeadm's token settings. Does not wait for it to become ready.
     pub(crate) fn start(programs: &Path) -> Self {
-        let (directory, first) = (TempDir::with_prefix("conclave-kubernetes-").unwrap(), free_ports(3).unwrap());
+        let directory = TempDir::with_prefix("conclave-kubernetes-").unwrap();
+        let first = free_ports(3).unwrap();
         let [client, peer, port] = [first, first + 1, first + 2];
         let now = SystemTime::now();
         let authority = CertificateAuthority::create("kubernetes", now).unwrap();

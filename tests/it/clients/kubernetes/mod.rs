@@ -58,7 +58,8 @@ impl Site<'_> {
     /// Calls AssumeRoleWithWebIdentity and returns the error code, or an empty string on success.
     async fn assume(&self, role: &str, token: &str) -> String {
         let node = self.cluster.signed(self.cluster.ids().unwrap()[0]).unwrap();
-        let (role, session) = (self.role(role), "pod");
+        let role = self.role(role);
+        let session = "pod";
         let parameters = [("RoleArn", role.as_str()), ("RoleSessionName", session), ("WebIdentityToken", token)];
         let response = node.sts("AssumeRoleWithWebIdentity", &parameters).await.unwrap();
         if response.status.is_success() { String::new() } else { response.element("Code").unwrap().to_owned() }
@@ -69,7 +70,8 @@ impl Site<'_> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pods_authenticate_until_service_account_is_deleted() {
     let programs = tool("kubernetes").unwrap();
-    let (west, east) = (ApiServer::start(&programs), ApiServer::start(&programs));
+    let west = ApiServer::start(&programs);
+    let east = ApiServer::start(&programs);
     let cluster = Cluster::start(1).unwrap();
     let client = cluster.client().unwrap();
     client.create_secret(CreateSecret::new("shop/db").secret_string("from a pod")).await.unwrap();
@@ -125,7 +127,8 @@ fn run_pod(site: &Site<'_>) -> String {
     }
     let variables = pod["spec"]["containers"][0]["env"].as_array().unwrap();
     let value = |variable: &Value| {
-        let (name, value) = (variable["name"].as_str().unwrap().to_owned(), variable["value"].as_str().unwrap());
+        let name = variable["name"].as_str().unwrap().to_owned();
+        let value = variable["value"].as_str().unwrap();
         let value = match name.as_str() {
             "AWS_ENDPOINT_URL" | "AWS_ENDPOINT_URL_STS" => site.cluster.variable(&name).unwrap().to_owned(),
             _ if value.starts_with('/') => inside(value).display().to_string(),

@@ -147,7 +147,8 @@ fn allow(cluster: &Cluster, read: &[&str], describe: &[&str]) {
 
 /// Creates the user, with a certificate.
 fn certificate(cluster: &Cluster) -> Environment {
-    let (uri, path) = ("spiffe://corp/app", |name: &str| cluster.dir().join(name).display().to_string());
+    let uri = "spiffe://corp/app";
+    let path = |name: &str| cluster.dir().join(name).display().to_string();
     run(cluster, &["iam", "create-user", "--user-name", APP]);
     run(cluster, &["iam", "bind-certificate", "--certificate-uri", uri, "--user-name", APP]);
     let issue = ["operator", "issue-client", "--dir", &path("operator"), "--uri", uri, "--out", &path(APP)];

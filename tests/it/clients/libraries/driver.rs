@@ -139,7 +139,8 @@ impl RustDriver {
             } else if let Some(id) = environment.get("AWS_ACCESS_KEY_ID") {
                 builder.access_key(id, variable("AWS_SECRET_ACCESS_KEY"), None::<&str>).connect().unwrap()
             } else {
-                let (role, token_file) = (variable("AWS_ROLE_ARN"), variable("AWS_WEB_IDENTITY_TOKEN_FILE"));
+                let role = variable("AWS_ROLE_ARN");
+                let token_file = variable("AWS_WEB_IDENTITY_TOKEN_FILE");
                 builder.web_identity(role, "rust", token_file).connect().unwrap()
             }
         });
@@ -157,7 +158,8 @@ impl RustDriver {
 
     async fn perform(&mut self, operation: &str, name: &str) -> Result<String, client::Error> {
         if operation == "cache" {
-            let (cached, notified) = (self.client.cached(name).await?, Arc::default());
+            let cached = self.client.cached(name).await?;
+            let notified = Arc::default();
             tokio::spawn(record_changes(cached.clone(), Arc::clone(&notified)));
             self.cached.insert(name.to_owned(), (cached, notified));
         }

@@ -69,7 +69,8 @@ async fn put(cluster: &Cluster, node: u64, value: &str) {
 
 /// Reads until the new value appears, and then waits for the cache. Neither may fail in the meantime.
 fn read_until_changed(driver: &mut Driver, value: &str) {
-    let (start, mut slowest) = (Instant::now(), Duration::ZERO);
+    let start = Instant::now();
+    let mut slowest = Duration::ZERO;
     let read = until(&format!("{} to read {value:?}", driver.name), WAIT_TIMEOUT, || {
         let sent = Instant::now();
         let read = driver.value("get", SECRET);

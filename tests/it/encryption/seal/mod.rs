@@ -265,9 +265,11 @@ pub(crate) struct Reader {
 impl Reader {
     pub(crate) fn start(cluster: &Cluster) -> Self {
         let client = cluster.client().unwrap();
-        let (stop, reads) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
+        let stop = Arc::new(AtomicBool::new(false));
+        let reads = Arc::new(AtomicU64::new(0));
         let task = tokio::spawn({
-            let (stop, reads) = (stop.clone(), reads.clone());
+            let stop = stop.clone();
+            let reads = reads.clone();
             async move {
                 while !stop.load(Ordering::Relaxed) {
                     let got = client.get_secret_value(client::GetSecretValue::new(NAME)).await.unwrap();
@@ -293,7 +295,8 @@ async fn key_rotation_survives_leader_crashes() {
     let ids = cluster.ids().unwrap();
     cluster.conclave(["secret", "create", NAME]).stdin(VALUE).run().unwrap().success().unwrap();
     let reader = Reader::start(&cluster);
-    let (mut revision, mut term) = (0, 1);
+    let mut revision = 0;
+    let mut term = 1;
     for round in 0..4 {
         let command = if round % 2 == 0 { "rotate-barrier" } else { "rotate-root" };
         let leader = cluster.leader(None).await.unwrap();
@@ -314,7 +317,8 @@ async fn key_rotation_survives_leader_crashes() {
         let now = changed["revision"].as_u64().unwrap();
         assert!(now > revision && now <= revision + 2, "{changed}");
         assert!(changed["barrier_term"].as_u64().unwrap() >= term + u64::from(round % 2 == 0), "{changed}");
-        (revision, term) = (now, changed["barrier_term"].as_u64().unwrap());
+        revision = now;
+        term = changed["barrier_term"].as_u64().unwrap();
     }
     cluster.settled().await.unwrap();
     assert!(reader.finish().await > 0);

@@ -172,7 +172,8 @@ fn shares_unseal_and_bad_ones_are_identified() {
         cluster.unseal("--with-shares", &(shares[1..4].join("\n") + "\n")).success().unwrap();
     };
     let (cluster, created) = attended(&arguments, "", unseal);
-    let (ids, shares) = (cluster.ids(), texts(&created["shares"]));
+    let ids = cluster.ids();
+    let shares = texts(&created["shares"]);
     assert_eq!(shares.len(), 5);
     let give = |shares: &[&str]| cluster.unseal("--with-shares", &(shares.join("\n") + "\n"));
 

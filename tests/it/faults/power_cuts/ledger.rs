@@ -62,7 +62,8 @@ impl Ledger {
         for id in nodes {
             Box::pin(check_secrets(&cluster.client_at(*id)?, required)).await.with_context(|| format!("node {id}"))?;
         }
-        let (client, name) = (cluster.client_at(1)?, Uuid::new_v4().to_string());
+        let client = cluster.client_at(1)?;
+        let name = Uuid::new_v4().to_string();
         call(&client, requests::create_secret(&name, &name, &name)).await?;
         // A node records its interrupted requests shortly after it has started.
         Box::pin(eventually(async || check_audit_records(&client, required).await)).await?;

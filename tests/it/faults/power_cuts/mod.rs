@@ -65,8 +65,10 @@ async fn restore_survives() {
     let source = cluster.dir().join("source");
     fs::rename(&backups, &source).unwrap();
 
-    let (machine, old) = (Machine::of(&cluster.dir().join("restored")), cluster.node(1).unwrap());
-    let (config_dir, data_dir) = (machine.data_dir().join("config"), machine.data_dir().join("data"));
+    let machine = Machine::of(&cluster.dir().join("restored"));
+    let old = cluster.node(1).unwrap();
+    let config_dir = machine.data_dir().join("config");
+    let data_dir = machine.data_dir().join("data");
     let [client_port, peer_port] = [&old.client_addr, &old.peer_addr].map(|it| it.rsplit_once(':').unwrap().1);
     let restore = || {
         let restore = cluster.conclave(["restore", "--host", "127.0.0.1", "--bind", "127.0.0.1"]).args([&source]);
@@ -81,7 +83,8 @@ async fn restore_survives() {
 /// Cuts the power of all nodes at once. Each loses a different part of its unsynced data, or none of it.
 async fn cut_running_cluster(size: usize, count: usize) {
     let cluster = Cluster::start_with_faults_and(size, scenario::SETTINGS).unwrap();
-    let (ids, ledger) = (cluster.ids().unwrap(), scenario::exercise_all_files(&cluster).await);
+    let ids = cluster.ids().unwrap();
+    let ledger = scenario::exercise_all_files(&cluster).await;
     let journals: Vec<Journal> = ids.iter().map(|id| cluster.machine(*id).journal().unwrap()).collect();
     let cuts = cuts::choose(&journals, count);
     for cut in &cuts {
@@ -105,7 +108,8 @@ async fn cut_command(
     ledger: &Ledger,
 ) {
     command().envs(machine.boot(true).unwrap()).run().unwrap().success().unwrap();
-    let (journals, finished) = ([machine.journal().unwrap()], now());
+    let journals = [machine.journal().unwrap()];
+    let finished = now();
     let mut cuts = cuts::choose(&journals, scaled(2));
     cuts.push(cuts::Cut::after_exit(finished));
     for cut in &cuts {

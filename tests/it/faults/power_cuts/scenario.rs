@@ -18,7 +18,8 @@ pub(super) const SETTINGS: &[(&str, &str)] = &[
 
 /// Runs the nodes from a restart to a clean stop, so that their journals begin with a formed cluster.
 pub(super) async fn exercise_all_files(cluster: &Cluster) -> Ledger {
-    let (ids, links) = (cluster.ids().unwrap(), Links::of(cluster).unwrap());
+    let ids = cluster.ids().unwrap();
+    let links = Links::of(cluster).unwrap();
     cluster.conclave(["secret", "create", "tagged"]).stdin("value").run().unwrap().success().unwrap();
     cluster.kill_9(&ids).unwrap();
     cluster.restart_all(&ids).unwrap();
@@ -54,7 +55,8 @@ pub(super) fn stop_nodes(cluster: &Cluster) {
 
 /// Sends requests with large audit records until node 1 has archived some.
 async fn fill_audit_log(cluster: &Cluster) {
-    let (client, archive) = (cluster.signed(1).unwrap(), cluster.node(1).unwrap().data_dir.join("audit/archive"));
+    let client = cluster.signed(1).unwrap();
+    let archive = cluster.node(1).unwrap().data_dir.join("audit/archive");
     let has_archived = async || {
         let value = || std::iter::repeat_with(fastrand::alphanumeric).take(256).collect::<String>();
         let tags: Vec<Value> = (0..50).map(|key| json!({"Key": format!("{key:0128}"), "Value": value()})).collect();

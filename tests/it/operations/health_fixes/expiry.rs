@@ -31,7 +31,8 @@ fn skewed_by_ten_years() {
     until("automatic renewal", WAIT_TIMEOUT, has_cas).unwrap();
     succeed(cluster.conclave(["cluster", "snapshot"]));
     cluster.kill_9(&[1]).unwrap();
-    let (later, operator) = (cluster.provision().clock_offset_env(DAYS).unwrap(), cluster.dir().join("operator"));
+    let later = cluster.provision().clock_offset_env(DAYS).unwrap();
+    let operator = cluster.dir().join("operator");
     succeed(cluster.restart_command(1).envs(later.clone()));
     let health = Health(Health::of(&cluster).0.envs(later));
 

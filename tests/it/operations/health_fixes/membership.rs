@@ -23,7 +23,8 @@ async fn hanging_learner_is_removed() {
     // From cluster version 5, such a learner is a standby.
     let cluster = Cluster::start_with(1, &[("CONCLAVE_MAX_LEVEL", "4")]).unwrap();
     let (node, [client, peer]) = start_unjoined(&cluster, 2);
-    let (strace, delay) = (cluster.provision().strace().unwrap(), ["-e", "inject=fdatasync:delay_enter=600s"]);
+    let strace = cluster.provision().strace().unwrap();
+    let delay = ["-e", "inject=fdatasync:delay_enter=600s"];
     let hang = Strace::attach(strace, node.pid(), &["fdatasync"], &delay).unwrap();
     let add = cluster.conclave(["cluster", "add-node", "2", "--client-addr", &client, "--peer-addr", &peer]);
     let adding = Running::start(&add, cluster.dir());
@@ -81,8 +82,8 @@ async fn cluster_without_join_tokens_is_resized_and_upgraded() {
     let newest = [("CONCLAVE_MAX_LEVEL", state::Level::NEWEST.0.to_string())];
     (1..=2).for_each(|id| _ = succeed(cluster.restart_command(id).envs(newest.clone())));
     cluster.settled().await.unwrap();
-    let (unfinalized, unrecorded) =
-        (health.expect("version", "cluster version is"), health.expect("alarms", "does not record"));
+    let unfinalized = health.expect("version", "cluster version is");
+    let unrecorded = health.expect("alarms", "does not record");
     unfinalized.printed("replication", "conclave cluster upgrade finalize").run();
     unfinalized.clears();
     unrecorded.printed("alarms", "conclave cluster upgrade finalize").run();

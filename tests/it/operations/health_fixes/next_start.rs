@@ -23,7 +23,8 @@ fn broken_files_are_reported_before_a_restart() {
     let cluster = Cluster::start_with(2, &[("CONCLAVE_KEYS_PEER_UNSEAL", "false")]).unwrap();
     let health = Health::of(&cluster);
     let check = |name: &str, cause: &str, damage: &dyn Fn(&Path)| {
-        let (path, saved) = (cluster.dir().join("nodes/1").join(name), cluster.dir().join("saved"));
+        let path = cluster.dir().join("nodes/1").join(name);
+        let saved = cluster.dir().join("saved");
         fs::copy(&path, &saved).unwrap();
         damage(&path);
         reload(&cluster, 1);
@@ -59,7 +60,8 @@ fn closed_client_port_is_reported() {
 
     // The node listens at another port than it advertises, and is not among the command's endpoints.
     let mut machine = cluster.take_machine(3);
-    let (advertised, hidden) = (machine.client_port, testkit::free_port().unwrap());
+    let advertised = machine.client_port;
+    let hidden = testkit::free_port().unwrap();
     let listen = |port: u16| format!("listen = \"127.0.0.1:{port}\"");
     edit(&third, &listen(advertised), &listen(hidden));
     machine.client_port = hidden;

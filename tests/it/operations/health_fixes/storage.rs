@@ -28,9 +28,11 @@ fn quotas_are_raised_and_lowered() {
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn writes_that_a_majority_lost_are_rescued() {
-    let (cluster, home) = (Cluster::start(3).unwrap(), tempfile::tempdir().unwrap());
+    let cluster = Cluster::start(3).unwrap();
+    let home = tempfile::tempdir().unwrap();
     let at = |id| cluster.conclave(NO_ARGUMENTS).envs([("CONCLAVE_ENDPOINTS", cluster.node(id).unwrap().client_addr)]);
-    let (data_dir, saved) = (|id| cluster.node(id).unwrap().data_dir, |id: u64| home.path().join(id.to_string()));
+    let data_dir = |id| cluster.node(id).unwrap().data_dir;
+    let saved = |id: u64| home.path().join(id.to_string());
     // Peers cannot recognize a copy that was taken during the node's latest run.
     for id in [2, 3] {
         cluster.pause(id).unwrap();

@@ -38,8 +38,10 @@ fn retire(cluster: &mut JoinedCluster, id: u64) -> Machine {
 #[ignore = "needs `cargo xtask test`"]
 #[test]
 fn killed_init_can_be_repeated() {
-    let ((mut cluster, _), mut random) = (JoinedCluster::init(&[], ""), random());
-    let (mut machine, mut span) = (cluster.take_machine(1), Duration::from_millis(100));
+    let (mut cluster, _) = JoinedCluster::init(&[], "");
+    let mut random = random();
+    let mut machine = cluster.take_machine(1);
+    let mut span = Duration::from_millis(100);
     let init = cluster.program(["init", "--if-needed", "--no-start", "--host", HOST, "--out"]);
     let init = init.args([cluster.safe()]).args(machine.options());
     for _ in 0..scaled(12_usize) {
@@ -69,9 +71,11 @@ fn killed_init_can_be_repeated() {
 #[ignore = "needs `cargo xtask test`"]
 #[test]
 fn killed_join_can_be_repeated() {
-    let (mut cluster, mut random) = (JoinedCluster::start(3), random());
+    let mut cluster = JoinedCluster::start(3);
+    let mut random = random();
     let mut ids = BTreeSet::from([1, 2, 3]);
-    let (mut machine, mut span) = (cluster.new_machine(), Duration::from_millis(300));
+    let mut machine = cluster.new_machine();
+    let mut span = Duration::from_millis(300);
     for round in 0..scaled(2_usize) {
         let (id, token) = cluster.create_token();
         assert!(ids.insert(id), "ID {id} was assigned twice");
@@ -100,10 +104,12 @@ fn killed_join_can_be_repeated() {
 #[ignore = "needs `cargo xtask test`"]
 #[test]
 fn join_survives_leader_crashes() {
-    let (mut cluster, mut random) = (JoinedCluster::start(3), random());
+    let mut cluster = JoinedCluster::start(3);
+    let mut random = random();
     let mut ids = BTreeSet::from([1, 2, 3]);
     for _ in 0..scaled(1_usize) {
-        let (machine, (id, token)) = (cluster.new_machine(), cluster.create_token());
+        let machine = cluster.new_machine();
+        let (id, token) = cluster.create_token();
         assert!(ids.insert(id), "ID {id} was assigned twice");
         let leader = cluster.leader();
         let mut join = spawn(&cluster.join(&machine, &token), &token);

@@ -23,7 +23,8 @@ fn upgraded_cluster_joins_and_replaces_once_finalized() {
 
     // A join in progress blocks a downgrade to level 2 until it is revoked. An unused token does not survive one.
     cluster.json(&["cluster", "upgrade", "finalize"]);
-    let ((id, redeemed), (_, unused)) = (cluster.create_token(), cluster.create_token());
+    let (id, redeemed) = cluster.create_token();
+    let (_, unused) = cluster.create_token();
     let machine = cluster.new_machine();
     cluster.join(&machine, &redeemed).run().unwrap().success().unwrap();
     for _ in 3..Level::NEWEST.0 {

@@ -54,9 +54,11 @@ fn join_under_load_fails_no_write() {
 
     let stop = Arc::new(AtomicBool::new(false));
     let write = |writer| {
-        let (client, stop) = (client.clone(), stop.clone());
+        let client = client.clone();
+        let stop = stop.clone();
         async move {
-            let (mut ticks, mut count) = (tokio::time::interval(WRITE_INTERVAL), 0);
+            let mut ticks = tokio::time::interval(WRITE_INTERVAL);
+            let mut count = 0;
             while count == 0 || !stop.load(Ordering::Relaxed) {
                 ticks.tick().await;
                 create(&client, format!("load/{writer}/{count}")).await;

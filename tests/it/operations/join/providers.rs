@@ -16,7 +16,8 @@ fn join_attended(mut cluster: JoinedCluster, option: &str, credentials: &str, wr
     succeed(unseal.program().stdin(credentials));
     cluster.wait_for_voters(&[1]);
     sealed.clears();
-    let (machine, (id, token)) = (cluster.new_machine(), cluster.create_token());
+    let machine = cluster.new_machine();
+    let (id, token) = cluster.create_token();
     let join = |lines: &str| cluster.join_without_keyfile(&machine, &format!("{token}\n{lines}")).args([option]);
     assert_refused_without_changes(&machine, &join(wrong), "");
     let printed = join(credentials).run().unwrap().success().unwrap();

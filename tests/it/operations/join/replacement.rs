@@ -68,7 +68,8 @@ fn sole_voter_is_replaced() {
 #[ignore = "needs `cargo xtask test`"]
 #[test]
 fn replacement_keeps_three_voters_through_leader_crashes() {
-    let (mut cluster, mut random) = (JoinedCluster::start(3), random());
+    let mut cluster = JoinedCluster::start(3);
+    let mut random = random();
     let voters = Regex::new(r"raft.* voters=(\d+)").unwrap();
     let mut members = vec![1, 2, 3];
     let offsets: Vec<usize> = members.iter().map(|id| until_three_voters(&cluster, *id)).collect();
@@ -132,7 +133,8 @@ fn replacement_keeps_names_and_settings() {
 
     cluster.kill(old);
     let machine = cluster.take_machine(old);
-    let (ca, shared_name) = (machine.dir().join("tls/webhook.pem"), format!("localhost:{}", machine.client_port));
+    let ca = machine.dir().join("tls/webhook.pem");
+    let shared_name = format!("localhost:{}", machine.client_port);
     std::fs::copy(cluster.safe().join("client-ca.pem"), &ca).unwrap();
     machine.edit_config(|text| {
         format!("{text}[audit]\nmax_bytes = 99999999999\n[reads]\nlease = true\n[notify]\nca = {ca:?}\n")

@@ -98,7 +98,8 @@ fn unusable_token_changes_nothing() {
 #[test]
 fn token_alone_yields_no_certificate_and_no_membership() {
     let cluster = JoinedCluster::start(3);
-    let (machine, (id, token)) = (cluster.new_machine(), cluster.create_token());
+    let machine = cluster.new_machine();
+    let (id, token) = cluster.create_token();
     assert_refused_without_changes(
         &machine,
         &cluster.join_without_keyfile(&machine, &token),
@@ -149,7 +150,8 @@ fn token_alone_yields_no_certificate_and_no_membership() {
 #[test]
 fn server_with_another_ca_receives_nothing() {
     let cluster = JoinedCluster::start(1);
-    let (machine, (_, token)) = (cluster.new_machine(), cluster.create_token());
+    let machine = cluster.new_machine();
+    let (_, token) = cluster.create_token();
     // The mock claims to be node 1 and even presents the pinned CA, but another CA has signed its certificate.
     let now = SystemTime::now();
     let cluster_id = ClusterId(decode(&token).cluster[..].try_into().unwrap());
@@ -170,7 +172,8 @@ fn server_with_another_ca_receives_nothing() {
     config.alpn_protocols = vec![b"conclave-join".to_vec()];
 
     let listener = TcpListener::bind((HOST, 0)).unwrap();
-    let (token, address) = (redirected(&token, &listener), listener.local_addr().unwrap());
+    let token = redirected(&token, &listener);
+    let address = listener.local_addr().unwrap();
     let (received, plaintexts) = std::sync::mpsc::channel();
     thread::spawn(move || {
         let config = Arc::new(config);
@@ -188,7 +191,8 @@ fn server_with_another_ca_receives_nothing() {
 #[test]
 fn unreachable_peer_port_is_named() {
     let cluster = JoinedCluster::start(1);
-    let (machine, (_, token)) = (cluster.new_machine(), cluster.create_token());
+    let machine = cluster.new_machine();
+    let (_, token) = cluster.create_token();
     // A listener that never accepts behaves like a firewall that drops packets.
     let silent = TcpListener::bind((HOST, 0)).unwrap();
     let expected = format!("{}: timed out", silent.local_addr().unwrap());
@@ -199,8 +203,10 @@ fn unreachable_peer_port_is_named() {
 #[test]
 fn lost_response_does_not_lose_the_token() {
     let mut cluster = JoinedCluster::start(1);
-    let (machine, (id, token)) = (cluster.new_machine(), cluster.create_token());
-    let (proxy, member) = (TcpListener::bind((HOST, 0)).unwrap(), (HOST, cluster.machine(1).peer_port));
+    let machine = cluster.new_machine();
+    let (id, token) = cluster.create_token();
+    let proxy = TcpListener::bind((HOST, 0)).unwrap();
+    let member = (HOST, cluster.machine(1).peer_port);
     let token = redirected(&token, &proxy);
     thread::spawn(move || {
         // The second connection carries the redemption.
@@ -220,7 +226,8 @@ fn relay(mut near: &TcpStream, mut far: &TcpStream, drops_response: bool) -> io:
         far.write_all(&hello[..length])?;
         let (request_sent, has_sent) = std::sync::mpsc::channel();
         scope.spawn(move || {
-            let (mut near, mut far) = (near, far);
+            let mut near = near;
+            let mut far = far;
             let _has_finished_handshake = near.peek(&mut [0]).map(|_| request_sent.send(()));
             io::copy(&mut near, &mut far)
         });

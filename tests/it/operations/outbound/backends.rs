@@ -30,7 +30,8 @@ pub(super) struct HttpBackend {
 impl HttpBackend {
     pub(super) fn start(issuer: String) -> Result<Arc<Self>> {
         let listener = listen()?;
-        let (address, signer) = (listener.local_addr()?, TokenSigner::new());
+        let address = listener.local_addr()?;
+        let signer = TokenSigner::new();
         let backend = Arc::new(Self { address, signer, issuer, objects: Mutex::default() });
         tokio::spawn(axum::serve(listener, Router::new().fallback(respond).with_state(backend.clone())).into_future());
         Ok(backend)
@@ -74,14 +75,16 @@ async fn respond(
 
 /// Returns a document with the response fields of every Secrets Manager operation that an import uses.
 fn aws_secret() -> Value {
-    let (version, stages) = ("11111111-2222-3333-4444-555555555555", ["AWSCURRENT"]);
+    let version = "11111111-2222-3333-4444-555555555555";
+    let stages = ["AWSCURRENT"];
     let mut secret = json!({
         "Name": "from-aws", "ARN": "arn:aws:secretsmanager:us-east-1:111122223333:secret:from-aws-AbCdEf",
         "SecretString": "imported", "VersionId": version, "VersionStages": stages, "CreatedDate": 1,
         "SecretVersionsToStages": {version: stages}, "VersionIdsToStages": {version: stages},
     });
     let list = json!([secret]);
-    (secret["SecretList"], secret["Versions"]) = (list.clone(), list);
+    secret["SecretList"] = list.clone();
+    secret["Versions"] = list;
     secret
 }
 
@@ -100,7 +103,9 @@ pub(super) async fn offer_starttls(socket: &mut TcpStream) -> Result<()> {
 }
 
 pub(super) async fn accept_mail(client: impl AsyncRead + AsyncWrite + Unpin, must_greet: bool) -> Result<()> {
-    let (mut client, mut line, mut is_data) = (BufReader::new(client), String::new(), false);
+    let mut client = BufReader::new(client);
+    let mut line = String::new();
+    let mut is_data = false;
     if must_greet {
         client.write_all(b"220 ready\r\n").await?;
     }

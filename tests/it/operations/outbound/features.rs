@@ -50,7 +50,8 @@ impl Trial<'_> {
     }
 
     fn rotate(&self, options: &str) -> Result<()> {
-        let (name, ca) = (self.server.label, self.network.ca_file());
+        let name = self.server.label;
+        let ca = self.network.ca_file();
         self.run(&format!("rotator create {name} --rotator-ca {ca} {options}"))?;
         self.run(&format!("secret rotate {name} --rotator {name} --automatically-after-days 30")).map(drop)
     }
@@ -59,10 +60,13 @@ impl Trial<'_> {
 /// Starts a node with the settings that name servers.
 pub(super) fn start_cluster(network: &Network, servers: &[Server]) -> Result<Cluster> {
     let server = |label| servers.iter().find(|server| server.label == label).context("no such server");
-    let (hosts, smtp, password) = (format!("['*.{DOMAIN}']"), server("smtp")?, network.file("smtp-password"));
+    let hosts = format!("['*.{DOMAIN}']");
+    let smtp = server("smtp")?;
+    let password = network.file("smtp-password");
     fs::write(&password, "mail")?;
     fs::set_permissions(&password, fs::Permissions::from_mode(0o600))?;
-    let (ca, tls) = (network.ca_file(), if smtp.uses_starttls { "starttls" } else { "tls" });
+    let ca = network.ca_file();
+    let tls = if smtp.uses_starttls { "starttls" } else { "tls" };
     let mail = format!(
         "{{ address = '{}', tls = '{tls}', ca = '{ca}', from = 'conclave@{DOMAIN}', allow_domains = ['{DOMAIN}'], \
          username = 'ann', password_file = '{}' }}",
@@ -90,7 +94,8 @@ pub(super) fn command_line(trial: &Trial<'_>) -> Result<()> {
 }
 
 pub(super) fn web_identity(trial: &Trial<'_>) -> Result<()> {
-    let (issuer, ca) = (trial.server.url(), trial.network.ca_file());
+    let issuer = trial.server.url();
+    let ca = trial.network.ca_file();
     trial.run(&format!("iam oidc-provider create --url {issuer} --client-id app --ca-file {ca}"))?;
     let provider = trial.server.address();
     let trust = json!({"Version": "2012-10-17", "Statement": {
@@ -99,7 +104,8 @@ pub(super) fn web_identity(trial: &Trial<'_>) -> Result<()> {
         "Condition": {"StringEquals": {format!("{provider}:sub"): "pod"}},
     }});
     trial.run(&format!("iam create-role app --assume-role-policy-document {trust}"))?;
-    let (now, file) = (SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs(), trial.network.file("token"));
+    let now = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
+    let file = trial.network.file("token");
     let claims = json!({"iss": issuer, "sub": "pod", "aud": "app", "iat": now, "exp": now + 3_600});
     fs::write(&file, trial.server.backend.signer.sign(&claims))?;
     let options = format!("--role-arn arn:aws:iam::{ACCOUNT}:role/app --role-session-name pod");
@@ -162,7 +168,9 @@ pub(super) fn import_vault(trial: &Trial<'_>) -> Result<()> {
 }
 
 pub(super) fn import_aws(trial: &Trial<'_>) -> Result<()> {
-    let (url, ca, config) = (trial.server.url(), trial.network.ca_file(), trial.network.file("aws-config"));
+    let url = trial.server.url();
+    let ca = trial.network.ca_file();
+    let config = trial.network.file("aws-config");
     fs::write(&config, "[profile source]\nregion = us-east-1\naws_access_key_id = AKIA\naws_secret_access_key = a\n")?;
     let import =
         trial.command(&format!("import aws --yes --no-policies --profile source --address {url} --source-ca {ca}"));

@@ -48,8 +48,10 @@ pub(super) struct Network {
 
 impl Network {
     pub(super) fn start(condition: Condition) -> Result<Self> {
-        let (dir, hosts) = (TempDir::new()?, Hosts::default());
-        let (dead, live) = (bind_name_server()?, bind_name_server()?);
+        let dir = TempDir::new()?;
+        let hosts = Hosts::default();
+        let dead = bind_name_server()?;
+        let live = bind_name_server()?;
         let name_servers = if condition == Condition::DeadNameServer { vec![&dead, &live] } else { vec![&live] };
         let lines = name_servers.iter().map(|socket| Ok(format!("nameserver {}\n", socket.local_addr()?.ip())));
         fs::write(dir.path().join("resolv.conf"), lines.collect::<Result<String>>()?)?;
@@ -126,13 +128,15 @@ impl Network {
 
 /// Returns the PEM certificate that clients must trust, and the servers' configuration.
 fn certificates(condition: Condition) -> Result<(String, ServerConfig)> {
-    let (mut leaf, key) = (CertificateParams::new([format!("*.{DOMAIN}")])?, KeyPair::generate()?);
+    let mut leaf = CertificateParams::new([format!("*.{DOMAIN}")])?;
+    let key = KeyPair::generate()?;
     let (trusted, certificate) = if condition == Condition::SelfSigned {
         leaf.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let certificate = leaf.self_signed(&key)?;
         (certificate.pem(), certificate)
     } else {
-        let (mut ca, ca_key) = (CertificateParams::default(), KeyPair::generate()?);
+        let mut ca = CertificateParams::default();
+        let ca_key = KeyPair::generate()?;
         ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         ca.distinguished_name.push(DnType::CommonName, "private CA");
         (ca.self_signed(&ca_key)?.pem(), leaf.signed_by(&key, &Issuer::new(ca, ca_key))?)
@@ -156,7 +160,8 @@ fn serve_names(socket: &UdpSocket, exists: impl Fn(&str) -> bool) -> Result<()> 
     let mut buffer = [0; 512];
     loop {
         let (_, client) = socket.recv_from(&mut buffer)?;
-        let (mut labels, mut at) = (Vec::new(), DNS_HEADER_BYTES);
+        let mut labels = Vec::new();
+        let mut at = DNS_HEADER_BYTES;
         while let length @ 1.. = usize::from(buffer[at]) {
             labels.push(String::from_utf8_lossy(&buffer[at + 1..=at + length]));
             at += 1 + length;

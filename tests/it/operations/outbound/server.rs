@@ -84,7 +84,9 @@ impl Server {
 
     pub(super) fn forward_to(&self, cluster: &Cluster) -> Result<()> {
         let read = |variable| anyhow::Ok(std::fs::read_to_string(cluster.variable(variable)?)?);
-        let (ca, certificate, key) = (read("CONCLAVE_CA")?, read("CONCLAVE_CERT")?, read("CONCLAVE_KEY")?);
+        let ca = read("CONCLAVE_CA")?;
+        let certificate = read("CONCLAVE_CERT")?;
+        let key = read("CONCLAVE_KEY")?;
         let config = Trust::Authorities(&ca).client_config(Some((&certificate, &PrivateKeyPem::new(key))))?;
         let mut config = Arc::unwrap_or_clone(config);
         config.alpn_protocols = vec![b"h2".to_vec()];

@@ -60,7 +60,8 @@ fn binary_has_full_relro() {
 #[test]
 fn signed_bundle_is_reproducible_and_verifies() {
     let dir = tempfile::tempdir().unwrap();
-    let (secret_key, public_key) = (dir.path().join("minisign.key"), dir.path().join("minisign.pub"));
+    let secret_key = dir.path().join("minisign.key");
+    let public_key = dir.path().join("minisign.pub");
     let minisign = Program::new("/usr/bin/minisign", dir.path()).args(["-G", "-W", "-s"]).args([&secret_key]);
     minisign.args(["-p"]).args([&public_key]).run().unwrap().success().unwrap();
 

@@ -21,7 +21,8 @@ pub(super) async fn check_state_converges(cluster: &Cluster, prefix: &str) -> Re
     }
     let nodes = callers.len();
     for round in 0..scaled(ROUNDS) {
-        let (name, caller) = (format!("{prefix}-{round}"), &mut callers[round % nodes]);
+        let name = format!("{prefix}-{round}");
+        let caller = &mut callers[round % nodes];
         let created = caller.send(&Call::kms("CreateKey", &json!({}))).await?.json()?;
         let key = created["KeyMetadata"]["KeyId"].as_str().unwrap_or_default();
         for call in secret_calls(&name, key).into_iter().chain(key_calls(&name, key)).chain(user_calls(&name)) {
@@ -57,7 +58,8 @@ fn secret_calls(name: &str, key: &str) -> Vec<Call> {
 }
 
 fn key_calls(name: &str, key: &str) -> Vec<Call> {
-    let (alias, of_key) = (format!("alias/{name}"), json!({"KeyId": key}));
+    let alias = format!("alias/{name}");
+    let of_key = json!({"KeyId": key});
     let mut calls = vec![
         Call::kms("CreateAlias", &json!({"AliasName": alias, "TargetKeyId": key})),
         Call::kms("DeleteAlias", &json!({"AliasName": alias})),
@@ -68,7 +70,8 @@ fn key_calls(name: &str, key: &str) -> Vec<Call> {
 }
 
 fn user_calls(name: &str) -> [Call; 4] {
-    let (user, policy) = (("UserName", name), ("PolicyName", "own"));
+    let user = ("UserName", name);
+    let policy = ("PolicyName", "own");
     [
         Call::iam("CreateUser", &[user]),
         Call::iam("CreateAccessKey", &[user]),

@@ -63,8 +63,8 @@ impl Release<'_> {
     /// Asserts that this release rejects a node's data with an error containing `words`, and changes nothing.
     fn must_not_start(self, cluster: &Cluster, id: u64, words: &str) {
         stop(cluster, id);
-        let (data, config) =
-            (cluster.node(id).unwrap().data_dir, cluster.dir().join(format!("nodes/{id}/conclave.toml")));
+        let data = cluster.node(id).unwrap().data_dir;
+        let config = cluster.dir().join(format!("nodes/{id}/conclave.toml"));
         let before = files(&data);
         for more in [&["--check"][..], &[]] {
             let server = cluster.program(self.binary).envs(self.settings.iter().copied());
@@ -92,9 +92,11 @@ impl Clients {
     async fn start(cluster: &Cluster) -> Self {
         let secret = CreateSecret::new(NAME).value(SecretValue::string(VALUE));
         cluster.client().unwrap().create_secret(secret).await.unwrap();
-        let (stop, mut readers) = (Arc::new(AtomicBool::new(false)), JoinSet::new());
+        let stop = Arc::new(AtomicBool::new(false));
+        let mut readers = JoinSet::new();
         for _ in 0..READERS {
-            let (client, stop) = (cluster.client().unwrap(), stop.clone());
+            let client = cluster.client().unwrap();
+            let stop = stop.clone();
             readers.spawn(async move {
                 let mut reads = 0;
                 while !stop.load(Ordering::Relaxed) {
@@ -139,7 +141,8 @@ async fn assert_level(cluster: &Cluster, level: u32) {
 /// Kills the leader while the cluster version is being raised. Whatever the outcome, a second attempt must then succeed
 /// on all nodes.
 async fn kill_leader_during_finalize(cluster: &Cluster, new: Release<'_>, round: u32) {
-    let (leader, client) = (cluster.leader(None).await.unwrap(), cluster.client().unwrap());
+    let leader = cluster.leader(None).await.unwrap();
+    let client = cluster.client().unwrap();
     let asking = client.clone();
     let call = tokio::spawn(async move { asking.finalize_upgrade().await });
     tokio::time::sleep(KILL_DELAY_STEP * round).await;
@@ -181,7 +184,8 @@ async fn upgrade_and_roll_back(level: u32, rises: u32) {
     let limited = [("CONCLAVE_MAX_LEVEL", max_level.as_str())];
     let cluster = Cluster::start_with(3, &limited).unwrap();
     let binary = cluster.provision().binary().to_owned();
-    let (old, new) = (Release { binary: &binary, settings: &limited }, Release { binary: &binary, settings: &[] });
+    let old = Release { binary: &binary, settings: &limited };
+    let new = Release { binary: &binary, settings: &[] };
     let ids = cluster.ids().unwrap();
     let last = ids[2];
     new.replace(&cluster, ids[0]).await;

@@ -67,7 +67,8 @@ fn parse(line: &str) -> Vec<Row> {
     for revocation in fields[0].split(", ").map(operation) {
         for name in fields[1].split(", ") {
             let of_root = name.strip_prefix("root's ");
-            let (kinds, cells) = (credential(of_root.unwrap_or(name)), fields[2..].iter().map(verdict).collect());
+            let kinds = credential(of_root.unwrap_or(name));
+            let cells = fields[2..].iter().map(verdict).collect();
             rows.push(Row { revocation, kinds, is_root: of_root.is_some(), cells });
         }
     }

@@ -230,7 +230,8 @@ async fn issue_and_revoke(
     backups: &Path,
     blocking: bool,
 ) -> (Vec<Subject>, Vec<Case>, PathBuf) {
-    let (provider, groups) = (Provider::start().await, groups(blocking));
+    let provider = Provider::start().await;
+    let groups = groups(blocking);
     let subjects = groups
         .iter()
         .enumerate()
@@ -271,7 +272,8 @@ async fn check_restores(mut cluster: Cluster, cases: &[Case], first: &Path) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn revoked_credentials_stay_rejected_everywhere() {
     let cluster = Cluster::start_with(3, &NO_THROTTLING).unwrap();
-    let (nodes, backups) = (Node::all(&cluster), TempDir::with_prefix("conclave-backups-").unwrap());
+    let nodes = Node::all(&cluster);
+    let backups = TempDir::with_prefix("conclave-backups-").unwrap();
     let (subjects, cases, first) = issue_and_revoke(&cluster, &nodes, backups.path(), false).await;
 
     for _ in 2..Level::NEWEST.0 {
@@ -289,7 +291,8 @@ async fn revoked_credentials_stay_rejected_everywhere() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn revoked_sso_credentials_stay_rejected_everywhere() {
     let cluster = Cluster::start_with(3, &NO_THROTTLING).unwrap();
-    let (nodes, backups) = (Node::all(&cluster), TempDir::with_prefix("conclave-backups-").unwrap());
+    let nodes = Node::all(&cluster);
+    let backups = TempDir::with_prefix("conclave-backups-").unwrap();
     let (_, cases, first) = issue_and_revoke(&cluster, &nodes, backups.path(), true).await;
 
     for _ in 3..Level::NEWEST.0 {

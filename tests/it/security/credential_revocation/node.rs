@@ -224,13 +224,15 @@ impl Node {
     }
 
     async fn exchange(&self, line: &str, cookie: &str, fields: &[(&str, &str)]) -> String {
-        let (host, body) = (&self.console, encode(fields));
+        let host = &self.console;
+        let body = encode(fields);
         let request = format!(
             "{line} HTTP/1.1\r\nHost: {host}\r\nOrigin: http://{host}\r\nSec-Fetch-Site: same-origin\r\n\
              Cookie: {cookie}\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}",
             body.len()
         );
-        let (mut stream, mut response) = (TcpStream::connect(host).await.unwrap(), String::new());
+        let mut stream = TcpStream::connect(host).await.unwrap();
+        let mut response = String::new();
         stream.write_all(request.as_bytes()).await.unwrap();
         timeout(WAIT_TIMEOUT, stream.read_to_string(&mut response)).await.unwrap().unwrap();
         response

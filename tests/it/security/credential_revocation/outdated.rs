@@ -94,7 +94,8 @@ async fn node_that_is_behind_lends_nothing_to_revoked_credentials() {
 
     // One follower loses its link to the leader, but can still call the other follower.
     let leader = cluster.leader(None).await.unwrap();
-    let (behind, node) = (leader % 3 + 1, |id: u64| &nodes[usize::try_from(id).unwrap() - 1]);
+    let behind = leader % 3 + 1;
+    let node = |id: u64| &nodes[usize::try_from(id).unwrap() - 1];
     links.partition(&[&[leader], &[behind]]);
     revoke(&cases, node(leader)).await;
     run(&cluster, &format!("iam unbind-certificate {OPERATOR} --endpoints {}", node(leader).address));

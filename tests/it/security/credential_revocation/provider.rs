@@ -29,7 +29,8 @@ impl Provider {
         let own = authority.issue_server(&["127.0.0.1".to_owned()], SystemTime::now()).unwrap();
         let tls = net::tls::client_port_server_config(authority.to_pem().0, &own.certificate, &own.key).unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let (url, ca) = (format!("https://{}", listener.local_addr().unwrap()), authority.to_pem().0.to_owned());
+        let url = format!("https://{}", listener.local_addr().unwrap());
+        let ca = authority.to_pem().0.to_owned();
         let provider = Arc::new(Self { url, ca, signer: TokenSigner::new() });
         let app = Router::new()
             .route("/{name}/.well-known/openid-configuration", get(discovery))

@@ -58,10 +58,13 @@ impl Subject {
         number: usize,
         group: &Group,
     ) -> Self {
-        let (kinds, is_root) = (group.chains.concat(), group.is_root);
+        let kinds = group.chains.concat();
+        let is_root = group.is_root;
         let [id, secret] = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"].map(|name| cluster.variable(name).unwrap());
         let operator = Key { id: id.to_owned(), secret: secret.to_owned(), token: None };
-        let (name, account, root) = (format!("case{number}"), FIRST_ACCOUNT.to_owned(), operator.clone());
+        let name = format!("case{number}");
+        let account = FIRST_ACCOUNT.to_owned();
+        let root = operator.clone();
         let has_password = kinds.contains(&Kind::Password) || kinds.contains(&Kind::PasswordSession);
         let mut subject = Self {
             name,
@@ -113,7 +116,8 @@ impl Subject {
             Kind::AccessKey => Credential::Key(self.create_key(node).await),
             Kind::MfaDevice => Credential::Code(self.create_key(node).await, self.device.clone().unwrap()),
             Kind::Password => {
-                let (account, user) = (self.account.clone(), self.name.clone());
+                let account = self.account.clone();
+                let user = self.name.clone();
                 Credential::Password { account, user, password: PASSWORD.to_owned() }
             }
             Kind::Certificate => self.create_certificate(cluster, node).await,
@@ -132,7 +136,8 @@ impl Subject {
 
     /// Derives the last credential of each chain. Chains share the credentials of a common prefix, except single-use ones.
     pub(super) async fn issue(&self, node: &Node, chains: &[Vec<Kind>]) -> Vec<Credential> {
-        let (mut derived, mut issued) = (Vec::<(&[Kind], Credential)>::new(), Vec::new());
+        let mut derived = Vec::<(&[Kind], Credential)>::new();
+        let mut issued = Vec::new();
         for chain in chains {
             let known = derived.iter().filter(|(prefix, _)| chain.starts_with(prefix));
             let (start, mut credential) = match known.max_by_key(|(prefix, _)| prefix.len()) {
@@ -167,8 +172,8 @@ impl Subject {
                 temporary(node.client(&source).sessions().get_session_token(request).await.unwrap().credentials)
             }
             Kind::RoleSession => {
-                let (role_arn, role_session_name) =
-                    (format!("arn:aws:iam::{}:role/{role}", self.account), self.name.clone());
+                let role_arn = format!("arn:aws:iam::{}:role/{role}", self.account);
+                let role_session_name = self.name.clone();
                 let request = AssumeRoleRequest { role_arn, role_session_name, ..Default::default() };
                 temporary(node.client(&source).sessions().assume_role(request).await.unwrap().credentials)
             }
@@ -202,7 +207,8 @@ impl Subject {
             }
             Kind::ConsoleSession => Credential::Cookie(node.sign_in(&source).await.unwrap()),
             Kind::SteppedUpSession => {
-                let (first, device) = (node.sign_in(&source).await.unwrap(), self.device.as_ref().unwrap());
+                let first = node.sign_in(&source).await.unwrap();
+                let device = self.device.as_ref().unwrap();
                 self.enable_device(node, device).await;
                 let (_, second) =
                     node.request("POST /mfa", &first, &[("do", "verify"), ("code", &device.code())]).await;
@@ -225,7 +231,8 @@ impl Subject {
 
     /// Applies a revocation. Signing out acts on `credential`; every other revocation acts on the subject's identities.
     pub(super) async fn revoke(&self, node: &Node, revocation: Revocation, credential: &Credential) {
-        let (name, provider) = (self.name.clone(), self.provider_arn());
+        let name = self.name.clone();
+        let provider = self.provider_arn();
         let provider = ("OpenIDConnectProviderArn", provider.as_str());
         match revocation {
             Revocation::DeactivateAccessKey => {
@@ -247,7 +254,8 @@ impl Subject {
             }
             Revocation::DisableSso => self.configure_sso(node, None).await,
             Revocation::RevokeSubjectSessions => {
-                let (open_id_connect_provider_arn, subject) = (self.provider_arn(), SUBJECT.to_owned());
+                let open_id_connect_provider_arn = self.provider_arn();
+                let subject = SUBJECT.to_owned();
                 let request = RevokeSubjectSessionsRequest { open_id_connect_provider_arn, subject };
                 self.as_root(node).sessions().revoke_subject_sessions(request).await.unwrap();
             }

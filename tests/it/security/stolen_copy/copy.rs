@@ -168,7 +168,9 @@ impl<'a> StolenCopy<'a> {
     /// Uses production's own barrier keys, so that only the certificate can be at fault.
     async fn connects_as_peer(&self) -> bool {
         let Contents { state, barrier, .. } = Contents::of(self.production);
-        let (cluster, caller, node) = (barrier.cluster(), NodeId(99), NodeId(1));
+        let cluster = barrier.cluster();
+        let caller = NodeId(99);
+        let node = NodeId(1);
         let authority =
             OpenedAuthority::open(&self.contents.state, &self.contents.barrier, AuthorityRole::Node).unwrap();
         let issued = authority

@@ -125,7 +125,8 @@ mod tests {
         assert_eq!(validate_client(&leaf, issued).unwrap().uri(), "spiffe://corp/billing");
 
         let valid = validity(&leaf).unwrap();
-        let (late, early) = (issued + 2 * LEAF_VALIDITY, issued - LEAF_VALIDITY);
+        let late = issued + 2 * LEAF_VALIDITY;
+        let early = issued - LEAF_VALIDITY;
         assert_eq!(validate_client(&leaf, late), Err(ClientCertificateError::Expired(*valid.end())));
         assert_eq!(validate_client(&leaf, early), Err(ClientCertificateError::NotYetValid(*valid.start())));
         let unix = |time: SystemTime| UnixTime::since_unix_epoch(time.duration_since(UNIX_EPOCH).unwrap());

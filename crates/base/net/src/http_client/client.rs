@@ -54,7 +54,8 @@ impl HttpClient {
     /// # Errors
     /// An error status counts as a response. Only after [`FetchError::Http`] may the server have received the request.
     pub async fn send(&self, request: Request<Bytes>) -> Result<StreamingResponse, FetchError> {
-        let ((mut head, body), connector) = (request.into_parts(), &self.dialer.connector);
+        let (mut head, body) = request.into_parts();
+        let connector = &self.dialer.connector;
         if Origin::of(&head.uri)? != connector.origin {
             return Err(FetchError::Address);
         }
@@ -75,7 +76,8 @@ impl HttpClient {
 
     /// Like [`Self::send`], but also reads a body of up to `max_bytes`.
     pub async fn read(&self, request: Request<Bytes>, max_bytes: usize) -> Result<Response<Bytes>, FetchError> {
-        let (mut streaming, mut response) = (self.send(request).await?, Response::default());
+        let mut streaming = self.send(request).await?;
+        let mut response = Response::default();
         *response.status_mut() = streaming.status();
         *response.headers_mut() = std::mem::take(streaming.response.headers_mut());
         *response.body_mut() = streaming.read_to_end(max_bytes).await?.into();

@@ -328,8 +328,8 @@ mod tests {
             ("proxy:1", "http://idp.test/", false),
             ("ftp://proxy", "https://idp.test/", false),
         ] {
-            let (proxies, uri) =
-                (proxies(&[("HTTPS_PROXY", proxy), ("HTTP_PROXY", proxy)]).into_fallback(), url.parse().unwrap());
+            let proxies = proxies(&[("HTTPS_PROXY", proxy), ("HTTP_PROXY", proxy)]).into_fallback();
+            let uri = url.parse().unwrap();
             assert_eq!(proxies.select(&uri, &Origin::of(&uri).unwrap()).unwrap().is_some(), is_used, "{proxy} {url}");
         }
     }

@@ -61,8 +61,8 @@ impl SendQueue {
     /// Charges a response to the budget until its last byte is dropped or copied into the connection's bounded buffers.
     pub(crate) fn track(self: &Arc<Self>, response: Response<Body>) -> Result<Response<Body>, SendBudgetExhausted> {
         if response.extensions().get::<UnboundedResponse>().is_some() {
-            let (line, leisure) =
-                (self.clone(), response.extensions().get().map_or(Duration::ZERO, |ExtraSendTime(more)| *more));
+            let line = self.clone();
+            let leisure = response.extensions().get().map_or(Duration::ZERO, |ExtraSendTime(more)| *more);
             return Ok(
                 response.map(|body| Body::new(TrackedBody { body, budget: Accounting::PerMessage(line, leisure) }))
             );

@@ -117,12 +117,15 @@ mod tests {
     /// Returns the number of writes needed for responses that are all ready at once.
     async fn writes(response_bytes: usize, is_http_2: bool) -> usize {
         let (near, far) = tokio::io::duplex(1 << 20);
-        let ((read, write), writes) = (tokio::io::split(far), Arc::new(AtomicUsize::new(0)));
+        let (read, write) = tokio::io::split(far);
+        let writes = Arc::new(AtomicUsize::new(0));
         let stream = CoalescingStream::new(tokio::io::join(read, Counted(write, writes.clone())), is_http_2);
-        let (all_requested, body) = (Arc::new(Barrier::new(RESPONSES)), Bytes::from(vec![FILL; response_bytes]));
+        let all_requested = Arc::new(Barrier::new(RESPONSES));
+        let body = Bytes::from(vec![FILL; response_bytes]);
         let response = Full::new(body.clone());
         let service = service_fn(move |_| {
-            let (all_requested, response) = (all_requested.clone(), response.clone());
+            let all_requested = all_requested.clone();
+            let response = response.clone();
             async move {
                 all_requested.wait().await;
                 Ok::<_, Infallible>(Response::new(response))

@@ -606,7 +606,8 @@ impl Listener {
 
     async fn serve_requests(&self, greeted: Established, trust: ClientTrust) {
         let Established { stream, info, authentication, refused, chain } = greeted;
-        let (peer_addr, leaving) = (info.peer_addr, info.leaving.clone());
+        let peer_addr = info.peer_addr;
+        let leaving = info.leaving.clone();
         let requested = Arc::new(AtomicBool::new(false));
         let in_use = self.track_certificate(&info);
         let stay = match refused {
@@ -621,7 +622,9 @@ impl Listener {
         let backlog = TurnBacklog::default();
         let turns = self.admission.clone().map(|admission| Turns::new(admission, backlog.clone()));
         let service = service_fn({
-            let (app, requested, unsent) = (self.app.clone(), requested.clone(), unsent.clone());
+            let app = self.app.clone();
+            let requested = requested.clone();
+            let unsent = unsent.clone();
             move |mut request: Request<Incoming>| {
                 requested.store(true, Ordering::Relaxed);
                 request.extensions_mut().insert(info.clone());
@@ -631,7 +634,8 @@ impl Listener {
                 if let Some(backlog) = backlog.next_request() {
                     request.extensions_mut().insert(backlog);
                 }
-                let (response, unsent) = (app.handle(request.map(Body::new)), unsent.clone());
+                let response = app.handle(request.map(Body::new));
+                let unsent = unsent.clone();
                 async move {
                     let response = response.await;
                     if is_bounded { unsent.track(response) } else { Ok(response) }

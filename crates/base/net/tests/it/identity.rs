@@ -81,7 +81,9 @@ async fn pinned_key_allows_expired_peer_certificate() {
         let issued = pki.nodes.issue_node(CLUSTER, NodeId(id), &[], SystemTime::now() - 2 * YEAR).unwrap();
         pki.dialer(&issued)
     };
-    let (one, two, thief) = (ended(1), ended(2), ended(2));
+    let one = ended(1);
+    let two = ended(2);
+    let thief = ended(2);
     let pins: Pins = [(1, &one), (2, &two)].map(|(id, node)| (NodeId(id), vec![node.own_key().unwrap()])).into();
     let ca = pki.nodes.to_pem().0;
     let server = start(one.server().unwrap(), ListenerLimits::peer()).await;
@@ -99,8 +101,10 @@ async fn pinned_key_allows_expired_peer_certificate() {
 
 #[tokio::test]
 async fn peers_switch_to_new_ca_and_certificates() {
-    let (old, new) = (Pki::new(), Pki::new());
-    let (one, two) = (old.dialer(&old.node(1)), old.dialer(&old.node(2)));
+    let old = Pki::new();
+    let new = Pki::new();
+    let one = old.dialer(&old.node(1));
+    let two = old.dialer(&old.node(2));
     let server = start(one.server().unwrap(), ListenerLimits::peer()).await;
     let config = two.config_for(NodeId(1)).unwrap();
     let channel = || connect::peer_channel(&server.address.to_string(), config.clone(), Arc::new(())).unwrap();
@@ -121,7 +125,8 @@ async fn peers_switch_to_new_ca_and_certificates() {
 
 #[tokio::test]
 async fn client_port_renewal_disconnects_distrusted_clients() {
-    let (old, new) = (Pki::new(), Pki::new());
+    let old = Pki::new();
+    let new = Pki::new();
     let tls = old.client_port();
     let server = start(tls.clone(), ListenerLimits::client()).await;
     let mut anonymous = http1(server.address, &dial(&old.clients, None)).await.unwrap();
@@ -218,7 +223,8 @@ async fn client_port_rejects_non_client_certificates() {
 
 #[tokio::test]
 async fn cross_signed_ca_is_trusted_for_servers_only() {
-    let (pki, now) = (Pki::new(), SystemTime::now());
+    let pki = Pki::new();
+    let now = SystemTime::now();
     let servers = authority("servers").cross_signed_by(&pki.clients, now).unwrap();
     let own = servers.issue_server(&hosts(), now).unwrap();
     let tls = tls::client_port_server_config(pki.clients.to_pem().0, &own.certificate, &own.key).unwrap();
@@ -233,7 +239,8 @@ async fn cross_signed_ca_is_trusted_for_servers_only() {
 async fn unusable_certificate_gets_reason_and_disconnect() {
     let pki = Pki::new();
     let server = start(pki.client_port(), ListenerLimits::client()).await;
-    let (clients, now) = (&pki.clients, SystemTime::now());
+    let clients = &pki.clients;
+    let now = SystemTime::now();
     for (certificate, why) in [
         (
             clients.issue_client("spiffe://corp/x", "x", now - 2 * YEAR).unwrap(),

@@ -28,7 +28,8 @@ async fn retired_node_refuses_standard_grpc_clients() {
     let mut of_others = (*ours).clone();
     of_others.alpn_protocols = vec![b"h2".to_vec()];
     let channel = |config| connect::client_channel(&format!("localhost:{}", server.address.port()), config).unwrap();
-    let (others, own) = (channel(Arc::new(of_others)), channel(ours.clone()));
+    let others = channel(Arc::new(of_others));
+    let own = channel(ours.clone());
     for channel in [&others, &own] {
         assert_eq!(call(channel.clone()).await.unwrap(), "nobody");
     }

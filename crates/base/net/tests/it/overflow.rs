@@ -15,7 +15,8 @@ use crate::support::{EVENT_TIMEOUT, LARGE_BYTES, Pki, Server, call_method, dial,
 fn with_overflow(test: impl AsyncFnOnce(Server, Arc<ClientConfig>, Overflow)) {
     use tokio::runtime::Builder;
     let pool = Builder::new_multi_thread().worker_threads(1).thread_name("overflow").enable_all().build().unwrap();
-    let (pki, overflow) = (Pki::new(), Overflow::new(pool.handle().clone()));
+    let pki = Pki::new();
+    let overflow = Overflow::new(pool.handle().clone());
     Builder::new_current_thread().enable_all().build().unwrap().block_on(Box::pin(async {
         let options = ClientOptions { overflow: Some(overflow.clone()), ..ClientOptions::default() };
         let server = start_with(pki.client_port(), ListenerLimits::client(), options).await;

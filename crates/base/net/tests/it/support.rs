@@ -100,9 +100,11 @@ pub(crate) async fn start(tls: ServerTls, limits: ListenerLimits) -> Server {
 }
 
 pub(crate) async fn start_with(tls: ServerTls, limits: ListenerLimits, options: ClientOptions) -> Server {
-    let (entered, release) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
+    let entered = Arc::new(Notify::new());
+    let release = Arc::new(Notify::new());
     let wait = {
-        let (entered, release) = (entered.clone(), release.clone());
+        let entered = entered.clone();
+        let release = release.clone();
         move || async move {
             entered.notify_one();
             release.notified().await;

@@ -175,7 +175,8 @@ impl SecretArn {
     /// Returns the account and region in the ARN.
     pub fn namespace(&self) -> Option<Namespace> {
         let mut parts = self.0.splitn(6, ':').skip(3);
-        let (region, account) = (parts.next()?, parts.next()?);
+        let region = parts.next()?;
+        let account = parts.next()?;
         Some(Namespace { account: account.parse().ok()?, region: Region::parse(region).ok()? })
     }
 

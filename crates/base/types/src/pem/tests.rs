@@ -15,7 +15,8 @@ fn indented(text: &str, by: &str) -> String {
 
 #[test]
 fn bundles_keep_every_certificate() {
-    let (one, two) = (block(CERTIFICATE, "a"), block(CERTIFICATE, "b"));
+    let one = block(CERTIFICATE, "a");
+    let two = block(CERTIFICATE, "b");
     let both = format!("{one}{two}");
     for file in [
         both.clone().into_bytes(),
@@ -38,7 +39,8 @@ fn bundles_keep_every_certificate() {
 
 #[test]
 fn commented_out_certificate_is_not_trusted() {
-    let (one, two) = (block(CERTIFICATE, "a"), block(CERTIFICATE, "b"));
+    let one = block(CERTIFICATE, "a");
+    let two = block(CERTIFICATE, "b");
     for disabled in [indented(&two, "# "), format!("#{two}")] {
         assert_eq!(certificates(format!("{one}{disabled}").as_bytes()), Ok(vec![one.clone()]));
     }

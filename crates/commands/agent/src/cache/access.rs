@@ -113,7 +113,8 @@ mod tests {
             (ErrorCode::Validation, "1 validation error detected: Value 'mars-1' at 'region' failed to satisfy"),
             (ErrorCode::InvalidSignature, "Credential should be scoped to a valid region."),
         ] {
-            let (reason, message) = (code.aws_name().to_owned(), message.to_owned());
+            let reason = code.aws_name().to_owned();
+            let message = message.to_owned();
             let error = client::Error::Refused(Refusal { code: Some(code), reason, message, request_id: None });
             assert_eq!(classify(&error, &error.clone().into()), Some(Access::Rejected(BAD_REGION)));
         }

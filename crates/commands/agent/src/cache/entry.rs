@@ -88,14 +88,19 @@ impl Entry {
     /// Records that a watch has missed no change.
     pub(super) fn confirm(&mut self, now: Instant) {
         if self.item().is_some() && !self.is_outdated {
-            (self.confirmed_at, self.fresh_until, self.is_failing) = (Moment::new(now), now + CONFIRMATION_TTL, false);
+            self.confirmed_at = Moment::new(now);
+            self.fresh_until = now + CONFIRMATION_TTL;
+            self.is_failing = false;
             self.due = Some(self.due_at_latest.min(self.fresh_until));
         }
     }
 
     /// Requires a fetch. The item is kept in case the cluster becomes unavailable first.
     pub(super) fn invalidate(&mut self, now: Instant) {
-        (self.is_outdated, self.is_failing, self.fresh_until, self.due) = (true, false, now, Some(now));
+        self.is_outdated = true;
+        self.is_failing = false;
+        self.fresh_until = now;
+        self.due = Some(now);
     }
 
     /// Drops the item and requires a fetch.
@@ -107,12 +112,14 @@ impl Entry {
     }
 
     pub(super) fn deny(&mut self, failure: Failure) {
-        (self.content, self.due) = (Content::Denied(failure), None);
+        self.content = Content::Denied(failure);
+        self.due = None;
     }
 
     /// Records that the cluster is unavailable.
     pub(super) fn fail(&mut self, now: Instant) {
-        (self.is_failing, self.fresh_until) = (true, now);
+        self.is_failing = true;
+        self.fresh_until = now;
         self.due = self.due.map(|_| now + with_jitter(RETRY_DELAY));
     }
 
@@ -135,11 +142,13 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn age_includes_suspend_and_ignores_a_clock_that_is_set_back() {
-        let (cluster, limits, hour) =
-            (TestCluster::default(), crate::Config::default().cache_limits(), Duration::from_hours(1));
+        let cluster = TestCluster::default();
+        let limits = crate::Config::default().cache_limits();
+        let hour = Duration::from_hours(1);
         cluster.put("db", "one");
         let item = Arc::new(Key::current("db".to_owned()).fetch(&cluster.client()).await.unwrap());
-        let (now, wall) = (Instant::now(), SystemTime::now());
+        let now = Instant::now();
+        let wall = SystemTime::now();
         let entry = |wall| Entry::new(item.clone(), "arn".into(), Moment { monotonic: now, wall }, now, &limits);
 
         assert!(!entry(wall).reading(now, &limits).unwrap().is_stale);

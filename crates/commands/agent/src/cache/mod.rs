@@ -207,7 +207,8 @@ impl Cache {
         let (sender, result) = channel::channel(None);
         let flight = Flight { started: Instant::now(), result };
         flights.insert(key.clone(), flight.clone());
-        let (cache, key) = (self.clone(), key.clone());
+        let cache = self.clone();
+        let key = key.clone();
         tasks::spawn(async move {
             let result = timeout(FETCH_TIMEOUT, cache.fetch(&key)).await;
             let result = result.unwrap_or_else(|_| Err(Failure::unavailable("the read timed out")));

@@ -147,7 +147,8 @@ impl Store {
         if revoked.max(self.revoked) > ticket.clock {
             return None;
         }
-        let (item, is_stale) = (Arc::new(item), changed > ticket.clock);
+        let item = Arc::new(item);
+        let is_stale = changed > ticket.clock;
         let arn = self.attach(key, item.arn());
         let last_used = self.entries.get(key).map_or(now, |old| old.last_used);
         let mut entry = Entry::new(item.clone(), arn, ticket.sent, last_used, &self.limits);
@@ -170,7 +171,8 @@ impl Store {
         if failure.is_transient() {
             return entry.fail(now);
         }
-        let (arn, had_item) = (entry.arn.clone(), entry.item().is_some());
+        let arn = entry.arn.clone();
+        let had_item = entry.item().is_some();
         entry.deny(failure.clone());
         // The secret could be created during an outage, so its absence is not remembered.
         let is_missing = failure.error.code == ErrorCode::ResourceNotFound;
@@ -267,7 +269,8 @@ impl Store {
         let Some(group) = group.filter(|group| group.shard == shard) else { return };
         self.clock += 1;
         let was_refused = std::mem::replace(&mut group.is_refused, reported.is_refused);
-        (group.coverage, group.changed) = (Coverage::Watched, self.clock);
+        group.coverage = Coverage::Watched;
+        group.changed = self.clock;
         if reported.is_refused {
             group.revoked = self.clock;
         }

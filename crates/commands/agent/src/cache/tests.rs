@@ -148,7 +148,9 @@ async fn server_errors_do_not_drop_values() {
 #[tokio::test(start_paused = true)]
 async fn late_response_does_not_undo_a_watch_event() {
     let cluster = TestCluster::default();
-    let (client, now, db) = (cluster.client(), Instant::now(), key("db"));
+    let client = cluster.client();
+    let now = Instant::now();
+    let db = key("db");
     for event in ["put", "denial", "deletion", "revoked credential"] {
         cluster.delete("db");
         cluster.put("db", "one");
@@ -157,7 +159,8 @@ async fn late_response_does_not_undo_a_watch_event() {
         store.begin_sync(0);
         store.changed(0, &*first_event(&client).await, now);
 
-        let (ticket, late) = (store.ticket(now), db.fetch(&client).await.unwrap());
+        let ticket = store.ticket(now);
+        let late = db.fetch(&client).await.unwrap();
         let arn = late.arn().to_owned();
         match event {
             "put" => cluster.put("db", "two"),
@@ -230,7 +233,9 @@ async fn more_secrets_than_one_watch_holds_are_followed() {
 async fn refusal_by_name_drops_the_value_that_is_cached_by_arn() {
     let cluster = TestCluster::default();
     cluster.put("db", "one");
-    let (client, now, name) = (cluster.client(), Instant::now(), key("db"));
+    let client = cluster.client();
+    let now = Instant::now();
+    let name = key("db");
     let arn = key(name.fetch(&client).await.unwrap().arn());
     let stage = Selector::Value { version_id: None, version_stage: Some("AWSCURRENT".to_owned()) };
     let stage = Key::new("db".to_owned(), stage).unwrap();
@@ -244,7 +249,8 @@ async fn refusal_by_name_drops_the_value_that_is_cached_by_arn() {
         for key in [refused, &arn] {
             store.insert(key, store.ticket(now), key.fetch(&client).await.unwrap(), now).unwrap();
         }
-        let (ticket, late) = (store.ticket(now), arn.fetch(&client).await.unwrap());
+        let ticket = store.ticket(now);
+        let late = arn.fetch(&client).await.unwrap();
         store.record_failure(refused, &Failure { error: code.into(), kind: FailureKind::Refused }, now);
         assert_eq!(store.fallback(&arn, now).is_some(), is_retained, "{code:?}");
         assert_eq!(store.insert(&arn, ticket, late, now).is_some(), is_retained, "{code:?}");

@@ -35,7 +35,8 @@ pub(super) async fn run(cache: Arc<Cache>, shard: usize) {
 
 /// Applies a watch's events until the watch must be replaced.
 async fn follow(cache: &Cache, shard: usize, mut watch: Watch) {
-    let (mut phase, mut replace_at) = (Phase::Syncing, None::<Instant>);
+    let mut phase = Phase::Syncing;
+    let mut replace_at = None::<Instant>;
     loop {
         let delay = tokio::select! {
             Some(event) = watch.next(), if phase != Phase::Rejected => {

@@ -42,7 +42,9 @@ impl Connections {
             self.evict().await;
         }
         let permit = self.permits.clone().acquire_owned().await.expect("the semaphore is never closed");
-        let (id, candidates, eviction) = (self.next_id, self.candidates.clone(), Arc::new(Notify::new()));
+        let id = self.next_id;
+        let candidates = self.candidates.clone();
+        let eviction = Arc::new(Notify::new());
         self.next_id += 1;
         candidates.lock().insert(id, (Instant::now(), eviction.clone()));
         Slot { id, candidates, eviction, is_authenticated: AtomicBool::new(false), _permit: permit }

@@ -70,7 +70,8 @@ impl Listener {
         loop {
             match self.socket.accept().await {
                 Ok((stream, peer)) if guard::admits_peer(peer.ip(), &self.networks) => {
-                    let (routes, slot) = (routes.clone(), connections.admit().await);
+                    let routes = routes.clone();
+                    let slot = connections.admit().await;
                     tasks::spawn(async move {
                         tokio::select! {
                             () = serve_connection(stream, &routes, &slot) => {}

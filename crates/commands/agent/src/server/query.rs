@@ -24,7 +24,9 @@ fn parse(path: &str, query: &str) -> Result<(Key, bool), ApiError> {
     let invalid = |message: &'static str| ApiError::new(ErrorCode::InvalidParameter, message);
     let mut secret_id =
         path.strip_prefix(PATH_PREFIX).map(|id| percent_decode_str(id).decode_utf8_lossy().into_owned());
-    let (mut version_id, mut version_stage, mut refresh_now) = (None, None, None);
+    let mut version_id = None;
+    let mut version_stage = None;
+    let mut refresh_now = None;
     for (name, value) in form_urlencoded::parse(query.as_bytes()) {
         let (slot, value) = match &*name {
             // A secret ID can contain a plus sign but no space, so a space is a plus sign that was not encoded.

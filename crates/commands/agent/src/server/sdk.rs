@@ -150,7 +150,8 @@ impl Call<'_> {
                 Ok(reading) if batch.readings.iter().any(|other| other.item.arn() == reading.item.arn()) => {}
                 Ok(reading) => batch.readings.push(reading),
                 Err(Failure { error, kind: FailureKind::Refused }) => {
-                    let (error_code, message) = (error.code.aws_name().to_owned(), error.message.into_owned());
+                    let error_code = error.code.aws_name().to_owned();
+                    let message = error.message.into_owned();
                     batch.errors.push(BatchError { secret_id, error_code, message });
                 }
                 // SDKs retry a failed request, whereas a program may mistake an omitted secret for a missing one.

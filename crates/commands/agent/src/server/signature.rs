@@ -30,7 +30,8 @@ impl<'a> Authorization<'a> {
         let field = |name: &str| fields.split(',').find_map(|field| field.trim().strip_prefix(name));
         let scope: Vec<&str> = field("Credential=")?.split('/').collect();
         let [id, day, region, SERVICE, TERMINATOR] = scope[..] else { return None };
-        let (signed_headers, signature) = (field("SignedHeaders=")?, field("Signature=")?);
+        let signed_headers = field("SignedHeaders=")?;
+        let signature = field("Signature=")?;
         // Sorted names cannot repeat, so the canonical request is no larger than the headers.
         let names = || signed_headers.split(';');
         let is_valid = names().is_sorted_by(|first, second| first < second) && names().any(|name| name == "host");
@@ -51,7 +52,8 @@ impl<'a> Authorization<'a> {
         }
         write!(canonical, "\n{signed_headers}\n{}", hex::encode(Sha256::digest(body))).ok()?;
 
-        let (date, digest) = (headers.get("x-amz-date")?.to_str().ok()?, hex::encode(Sha256::digest(&canonical)));
+        let date = headers.get("x-amz-date")?.to_str().ok()?;
+        let digest = hex::encode(Sha256::digest(&canonical));
         let to_sign = format!("{ALGORITHM}\n{date}\n{day}/{region}/{SERVICE}/{TERMINATOR}\n{digest}");
         let key = signing_key(token.secret_access_key.as_bytes(), day.as_bytes(), region, SERVICE);
         Some(hex::encode(hmac_sha256(&*key, to_sign.as_bytes()).as_slice()))

@@ -29,14 +29,16 @@ impl Fixture {
     }
 
     fn with_max_connections(limit: usize) -> Self {
-        let (cluster, dir) = (TestCluster::default(), tempfile::tempdir().unwrap());
+        let cluster = TestCluster::default();
+        let dir = tempfile::tempdir().unwrap();
         cluster.put("prod/db", VALUE);
         let mut config = Config::default();
         config.listen.set_port(0);
         config.token_file = dir.path().join("token");
         let mut agent = Agent::bind(config, cluster.client()).unwrap();
         agent.listener.max_connections = limit;
-        let (address, token) = (agent.address(), std::fs::read_to_string(dir.path().join("token")).unwrap());
+        let address = agent.address();
+        let token = std::fs::read_to_string(dir.path().join("token")).unwrap();
         tokio::spawn(agent.run());
         Self { cluster, address, token, _dir: dir }
     }
@@ -124,7 +126,9 @@ async fn query_interface_matches_the_aws_agent() {
 #[tokio::test]
 async fn guard_refuses_before_any_lookup() {
     let agent = Fixture::start();
-    let (host, token, authenticated) = (agent.host(), &agent.token, agent.authenticated());
+    let host = agent.host();
+    let token = &agent.token;
+    let authenticated = agent.authenticated();
     let mut requests = vec![
         (READ.to_owned(), host.clone()),
         (READ.to_owned(), format!("{host}X-Vault-Token: {}\r\n", "0".repeat(token.len()))),
@@ -224,7 +228,8 @@ async fn oldest_unauthenticated_connection_is_evicted_when_full() {
     let connect = async || TcpStream::connect(agent.address).await.unwrap();
     let mut authenticated = connect().await;
     exchange(&mut authenticated, READ, &agent.authenticated(), "}").await;
-    let (mut oldest, mut newer) = (connect().await, connect().await);
+    let mut oldest = connect().await;
+    let mut newer = connect().await;
     assert_eq!(agent.get("/v1/prod/db").await.0, 200);
     assert!(oldest.read_u8().await.is_err());
     for stream in [&mut authenticated, &mut newer] {

@@ -73,7 +73,8 @@ impl ClientSettings {
 
     /// Returns a lazily connecting channel to one endpoint, authenticated with the client certificate.
     pub fn channel(&self, endpoint: SocketAddr) -> Result<Channel> {
-        let (certificate, key) = (read_text(&self.certificate)?, PrivateKeyPem::new(read_text(&self.key)?));
+        let certificate = read_text(&self.certificate)?;
+        let key = PrivateKeyPem::new(read_text(&self.key)?);
         let tls = net::tls::client_config(&read_text(&self.ca)?, Some((&certificate, &key)))?;
         Ok(net::connect::client_channel(&endpoint.to_string(), tls)?)
     }

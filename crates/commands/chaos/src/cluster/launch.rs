@@ -67,7 +67,8 @@ impl Server {
     /// Adds the server to the cluster of `members`, and waits until it is a voter. Idempotent.
     pub(super) async fn join(&self, members: &Client) -> Result<()> {
         let deadline = Deadline::after(START_TIMEOUT, format!("node {} to join", self.id));
-        let (peer_addr, client_addr) = (self.peer_addr.to_string(), self.client_addr.to_string());
+        let peer_addr = self.peer_addr.to_string();
+        let client_addr = self.client_addr.to_string();
         while let Err(error) = members.add_node(self.id, &peer_addr, &client_addr).await {
             deadline.retry(error.into()).await?;
         }

@@ -217,7 +217,8 @@ impl LocalCluster {
         let process = Process { child, exit_signal: None, may_exit_until: None };
         let mut members = self.members();
         let slot = members.slot(node).context("the node has been replaced")?;
-        (slot.process, slot.needs_restart) = (Some(process), false);
+        slot.process = Some(process);
+        slot.needs_restart = false;
         Ok(())
     }
 

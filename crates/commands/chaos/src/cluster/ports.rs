@@ -94,7 +94,8 @@ fn random_ports() -> impl Iterator<Item = u16> {
 /// Returns the larger of the port ranges below and above the ephemeral range.
 pub fn listening_ports() -> Range<u16> {
     let (first, last) = platform::net::ephemeral_ports().into_inner();
-    let (below, above) = (FIRST_PORT..first.max(FIRST_PORT), last.saturating_add(1).max(FIRST_PORT)..u16::MAX);
+    let below = FIRST_PORT..first.max(FIRST_PORT);
+    let above = last.saturating_add(1).max(FIRST_PORT)..u16::MAX;
     match below.len().max(above.len()) {
         // The ephemeral range covers every candidate port.
         0 => FIRST_PORT..u16::MAX,
@@ -123,7 +124,8 @@ mod tests {
 
     #[test]
     fn reservation_can_be_shared() {
-        let (mut dev, mut restart) = (PortReservations::default(), PortReservations::default());
+        let mut dev = PortReservations::default();
+        let mut restart = PortReservations::default();
         let port = dev.allocate().unwrap();
         restart.hold(port);
         assert!(restart.0.contains_key(&port));

@@ -90,7 +90,8 @@ impl LocalCluster {
 
     /// Returns the variable that routes a node's connections to all current and future peers through the proxies.
     pub(super) fn dial_variable(&self, node: Node) -> (&'static str, String) {
-        let (size, proxies) = (self.size(), self.links.proxies_of(node.slot));
+        let size = self.size();
+        let proxies = self.links.proxies_of(node.slot);
         let ids = |(slot, proxy)| (0..MAX_GENERATIONS).map(move |generation| (slot + generation * size, proxy));
         dial_variable(proxies.into_iter().flat_map(ids))
     }
@@ -98,7 +99,8 @@ impl LocalCluster {
     fn hand_over_slot(&self, old: Node, new: Node) -> Result<()> {
         let mut members = self.members();
         let slot = members.slot(old).context("the node has been replaced")?;
-        (slot.node, slot.replacement) = (new, Some(Replacement::Remove { old: old.id }));
+        slot.node = new;
+        slot.replacement = Some(Replacement::Remove { old: old.id });
         // A replacement joins as a voter.
         let needs_demotion = !slot.is_voter;
         members.is_switching |= needs_demotion;

@@ -43,7 +43,8 @@ pub(crate) struct ReturnedValue {
 }
 
 pub(super) fn check(observed: &Observed) -> Finding {
-    let (missing, values) = (observed.missing(), observed.values.len());
+    let missing = observed.missing();
+    let values = observed.values.len();
     let checked = values - observed.unrecorded().count();
     let unsearched: BTreeSet<u64> = observed
         .unrecorded()

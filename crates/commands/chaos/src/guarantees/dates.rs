@@ -59,7 +59,9 @@ mod tests {
 
     #[test]
     fn date_must_be_neither_early_nor_late() {
-        let (origin, version, at) = (SystemTime::UNIX_EPOCH, Version(1), Duration::from_mins(60));
+        let origin = SystemTime::UNIX_EPOCH;
+        let version = Version(1);
+        let at = Duration::from_mins(60);
         let writes = [Write { secret: "a".to_owned(), version, node: 1, at, outcome: WriteOutcome::Acknowledged }];
         for (minute, verdict) in [(50, Verdict::Violated), (59, Verdict::Held), (70, Verdict::Violated)] {
             let created = [(version, origin + Duration::from_mins(minute))].into();

@@ -71,7 +71,8 @@ impl Observed {
             let nodes: Vec<u64> = nodes.map(|(node, _)| *node).collect();
             let Write { secret, version: Version(version), node, at, .. } = write;
             (!nodes.is_empty()).then(|| {
-                let (at, nodes) = (time(*at), node_list(nodes));
+                let at = time(*at);
+                let nodes = node_list(nodes);
                 format!("version {version} of {secret}, sent to node {node} and {result} at {at}, {state} on {nodes}")
             })
         };

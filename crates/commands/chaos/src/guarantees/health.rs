@@ -67,7 +67,9 @@ impl Symptom {
 }
 
 pub(super) fn check(diagnoses: &[Diagnosis]) -> Finding {
-    let (mut slowest, mut missed, mut failed) = (None, Vec::new(), Vec::new());
+    let mut slowest = None;
+    let mut missed = Vec::new();
+    let mut failed = Vec::new();
     for Diagnosis { node, fault, response } in diagnoses {
         match response {
             Response::Named(after) => slowest = Some(*after).max(slowest),

@@ -184,7 +184,8 @@ impl Observations {
     }
 
     fn judge_history(&self, history: &History) -> Guarantee {
-        let (guarantee, definite) = (Guarantee::linearizability(history), history.tally().definite());
+        let guarantee = Guarantee::linearizability(history);
+        let definite = history.tally().definite();
         let finding = match self.unexpected.count {
             _ if guarantee.verdict != Verdict::Held => return guarantee,
             0 if definite >= MIN_OPERATIONS => return guarantee,

@@ -51,7 +51,8 @@ mod tests {
 
     #[test]
     fn only_unrepairable_damage_may_need_help() {
-        let (one, served) = (|| vec!["node 1".to_owned()], || Ok(Duration::ZERO));
+        let one = || vec!["node 1".to_owned()];
+        let served = || Ok(Duration::ZERO);
         assert_eq!(verdict(Observed { refusals: one(), ..Observed::default() }, served()), Verdict::Held);
         assert_eq!(verdict(Observed { failures: one(), ..Observed::default() }, served()), Verdict::Violated);
         assert_eq!(verdict(Observed { obstacles: one(), ..Observed::default() }, served()), Verdict::Inconclusive);

@@ -75,7 +75,8 @@ impl Mechanism {
 }
 
 pub(super) fn check(observed: &Observed, mechanism: Mechanism, nodes: &[u64]) -> Finding {
-    let (analysis, event) = (observed.analyze(), mechanism.event());
+    let analysis = observed.analyze();
+    let event = mechanism.event();
     let untested = analysis.untested(nodes);
     if !analysis.violations.is_empty() {
         let summary = format!("{} succeeded after {event}", counted(analysis.violations.len(), "request"));
@@ -93,8 +94,11 @@ pub(super) fn check(observed: &Observed, mechanism: Mechanism, nodes: &[u64]) ->
 
 fn describe(probe: &Probe, change: &Change, event: &str) -> String {
     let Probe { subject, node, request, .. } = probe;
-    let (id, revoked) = (probe.allowed_as.as_deref().unwrap_or_default(), change.acknowledged.unwrap_or_default());
-    let (sent, revoked, by) = (time(probe.sent), time(revoked), change.node);
+    let id = probe.allowed_as.as_deref().unwrap_or_default();
+    let revoked = change.acknowledged.unwrap_or_default();
+    let sent = time(probe.sent);
+    let revoked = time(revoked);
+    let by = change.node;
     format!(
         "node {node} allowed {request} for {subject}, sent at {sent} (request {id}), although node {by} had \
          acknowledged at {revoked} that {event}"
@@ -117,7 +121,9 @@ impl Observed {
                 earlier.push(change);
             }
         }
-        let (mut analysis, mut controls, mut denials) = (Analysis::default(), BTreeSet::new(), Vec::new());
+        let mut analysis = Analysis::default();
+        let mut controls = BTreeSet::new();
+        let mut denials = Vec::new();
         for probe in &self.probes {
             let Some(changes) = changes.get(probe.subject.as_str()) else { continue };
             // The last change that could have affected the probe.
@@ -150,12 +156,14 @@ mod tests {
     use crate::report::Verdict;
 
     fn change(grants: bool, sent: u64, acknowledged: Option<u64>) -> Change {
-        let (sent, acknowledged) = (Duration::from_secs(sent), acknowledged.map(Duration::from_secs));
+        let sent = Duration::from_secs(sent);
+        let acknowledged = acknowledged.map(Duration::from_secs);
         Change { subject: "s".into(), grants, node: 1, sent, acknowledged }
     }
 
     fn probe(is_allowed: bool, sent: u64, completed: u64) -> Probe {
-        let (sent, completed) = (Duration::from_secs(sent), Duration::from_secs(completed));
+        let sent = Duration::from_secs(sent);
+        let completed = Duration::from_secs(completed);
         let allowed_as = is_allowed.then(|| "id".to_owned());
         Probe { subject: "s".into(), node: 2, request: "Get".into(), sent, completed, allowed_as }
     }

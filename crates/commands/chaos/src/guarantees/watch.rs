@@ -31,7 +31,8 @@ impl Comparison {
             None => "absent".to_owned(),
         };
         let describe = |name: &str| {
-            let (current, seen) = (state(self.current.get(name)), state(self.seen.get(name)));
+            let current = state(self.current.get(name));
+            let seen = state(self.seen.get(name));
             format!("{name} is {current}, but {seen} for the watcher on node {node}")
         };
         self.differences().into_iter().map(describe).collect()
@@ -44,7 +45,9 @@ pub(super) fn check(watchers: &BTreeMap<u64, Result<Comparison, String>>, nodes:
         let selected = comparisons().filter(|(_, comparison)| comparison.is_confirmed == is_confirmed);
         selected.flat_map(|(node, comparison)| comparison.describe_differences(node)).collect()
     };
-    let (missed, pending, failed) = (differences(true), differences(false), gaps(watchers, nodes));
+    let missed = differences(true);
+    let pending = differences(false);
+    let failed = gaps(watchers, nodes);
     let changes: usize = comparisons().map(|(_, comparison)| comparison.changes).sum();
     if !missed.is_empty() {
         Finding::violated(format!("watchers missed {}", counted(missed.len(), "final change"))).with(missed)

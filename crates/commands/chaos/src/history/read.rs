@@ -39,7 +39,8 @@ impl History {
     /// # Errors
     /// Fails if the input cannot be read, is malformed or exceeds a limit.
     pub fn read(mut input: impl BufRead) -> Result<Self, ReadError> {
-        let (mut parser, mut bytes) = (Parser::default(), Vec::new());
+        let mut parser = Parser::default();
+        let mut bytes = Vec::new();
         while input.by_ref().take(MAX_LINE_BYTES as u64 + 1).read_until(b'\n', &mut bytes)? > 0 {
             parser.line += 1;
             parser.parse(&bytes).map_err(|reason| ReadError::Malformed { line: parser.line, reason })?;
@@ -121,8 +122,10 @@ impl Parser {
                 "process {process} invokes an operation, but its operation from line {line} is in flight"
             ));
         }
-        let (request, invoked) = (self.request(&fields.f, fields.value)?, self.time(&fields.time)?);
-        let (key, via) = (self.value(fields.key)?, self.note(&fields.via)?);
+        let request = self.request(&fields.f, fields.value)?;
+        let invoked = self.time(&fields.time)?;
+        let key = self.value(fields.key)?;
+        let via = self.note(&fields.via)?;
         let outcome = Outcome::Unknown;
         self.operations.push(Operation { process, key, request, outcome, invoked, completed: None, via });
         Ok(())

@@ -101,7 +101,8 @@ impl Client {
             log.processes += 1;
             Value::from(log.processes - 1)
         });
-        let (invoked, via) = (self.recorder.now(&mut log), Some(self.via.clone()));
+        let invoked = self.recorder.now(&mut log);
+        let via = Some(self.via.clone());
         let outcome = Outcome::Unknown;
         log.operations.push(Operation { process, key, request, outcome, invoked, completed: None, via });
         Invocation(log.operations.len() - 1)

@@ -30,7 +30,8 @@ impl Simulation {
         // The current and previous value of each key.
         let mut registers = vec![(Value::null(), Value::null()); self.keys];
         for (_, position, key) in effects {
-            let (operation, (current, previous)) = (&mut operations[position], &mut registers[key]);
+            let operation = &mut operations[position];
+            let (current, previous) = &mut registers[key];
             if let Request::Cas { expected, .. } = &mut operation.request {
                 *expected = if random.bool() { current.clone() } else { previous.clone() };
             }
@@ -56,11 +57,13 @@ impl Simulation {
     fn schedule(&self, random: &mut Rng) -> (Vec<Operation>, Vec<(u64, usize, usize)>) {
         let keys: Vec<Value> = (0..self.keys).map(|key| format!("secret-{key}").into()).collect();
         let mut idle: BinaryHeap<_> = (0..self.clients).map(|client| Reverse((client + 1, client))).collect();
-        let (mut operations, mut effects) = (Vec::with_capacity(self.operations), Vec::new());
+        let mut operations = Vec::with_capacity(self.operations);
+        let mut effects = Vec::new();
         while operations.len() < self.operations
             && let Some(Reverse((start, process))) = idle.pop()
         {
-            let (position, key) = (operations.len(), random.usize(..self.keys));
+            let position = operations.len();
+            let key = random.usize(..self.keys);
             let applied = start + random.u64(1..MAX_DELAY_NANOS);
             // Each client has its own residue, so no two events share a timestamp.
             let end = (applied + random.u64(1..MAX_DELAY_NANOS)).next_multiple_of(self.clients) + start % self.clients;

@@ -83,7 +83,10 @@ impl Operation {
             Request::Write(new) | Request::Update(new) => Payload::One(new),
             Request::Cas { expected, new } => Payload::Pair(expected, new),
         };
-        let (process, key, f, time) = (&self.process, &self.key, self.request.name(), Some(time.nanos));
+        let process = &self.process;
+        let key = &self.key;
+        let f = self.request.name();
+        let time = Some(time.nanos);
         Line { process, r#type, f, key, value, time, mismatch: None, exists: None, error: None, via: None }
     }
 }

@@ -172,7 +172,8 @@ impl Frontier {
 impl Limit {
     /// Reduces `situations` to the limit, and returns whether that changed nothing.
     pub(super) fn apply(self, situations: &mut Vec<Situation>) -> bool {
-        let (count, variants) = (situations.len(), self.width.div_ceil(WIDTH_PER_VARIANT));
+        let count = situations.len();
+        let variants = self.width.div_ceil(WIDTH_PER_VARIANT);
         if count <= variants {
             return true;
         }

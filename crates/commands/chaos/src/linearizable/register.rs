@@ -79,7 +79,8 @@ impl Problem {
         let events = operations.iter().enumerate().filter_map(|(position, operation)| {
             let (guard, effect) = states.model(operation)?;
             let completed = operation.completed.filter(|_| operation.outcome.is_definite()).map(|time| time.tick);
-            let (invoked, is_required) = (operation.invoked.tick, completed.is_some());
+            let invoked = operation.invoked.tick;
+            let is_required = completed.is_some();
             let event = Event { operation: position, invoked, completed, is_required, guard, effect };
             (is_required || effect.is_some()).then_some(event)
         });

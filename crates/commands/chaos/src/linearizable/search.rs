@@ -85,7 +85,8 @@ impl<'a> Search<'a> {
         }
         let situation = |state| Situation { state, debts: Vec::new(), idle_since: None };
         let situations = initial_states(problem).into_iter().map(situation).collect();
-        let (writes, open) = (Vec::new(), BTreeMap::new());
+        let writes = Vec::new();
+        let open = BTreeMap::new();
         Self { events: &problem.events, limit, is_exact: true, now: 0, last_mention, writes, open, situations }
     }
 
@@ -120,7 +121,8 @@ impl<'a> Search<'a> {
     /// Replaces the situations with their continuations in which `event` is no longer pending.
     fn complete(&mut self, event: usize, budget: &mut Budget) -> Result<(), Exhausted> {
         let is_write = self.events[event].effect.is_some();
-        let (mut finished, mut level) = (Vec::new(), Vec::new());
+        let mut finished = Vec::new();
+        let mut level = Vec::new();
         for mut situation in std::mem::take(&mut self.situations) {
             situation.idle_since = None;
             if situation.has(Debt::Pending(event)) {
@@ -155,7 +157,8 @@ impl<'a> Search<'a> {
         budget: &mut Budget,
     ) -> Result<Vec<Situation>, Exhausted> {
         let is_write = self.events[event].effect.is_some();
-        let (mut finished, mut seen) = (Frontier::default(), Frontier::default());
+        let mut finished = Frontier::default();
+        let mut seen = Frontier::default();
         for situation in &level {
             seen.insert(situation.clone(), budget)?;
         }
@@ -187,7 +190,8 @@ impl<'a> Search<'a> {
         // The guard and value of each move so far, and whether it is pending.
         let mut tried: Vec<(Guard, State, bool)> = Vec::new();
         for &event in &self.writes {
-            let (guard, debt) = (self.events[event].guard, Debt::Spent(event));
+            let guard = self.events[event].guard;
+            let debt = Debt::Spent(event);
             let Some(value) = self.effect(event).filter(|_| guard.accepts(state) && !situation.has(debt)) else {
                 continue;
             };
@@ -206,7 +210,8 @@ impl<'a> Search<'a> {
         for guard in [Guard::Is(state), Guard::NOT_NULL, Guard::Any].into_iter().filter(|guard| guard.accepts(state)) {
             for (&class, &count) in self.open.range((guard, 0)..=(guard, State::MAX)) {
                 considered += 1;
-                let (value, debt) = (self.canonical(class.1), Debt::Used(class));
+                let value = self.canonical(class.1);
+                let debt = Debt::Used(class);
                 if self.is_needed(situation, value)
                     && situation.count(debt) < count
                     && !moves[..in_flight].iter().any(|other| (other.guard, other.value) == (guard, value))

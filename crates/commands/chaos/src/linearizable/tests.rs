@@ -28,7 +28,8 @@ fn history(text: &str) -> History {
             "absent" => Outcome::Mismatch { exists: Some(false) },
             found => Outcome::Found(value(found)),
         };
-        let (invoked, completed) = (time(invoked), Some(time(completed)));
+        let invoked = time(invoked);
+        let completed = Some(time(completed));
         Operation { process: process.into(), key: "k".into(), request, outcome, invoked, completed, via: None }
     });
     History { operations: operations.collect(), is_untimed: false }
@@ -128,7 +129,8 @@ fn long_histories_are_decided_within_their_share_of_the_budget() {
 fn brute_force(operations: &[&Operation], initial: &Value) -> bool {
     let relevant = operations.iter().filter(|operation| !matches!(operation.outcome, Outcome::Failed(_)));
     let operations: Vec<&Operation> = relevant.copied().collect();
-    let (mut pending, mut visited) = (vec![(0_u32, initial)], HashSet::new());
+    let mut pending = vec![(0_u32, initial)];
+    let mut visited = HashSet::new();
     while let Some((placed, state)) = pending.pop() {
         let unplaced = || operations.iter().enumerate().filter(move |(position, _)| placed & (1 << position) == 0);
         let required = unplaced().filter(|(_, operation)| operation.outcome != Outcome::Unknown);
@@ -169,8 +171,10 @@ fn seed() -> u64 {
 fn random_histories(count: u64) -> impl Iterator<Item = (u64, History)> {
     (0..count * setting("CONCLAVE_TEST_SCALE").unwrap_or(1)).map(|offset| seed().wrapping_add(offset)).map(|seed| {
         let mut random = Rng::with_seed(!seed);
-        let (operations, clients) = (random.usize(2..=16), random.u64(1..=7));
-        let (values, unknown_percent) = (random.u64(2..=5), random.u8(..50));
+        let operations = random.usize(2..=16);
+        let clients = random.u64(1..=7);
+        let values = random.u64(2..=5);
+        let unknown_percent = random.u8(..50);
         let mut history = Simulation { operations, clients, keys: 1, values: Some(values), unknown_percent }.run(seed);
         for _ in 0..random.usize(..4) {
             let operation = &mut history.operations[random.usize(..operations)];

@@ -64,7 +64,8 @@ impl Violation {
         roles.push((culprit.operation, Role::Impossible));
         roles.sort_by_key(|(operation, _)| operations[*operation].invoked.tick);
         let steps = roles.into_iter().map(|(position, role)| Step { operation: operations[position].clone(), role });
-        let (key, key_operations) = (operations[culprit.operation].key.clone(), operations.len());
+        let key = operations[culprit.operation].key.clone();
+        let key_operations = operations.len();
         Some(Self { key, key_operations, other_keys: 0, explanation, steps: steps.collect(), is_untimed })
     }
 
@@ -92,7 +93,8 @@ impl Violation {
     pub fn lines(&self) -> Vec<String> {
         let line = |Step { operation, role }: &Step| {
             let end = operation.completed.filter(|_| operation.outcome != Outcome::Unknown);
-            let (start, end) = (self.time(operation.invoked), end.map_or("?".to_owned(), |end| self.time(end)));
+            let start = self.time(operation.invoked);
+            let end = end.map_or("?".to_owned(), |end| self.time(end));
             let via = operation.via.as_ref().map(|via| format!(" ({via})")).unwrap_or_default();
             let mark = if *role == Role::Impossible { "  (impossible)" } else { "" };
             let Operation { process, request, outcome, .. } = operation;
@@ -172,7 +174,8 @@ impl Case<'_> {
                 && event.effect.is_some_and(|value| conflict.guard == Guard::Is(value))
         });
         let context = origin.into_iter().chain(observed).map(|event| (event.operation, Role::Context));
-        let (claim, fact) = (claim(self.operations[self.culprit.operation]), fact(self.operations[conflict.operation]));
+        let claim = claim(self.operations[self.culprit.operation]);
+        let fact = fact(self.operations[conflict.operation]);
         let is_read = matches!(self.operations[self.culprit.operation].outcome, Outcome::Found(_));
         let label = if is_read { " This is a stale read." } else { "" };
         let text = format!("{claim}, but before it began, {fact}, and no write could have changed that back.{label}");

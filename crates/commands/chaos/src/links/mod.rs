@@ -94,7 +94,8 @@ impl Links {
             let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).context("cannot open a port for a proxy")?;
             listener.set_nonblocking(true)?;
             links.addresses.insert((from, to), listener.local_addr()?);
-            let (there, back) = (links.flows[&(from, to)].subscribe(), links.flows[&(to, from)].subscribe());
+            let there = links.flows[&(from, to)].subscribe();
+            let back = links.flows[&(to, from)].subscribe();
             let listener = tokio::net::TcpListener::from_std(listener)?;
             let bandwidths = [(from, to), (to, from)].map(|link| shared[&link].clone());
             handle.spawn(Proxy { listener, server: servers[&to], there, back, bandwidths }.run());

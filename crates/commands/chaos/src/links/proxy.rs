@@ -44,7 +44,9 @@ impl Proxy {
                 tokio::time::sleep(ACCEPT_RETRY).await;
                 continue;
             };
-            let (server, there, back) = (self.server, self.there.clone(), self.back.clone());
+            let server = self.server;
+            let there = self.there.clone();
+            let back = self.back.clone();
             let bandwidths = self.bandwidths.clone();
             tokio::spawn(async move {
                 // Either side may close the connection at any time.
@@ -64,8 +66,8 @@ async fn connection(
     [limit_there, limit_back]: [Bandwidth; 2],
 ) -> io::Result<()> {
     let held = [&there, &back].into_iter().any(|flow| flow.borrow().state == LinkState::Cut);
-    let (refused_there, refused_back) =
-        (wait_for_state(there.clone(), LinkState::Refused), wait_for_state(back.clone(), LinkState::Refused));
+    let refused_there = wait_for_state(there.clone(), LinkState::Refused);
+    let refused_back = wait_for_state(back.clone(), LinkState::Refused);
     let carried = async {
         if held {
             return stall_until_healed(dialled, there, back).await;

@@ -166,7 +166,8 @@ async fn delay_preserves_data_and_order() {
 #[tokio::test]
 async fn refused_link_closes_connections() {
     let links = echo_links().await;
-    let (mut one, mut other) = (dial(&links, 1, 2).await, dial(&links, 2, 1).await);
+    let mut one = dial(&links, 1, 2).await;
+    let mut other = dial(&links, 2, 1).await;
     assert!(is_echoed(&mut one).await && is_echoed(&mut other).await);
     links.apply(&Change::Refuse(1, 2)).unwrap();
     assert!(!is_echoed(&mut one).await && !is_echoed(&mut other).await);

@@ -33,7 +33,8 @@ impl Damage {
         let original = fs::read(&file).with_context(|| format!("cannot read {}", file.display()))?;
         // Segments are preallocated, so most of their data is near the start.
         let range = (original.len() >> random.u32(..10)).max(BLOCK_BYTES).min(original.len());
-        let (mut contents, offset) = (original.clone(), random.usize(..range));
+        let mut contents = original.clone();
+        let offset = random.usize(..range);
         let action = match random.u8(..4) {
             0 => {
                 contents[offset] ^= 1_u8 << random.u8(..8);

@@ -61,11 +61,13 @@ impl fmt::Debug for Image {
 
 /// Returns the regular files and directories under `root`, by relative path.
 pub(super) fn list(root: &Path) -> io::Result<BTreeMap<PathBuf, Metadata>> {
-    let (mut found, mut directories) = (BTreeMap::new(), vec![PathBuf::new()]);
+    let mut found = BTreeMap::new();
+    let mut directories = vec![PathBuf::new()];
     while let Some(directory) = directories.pop() {
         for entry in fs::read_dir(root.join(&directory))? {
             let entry = entry?;
-            let (path, metadata) = (directory.join(entry.file_name()), entry.metadata()?);
+            let path = directory.join(entry.file_name());
+            let metadata = entry.metadata()?;
             if metadata.is_dir() {
                 directories.push(path.clone());
             }

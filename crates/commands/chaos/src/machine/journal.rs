@@ -127,7 +127,8 @@ fn decode(bytes: &mut Bytes) -> Option<Record> {
     let mut take = |length: usize| (length <= bytes.len()).then(|| bytes.split_to(length));
     let mut header = take(HEADER_BYTES)?.slice(1..);
     let [kind, time, inode, argument, path_length, data_length] = [(); 6].map(|()| header.get_u64_ne());
-    let (path, data) = (take(path_length.try_into().ok()?)?, take(data_length.try_into().ok()?)?);
+    let path = take(path_length.try_into().ok()?)?;
+    let data = take(data_length.try_into().ok()?)?;
     let operation = match kind {
         CREATE => Operation::Create,
         MKDIR => Operation::CreateDirectory,

@@ -44,7 +44,8 @@ fn disk_fault_affects_only_the_selected_calls() {
 fn monotonic_clock_stands_still_during_a_suspension() {
     const SUSPENSION: Duration = Duration::from_millis(200);
     if let Some(machine) = own_machine() {
-        let (real_start, start) = (now(), Instant::now());
+        let real_start = now();
+        let start = Instant::now();
         kill_process(getpid(), Signal::STOP).unwrap();
         // The signal can reach this thread after the call has returned.
         while !machine.data_dir().join("woken").exists() {
@@ -53,7 +54,8 @@ fn monotonic_clock_stands_still_during_a_suspension() {
         let awake = start.elapsed();
         assert!(now() - real_start >= awake + SUSPENSION);
         // A timed wait must not expire early by the length of the suspension.
-        let (lock, start) = (Mutex::new(()), Instant::now());
+        let lock = Mutex::new(());
+        let start = Instant::now();
         let (_guard, waited) = Condvar::new().wait_timeout(lock.lock().unwrap(), SUSPENSION / 2).unwrap();
         return assert!(!waited.timed_out() || start.elapsed() >= SUSPENSION / 2);
     }

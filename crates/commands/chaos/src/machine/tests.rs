@@ -67,7 +67,8 @@ fn rename_can_outlive_unsynced_contents() {
 #[test]
 fn unrecorded_change_is_detected_and_initial_contents_are_durable() {
     let dir = tempfile::tempdir().unwrap();
-    let (root, file) = (machine_with_one_file(dir.path()).data_dir, dir.path().join("journal"));
+    let root = machine_with_one_file(dir.path()).data_dir;
+    let file = dir.path().join("journal");
     journal::create(&file, &root).unwrap();
     let journal = Journal::read(&file).unwrap();
     fs::rename(root.join("log"), root.join("other")).unwrap();

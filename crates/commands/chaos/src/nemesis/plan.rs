@@ -87,7 +87,8 @@ impl Plan {
         let standbys = self.nodes..self.nodes + self.standbys;
         let mut generator =
             Generator { random: Rng::with_seed(self.seed), nodes: self.nodes, standbys, kinds: &self.kinds };
-        let (mut round, mut cooldown) = (Vec::new(), Duration::ZERO);
+        let mut round = Vec::new();
+        let mut cooldown = Duration::ZERO;
         std::iter::from_fn(move || {
             if round.is_empty() {
                 round.clone_from(&self.kinds);
@@ -260,7 +261,8 @@ impl Generator<'_> {
 
     /// Generates a fault that is aimed at the first nodes in `order`.
     fn fault(&mut self, kind: FaultKind, order: &[Rank]) -> Fault {
-        let (target, half) = (order[0], (self.nodes - 1) / 2);
+        let target = order[0];
+        let half = (self.nodes - 1) / 2;
         let (minority, majority) = order.split_at(self.random.usize(1..=half));
         match kind {
             FaultKind::Kill => Fault::Kill(minority.to_vec()),
@@ -270,7 +272,8 @@ impl Generator<'_> {
             FaultKind::Partition => Fault::Partition { minority: minority.to_vec(), majority: majority.to_vec() },
             FaultKind::OneWay => {
                 let others = if self.random.bool() { &order[1..] } else { &order[1..2] };
-                let (one, others) = (vec![target], others.to_vec());
+                let one = vec![target];
+                let others = others.to_vec();
                 let (from, to) = if self.random.bool() { (one, others) } else { (others, one) };
                 Fault::OneWay { from, to }
             }
@@ -379,7 +382,8 @@ mod tests {
 
     #[test]
     fn plan_depends_only_on_seed_size_and_set_of_kinds() {
-        let (kill, pause) = (FaultKind::Kill, FaultKind::Pause);
+        let kill = FaultKind::Kill;
+        let pause = FaultKind::Pause;
         assert_eq!(steps(1, 3, &[kill, pause], 50), steps(1, 3, &[pause, kill, pause], 50));
         assert_ne!(steps(1, 3, &[kill, pause], 50), steps(2, 3, &[kill, pause], 50));
     }
@@ -395,7 +399,8 @@ mod tests {
 
     #[test]
     fn cooldown_separates_rounds_and_changes_no_fault() {
-        let (kinds, cooldown) = ([FaultKind::Kill, FaultKind::Pause], Duration::from_secs(15));
+        let kinds = [FaultKind::Kill, FaultKind::Pause];
+        let cooldown = Duration::from_secs(15);
         let mut expected = steps(1, 3, &kinds, 6);
         for first_of_round in [2, 4] {
             expected[first_of_round].quiet += cooldown;
@@ -430,7 +435,8 @@ mod tests {
 
     #[test]
     fn healthy_nodes_must_serve_only_if_the_faults_are_tolerated() {
-        let (kill, pause) = (Fault::Kill(vec![0]), Fault::Pause(2));
+        let kill = Fault::Kill(vec![0]);
+        let pause = Fault::Pause(2);
         assert_eq!(must_serve(&[&kill], 3, 0), [1, 2]);
         assert_eq!(must_serve(&[&kill, &pause], 5, 0), [1, 3, 4]);
         assert_eq!(must_serve(&[&Fault::DiskSlowAll { delay: Duration::MAX, successor: None }], 3, 0), [1, 2]);
@@ -439,7 +445,8 @@ mod tests {
         for nodes in [1, 2] {
             assert!(must_serve(&[&kill], nodes, 0).is_empty());
         }
-        let (all, snapshot) = (Fault::Suspend(vec![0, 1, 2]), Fault::Snapshot(0));
+        let all = Fault::Suspend(vec![0, 1, 2]);
+        let snapshot = Fault::Snapshot(0);
         for faults in [&[&kill, &pause][..], &[&bridge, &pause], &[&all], &[&snapshot]] {
             assert!(must_serve(faults, 3, 0).is_empty(), "{faults:?}");
         }

@@ -28,7 +28,8 @@ pub(super) fn draw(violation: &Violation) -> Figure {
     }
     let mut free = 0.0;
     for time in &layout.times {
-        let (x, label) = (layout.x(*time), violation.time(*time));
+        let x = layout.x(*time);
+        let label = violation.time(*time);
         figure.line("grid", (x, TOP), (x, bottom));
         if x - text_width(&label) / 2.0 > free {
             free = x + text_width(&label) / 2.0 + 6.0;
@@ -53,7 +54,8 @@ struct Layout<'a> {
 
 impl<'a> Layout<'a> {
     fn of(steps: &[&'a Step]) -> Self {
-        let (mut lanes, mut times): (Vec<&Operation>, _) = (Vec::new(), Vec::new());
+        let mut lanes: Vec<&Operation> = Vec::new();
+        let mut times = Vec::new();
         for operation in steps.iter().map(|step| &step.operation) {
             if lanes.iter().all(|first| first.process != operation.process) {
                 lanes.push(operation);
@@ -83,7 +85,8 @@ fn end(operation: &Operation) -> Option<EventTime> {
 }
 
 fn bar(figure: &mut Figure, layout: &Layout<'_>, Step { operation, role }: &Step) {
-    let (left, y) = (layout.x(operation.invoked), layout.y(operation));
+    let left = layout.x(operation.invoked);
+    let y = layout.y(operation);
     let right = end(operation).map_or(WIDTH - 4.0, |end| layout.x(end));
     let (class, note) = match role {
         Role::Impossible => ("impossible", "no order explains this result"),
@@ -95,7 +98,8 @@ fn bar(figure: &mut Figure, layout: &Layout<'_>, Step { operation, role }: &Step
     };
     let tooltip = format!("{} → {}", operation.request, operation.outcome);
     figure.rectangle(&format!("bar {class}"), (left, right), (y, y + BAR_HEIGHT), &tooltip);
-    let (text, middle) = (summary(operation), left.midpoint(right));
+    let text = summary(operation);
+    let middle = left.midpoint(right);
     let centered = |text: &str| middle.min(WIDTH - text_width(text) / 2.0 - 4.0);
     if text_width(&text) + 8.0 > right - left {
         return figure.label("middle", centered(&text), y - 6.0, text);
@@ -120,8 +124,10 @@ fn summary(operation: &Operation) -> String {
 /// Draws an arrow if `first` completed before `second` was invoked.
 fn precedence(figure: &mut Figure, layout: &Layout<'_>, first: &Operation, second: &Operation) {
     let Some(completed) = end(first).filter(|completed| completed.tick < second.invoked.tick) else { return };
-    let (x1, y1) = (layout.x(completed), layout.y(first) + BAR_HEIGHT / 2.0);
-    let (x2, y2) = (layout.x(second.invoked) - 2.0, layout.y(second) + BAR_HEIGHT / 2.0);
+    let x1 = layout.x(completed);
+    let y1 = layout.y(first) + BAR_HEIGHT / 2.0;
+    let x2 = layout.x(second.invoked) - 2.0;
+    let y2 = layout.y(second) + BAR_HEIGHT / 2.0;
     let middle = x1.midpoint(x2);
     let curve = format!("M{x1:.1} {y1:.1}C{middle:.1} {y1:.1} {middle:.1} {y2:.1} {x2:.1} {y2:.1}");
     figure.path("arrow", format!("{curve}m-8 -5l8 5l-8 5"), "");

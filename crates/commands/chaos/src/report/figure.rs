@@ -72,7 +72,8 @@ pub(super) fn abbreviate(text: &str, limit: usize) -> String {
 
 /// Formats a duration with about three significant digits.
 pub(super) fn duration(duration: Duration) -> String {
-    let (seconds, micros) = (duration.as_secs_f64(), duration.as_micros());
+    let seconds = duration.as_secs_f64();
+    let micros = duration.as_micros();
     match micros {
         0 if duration.is_zero() => "0 s".to_owned(),
         0 => format!("{} ns", duration.as_nanos()),

@@ -64,7 +64,8 @@ pub(super) fn write(report: &Report, history: &History, out: &mut impl Write) ->
 }
 
 fn headline(report: &Report) -> String {
-    let (verdict, total) = (report.verdict(), report.guarantees.len());
+    let verdict = report.verdict();
+    let total = report.guarantees.len();
     let count = report.guarantees.iter().filter(|guarantee| guarantee.verdict == verdict).count();
     let guarantees = match verdict {
         Verdict::Held if report.run.mode == "check" => "The history is linearizable".to_owned(),
@@ -85,7 +86,8 @@ fn headline(report: &Report) -> String {
 }
 
 fn facts(report: &Report, history: &History) -> Vec<(&'static str, String)> {
-    let (run, tally) = (&report.run, history.tally());
+    let run = &report.run;
+    let tally = history.tally();
     let downtime = report.faults.iter().map(|fault| fault.downtime).max();
     let facts = [
         ("Duration", Some(run.duration).filter(|duration| !duration.is_zero()).map(figure::duration)),

@@ -17,16 +17,20 @@ struct Case<'a> {
 pub(super) fn write(report: &Report, out: &mut impl Write) -> io::Result<()> {
     let cases = cases(report);
     let count = |verdict| cases.iter().filter(|case| case.verdict == verdict).count();
-    let (tests, failures, errors) = (cases.len(), count(Verdict::Violated), count(Verdict::Inconclusive));
+    let tests = cases.len();
+    let failures = count(Verdict::Violated);
+    let errors = count(Verdict::Inconclusive);
     let time = report.run.duration.as_secs_f64();
     let totals = format!(r#"tests="{tests}" failures="{failures}" errors="{errors}" time="{time:.3}""#);
     writeln!(out, r#"<?xml version="1.0" encoding="UTF-8"?>"#)?;
     writeln!(out, "<testsuites {totals}>")?;
     writeln!(out, r#"  <testsuite name="conclave chaos {}" {totals}>"#, escape(&report.run.mode))?;
     for case in &cases {
-        let (message, details) = (escape(case.message), escape(&case.details));
+        let message = escape(case.message);
+        let details = escape(&case.details);
         writeln!(out, r#"    <testcase classname="conclave.chaos" name="{}">"#, escape(case.name))?;
-        let (element, kind) = (if case.verdict == Verdict::Violated { "failure" } else { "error" }, case.verdict);
+        let element = if case.verdict == Verdict::Violated { "failure" } else { "error" };
+        let kind = case.verdict;
         match case.verdict {
             Verdict::Held => writeln!(out, "      <system-out>{message}</system-out>")?,
             _ => writeln!(out, r#"      <{element} type="{kind}" message="{message}">{details}</{element}>"#)?,

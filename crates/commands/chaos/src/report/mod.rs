@@ -204,7 +204,9 @@ impl Run {
 impl Guarantee {
     /// Creates a result without evidence.
     pub fn new(name: &str, title: &str, verdict: Verdict, summary: impl Into<String>) -> Self {
-        let (name, title, summary) = (name.to_owned(), title.to_owned(), summary.into());
+        let name = name.to_owned();
+        let title = title.to_owned();
+        let summary = summary.into();
         Self { name, title, verdict, summary, evidence: Vec::new(), counterexample: None }
     }
 

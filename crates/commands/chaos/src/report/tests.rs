@@ -42,7 +42,9 @@ fn only_a_complete_pass_exits_zero() {
 fn user_text_is_escaped() {
     let mut history = simulated(100);
     for operation in &mut history.operations {
-        (operation.key, operation.process, operation.via) = (MARKUP.into(), MARKUP.into(), Some(MARKUP.into()));
+        operation.key = MARKUP.into();
+        operation.process = MARKUP.into();
+        operation.via = Some(MARKUP.into());
         if let Outcome::Found(value) = &mut operation.outcome {
             *value = MARKUP.into();
         }

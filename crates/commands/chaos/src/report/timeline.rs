@@ -166,7 +166,8 @@ impl Timeline {
         }
         for (category, faults) in categories {
             let title = category.map_or_else(|| report.run.faults_label().to_owned(), |name| format!("Faults: {name}"));
-            let (row, class) = (self.row(&title, STRIP_HEIGHT), format!("fault {}", category.unwrap_or_default()));
+            let row = self.row(&title, STRIP_HEIGHT);
+            let class = format!("fault {}", category.unwrap_or_default());
             for (position, (number, fault)) in faults.iter().enumerate() {
                 let tooltip = format!("{} {number}: {}", report.run.fault_label(), fault.description);
                 let left = self.span(&class, row, (fault.start, fault.end), &tooltip).0 + 3.0;
@@ -262,11 +263,13 @@ impl Timeline {
             self.gridline(y(exponent), figure::duration(Duration::from_secs_f64(10_f64.powf(exponent))));
         }
         for (class, percent) in [("line max", 100), ("line p99", 99), ("line p50", 50)] {
-            let (mut path, mut is_connected) = (String::new(), false);
+            let mut path = String::new();
+            let mut is_connected = false;
             for (position, bucket) in self.buckets.iter().enumerate() {
                 let latency = bucket.percentile(percent);
                 if let Some(y) = latency.map(|latency| y(log(latency))) {
-                    let (command, x) = (if is_connected { 'L' } else { 'M' }, self.edge(position));
+                    let command = if is_connected { 'L' } else { 'M' };
+                    let x = self.edge(position);
                     let _infallible = write!(path, "{command}{:.1} {y:.1}h0", x.midpoint(self.edge(position + 1)));
                 }
                 is_connected = latency.is_some();
@@ -295,8 +298,11 @@ impl Timeline {
             let time = |position| figure::duration(self.length.mul_f64(position as f64 / self.buckets.len() as f64));
             let latency = |percent| bucket.percentile(percent).map_or("none".to_owned(), figure::duration);
             let Bucket { reads, writes, failed, unknown, .. } = bucket;
-            let (from, to, median, p99, max) =
-                (time(position), time(position + 1), latency(50), latency(99), latency(100));
+            let from = time(position);
+            let to = time(position + 1);
+            let median = latency(50);
+            let p99 = latency(99);
+            let max = latency(100);
             let tooltip = format!(
                 "{from} to {to}\n{reads} reads, {writes} writes, {failed} failed, {unknown} unknown\n\
                  median {median}, p99 {p99}, maximum {max}"

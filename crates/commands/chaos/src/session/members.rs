@@ -26,7 +26,8 @@ pub(super) struct Members {
 
 /// Identifies the node behind each endpoint, and adds the members that the endpoints do not cover.
 pub(super) async fn discover(endpoints: &[String], connect: Connect<'_>) -> Result<Members> {
-    let (mut nodes, mut members) = (Vec::<Node>::new(), BTreeMap::new());
+    let mut nodes = Vec::<Node>::new();
+    let mut members = BTreeMap::new();
     for address in endpoints {
         let client = connect(address)?;
         let status = match identify(&client).await {

@@ -45,7 +45,8 @@ impl Outcome {
         run: Run,
         faults: Vec<Fault>,
     ) -> Result<Self> {
-        let (observations, history) = (std::mem::take(&mut *workload.observations()), recorder.finish());
+        let observations = std::mem::take(&mut *workload.observations());
+        let history = recorder.finish();
         let judge = move || {
             let guarantees = checks.into_iter().map(|check| observations.judge(check, &history)).collect();
             let mut report = Report { run, guarantees, faults, leaders: observations.leaders, command: None };

@@ -96,11 +96,14 @@ async fn test(
     progress: &Progress,
     command: &mut Option<RunningCommand>,
 ) -> Result<Outcome> {
-    let (origin, started_at) = (progress.origin(), started_at(progress.origin()));
+    let origin = progress.origin();
+    let started_at = started_at(progress.origin());
     let recorder = Recorder::starting_at(origin);
     let nodes = cluster.nodes().into_iter().map(|node| connect(cluster, node)).collect::<Result<_>>()?;
     let target = Target::new(files::read_text(&cluster.client_settings().ca)?, nodes);
-    let (seed, rate, checks) = (options.seed, options.rate, Check::ALL.into());
+    let seed = options.seed;
+    let rate = options.rate;
+    let checks = Check::ALL.into();
     let shifts_clocks = options.faults.contains(&FaultKind::Clock);
     let settings = workload::Options { seed, rate, checks, is_throwaway: true, shifts_clocks };
     let mut workload = Workload::new(target.clone(), settings, recorder.clone(), progress.clone());

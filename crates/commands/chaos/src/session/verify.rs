@@ -55,17 +55,22 @@ pub async fn verify(
     if !are_identified {
         progress.note("the nodes are numbered in the order of the endpoints: the caller may not describe the cluster");
     }
-    let (recorder, started_at) = (Recorder::starting_at(progress.origin()), started_at(progress.origin()));
-    let (target, rate, checks) = (Target::new(options.ca.clone(), nodes), options.rate, options.checks.clone());
+    let recorder = Recorder::starting_at(progress.origin());
+    let started_at = started_at(progress.origin());
+    let target = Target::new(options.ca.clone(), nodes);
+    let rate = options.rate;
+    let checks = options.checks.clone();
     let settings =
         workload::Options { seed: fastrand::u64(..), rate, checks, is_throwaway: false, shifts_clocks: false };
     let mut workload = Workload::new(target.clone(), settings, recorder.clone(), progress.clone());
     workload.observations().progress.obstacles = unreachable;
-    let (nodes, prefix) = (node_list(target.nodes().iter().map(|node| node.id)), workload.prefix());
+    let nodes = node_list(target.nodes().iter().map(|node| node.id));
+    let prefix = workload.prefix();
     progress.note(format!("testing {nodes} at up to {rate} requests per second, under the prefix {prefix}"));
 
     let tested = Box::pin(test(&mut workload, &target, options.duration, connect, progress, interrupts)).await;
-    let (duration, outages) = (recorder.elapsed(), workload.outages());
+    let duration = recorder.elapsed();
+    let outages = workload.outages();
     let cleanup_failure = Box::pin(clean_up(&mut workload, progress, interrupts)).await;
     if let Err(error) = tested {
         return Err(match cleanup_failure {

@@ -160,7 +160,8 @@ impl Context {
     pub(super) async fn call_any<M: Method + Clone>(&self, message: M) -> Result<M::Response, Failure> {
         let first = self.availability.lock().healthiest_slot(&self.target.nodes());
         self.retry(|attempt| {
-            let (node, message) = (self.target.node(first + attempt), message.clone());
+            let node = self.target.node(first + attempt);
+            let message = message.clone();
             async move { Ok(call(&node.client, message, CONTROL_TIMEOUT).await?.message) }
         })
         .await

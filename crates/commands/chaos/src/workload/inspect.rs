@@ -35,7 +35,8 @@ pub(super) async fn recover(context: &Arc<Context>, slot: usize) -> Result<Durat
     let started = Instant::now();
     let mut worker = Worker::new(context, slot, Api::Grpc, Role::Writer);
     let register = context.registers.lock().add(false);
-    let (mut exists, mut is_written) = (false, false);
+    let mut exists = false;
+    let mut is_written = false;
     loop {
         let request = match (is_written, exists) {
             (true, _) => SecretCall::Get(None),
@@ -169,7 +170,8 @@ async fn reread(
     slot: usize,
     comparison: &watch::Comparison,
 ) -> Result<BTreeMap<String, Version>, Failure> {
-    let (differences, mut current) = (comparison.differences(), comparison.current.clone());
+    let differences = comparison.differences();
+    let mut current = comparison.current.clone();
     let mut registers = context.registers.lock().all();
     registers.retain(|register| differences.contains(secret_name(context, register).as_str()));
     for register in registers.iter().take(MAX_REREADS) {

@@ -105,7 +105,8 @@ impl Workload {
     }
 
     fn spawn_clients(&mut self) {
-        let (context, mut random) = (self.context.clone(), Rng::with_seed(self.context.options.seed));
+        let context = self.context.clone();
+        let mut random = Rng::with_seed(self.context.options.seed);
         for slot in 0..context.target.nodes().len() {
             for api in [Api::Grpc, Api::Aws] {
                 for role in [Role::Reader, Role::Writer, Role::RetryingWriter] {

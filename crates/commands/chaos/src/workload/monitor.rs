@@ -22,7 +22,8 @@ pub(super) async fn follow_leader(context: Arc<Context>) {
         if !context.next_turn(1).await {
             return;
         }
-        let (node, at) = (context.target.node(slot), context.now());
+        let node = context.target.node(slot);
+        let at = context.now();
         requests.spawn(async move { (at, call(&node.client, StatusRequest {}, CONTROL_TIMEOUT).await) });
         sleep(LEADER_INTERVAL).await;
         while let Some(Ok((at, result))) = requests.try_join_next() {
@@ -59,7 +60,8 @@ pub(super) async fn report_status(context: Arc<Context>) {
     let mut before = 0;
     while context.stop.run_until_cancelled(sleep(STATUS_INTERVAL)).await.is_some() {
         let availability = context.availability.lock();
-        let (succeeded, failed) = (availability.succeeded, availability.failed);
+        let succeeded = availability.succeeded;
+        let failed = availability.failed;
         drop(availability);
         let rate = succeeded - std::mem::replace(&mut before, succeeded);
         context.progress.status(format!("{succeeded} requests succeeded ({rate}/s), {failed} failed or timed out"));

@@ -49,7 +49,8 @@ impl Registers {
 
     /// Adds a register without making it active.
     pub(super) fn add(&mut self, is_deletable: bool) -> Register {
-        let (position, writes_left) = (self.all.len(), self.random.u32(WRITES));
+        let position = self.all.len();
+        let writes_left = self.random.u32(WRITES);
         let key = format!("r{position}");
         let register = Register { position, key, is_deletable, writes_left, current: None, previous: None };
         self.all.push(register.clone());
@@ -111,7 +112,8 @@ mod tests {
 
     #[test]
     fn registers_retire_before_the_version_quota() {
-        let (mut registers, mut random) = (Registers::new(1), Rng::with_seed(2));
+        let mut registers = Registers::new(1);
+        let mut random = Rng::with_seed(2);
         let mut writes = std::collections::HashMap::<String, u32>::new();
         for number in 0..10_000 {
             let register = registers.pick(&mut random, false);

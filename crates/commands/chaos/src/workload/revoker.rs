@@ -159,7 +159,8 @@ impl Revoker {
             (Some(key_id), _) if grants => send(node, kms::EnableKeyRequest { key_id }).await.map(drop),
             (Some(key_id), _) => send(node, kms::DisableKeyRequest { key_id }).await.map(drop),
             (None, Some(account)) => {
-                let (actions, pattern) = (["GetSecretValue", "UpdateSecret"], format!("{}-??????", subject.name));
+                let actions = ["GetSecretValue", "UpdateSecret"];
+                let pattern = format!("{}-??????", subject.name);
                 send(node, account.allow(&user_name, REVOKED_POLICY, &actions, &pattern)).await.map(drop)
             }
             (None, None) => send(node, DeleteUserPolicyRequest { user_name, policy_name: REVOKED_POLICY.to_owned() })
@@ -172,7 +173,9 @@ impl Revoker {
         while self.probes.try_join_next().is_some() {}
         let (done, mut all_done) = tokio::sync::mpsc::channel::<()>(1);
         for node in self.context.target.nodes() {
-            let (context, mechanism, subject) = (self.context.clone(), self.mechanism, subject.clone());
+            let context = self.context.clone();
+            let mechanism = self.mechanism;
+            let subject = subject.clone();
             let done = done.clone();
             self.probes.spawn(async move {
                 if let Some(probe) = probe(&context, &node, subject, attempt).await {

@@ -232,7 +232,8 @@ mod tests {
 
     #[test]
     fn value_must_belong_to_its_secret_and_version() {
-        let (version, id) = (Version(7), Version(7).id());
+        let version = Version(7);
+        let id = Version(7).id();
         assert_eq!(returned("a", Some(&id), Some(&version.value("a"))), Returned::Value(version));
         assert_eq!(returned("a", Some(&id), Some(&version.value("b"))), Returned::ForeignValue);
         assert_eq!(returned("a", Some(&id), Some(&Version(8).value("a"))), Returned::ForeignValue);

@@ -125,7 +125,8 @@ pub(super) fn ignore_missing<T>(result: Result<T, Failure>) -> Result<Option<T>,
 async fn create<M: Method + Clone>(context: &Context, message: M) -> Result<M::Response, Failure> {
     let first = context.availability.lock().healthiest_slot(&context.target.nodes());
     let attempt = |number| {
-        let (node, message) = (context.target.node(first + number), message.clone());
+        let node = context.target.node(first + number);
+        let message = message.clone();
         async move {
             let result = call(&node.client, message, CONTROL_TIMEOUT).await;
             if matches!(result, Err(Failure::Unknown(_))) {

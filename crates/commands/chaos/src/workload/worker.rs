@@ -56,7 +56,8 @@ impl Worker {
     /// Sends a request and records it. Returns an error unless the outcome says something about the register.
     pub(super) async fn perform(&mut self, register: &Register, request: SecretCall) -> Result<Observed, Failure> {
         let context = self.context.clone();
-        let (node, secret) = (context.target.node(self.slot), secret_name(&context, register));
+        let node = context.target.node(self.slot);
+        let secret = secret_name(&context, register);
         self.history.set_via(&format!("node {}, {}", node.id, self.route.api()));
         let invocation = self.history.invoke(&register.key, history_request(request));
         let mut result = self.attempt(&node, &secret, request).await;

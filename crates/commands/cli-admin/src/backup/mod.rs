@@ -106,7 +106,8 @@ async fn create(client: &Client, destination: Option<BackupDestination>, output:
     let StoredBackup { name, header, sum } =
         destination.put(with_progress(chunk_stream(backup), &progress), None).await?;
     drop(progress);
-    let (created, took) = (CreatedBackup { name: name.to_string(), header, bytes: sum.bytes }, began.elapsed());
+    let created = CreatedBackup { name: name.to_string(), header, bytes: sum.bytes };
+    let took = began.elapsed();
     output.print(&created.json(secrets, took), |out| {
         created.lines(secrets, took, "read back and verified").iter().try_for_each(|line| writeln!(out, "{line}"))
     })
@@ -127,7 +128,8 @@ fn chunk_stream(backup: Backup) -> BackupChunks {
 
 /// Wraps a chunk stream to report the bytes written, and to start the verification phase after the last chunk.
 fn with_progress(chunks: BackupChunks, progress: &Progress) -> BackupChunks {
-    let (meter, announce) = (progress.meter().clone(), progress.deferred_phase("verifying the backup"));
+    let meter = progress.meter().clone();
+    let announce = progress.deferred_phase("verifying the backup");
     let end = stream::poll_fn(move |_| {
         announce();
         Poll::Ready(None)
@@ -144,7 +146,9 @@ struct CreatedBackup {
 impl CreatedBackup {
     fn lines(&self, secrets: u64, took: Duration, end: &str) -> [String; 2] {
         let Self { name, header, bytes } = self;
-        let (secrets, size, took) = (counted(secrets, "secret"), size(*bytes), time(took));
+        let secrets = counted(secrets, "secret");
+        let size = size(*bytes);
+        let took = time(took);
         [
             format!("{name}: {secrets}, {size}, {took}, {end}"),
             format!("can be decrypted with: {}", describe_providers(&header.keyring)),
@@ -167,7 +171,10 @@ impl CreatedBackup {
 /// Writes a backup to stdout. It cannot be read back, so its hash is verified while streaming.
 async fn to_stdout(mut backup: Backup, progress: &Progress) -> anyhow::Result<CreatedBackup> {
     let mut out = stdio::raw_stdout();
-    let (mut hash, mut bytes, mut header, mut last) = (BulkSha256::default(), 0, None, Bytes::new());
+    let mut hash = BulkSha256::default();
+    let mut bytes = 0;
+    let mut header = None;
+    let mut last = Bytes::new();
     while let Some(chunk) = backup.next().await? {
         if header.is_none() {
             header = Some(BackupReader::begin(&chunk[..])?.header().clone());
@@ -205,7 +212,8 @@ fn read(backup: OpenBackup, barrier: Option<Arc<Barrier>>) -> anyhow::Result<(Ba
 }
 
 async fn check(file: &str, opening: BackupUnsealArgs, store: &StoreArgs, output: Output) -> anyhow::Result<()> {
-    let ((destination, name), progress) = (locate(file, store)?, Progress::start());
+    let (destination, name) = locate(file, store)?;
+    let progress = Progress::start();
     let backup = destination.open(&name, progress.meter()).await.with_context(|| file.to_owned())?;
     let header = backup.header().clone();
     let barrier = if opening.has_provider() { Some(Arc::new(opening.open(&header)?)) } else { None };
@@ -231,7 +239,8 @@ async fn check(file: &str, opening: BackupUnsealArgs, store: &StoreArgs, output:
     });
     output.print(&json, |out| {
         let cluster = BackupName::short(header.cluster);
-        let (size, at) = (size(sum.bytes), format_timestamp(header.at));
+        let size = size(sum.bytes);
+        let at = format_timestamp(header.at);
         writeln!(out, "cluster {cluster}, {at}: {size}, intact")?;
         if let Some(full) = &full {
             writeln!(out, "incremental backup based on {full}, which is also intact")?;
@@ -341,7 +350,8 @@ async fn rewrap(client: &Client, file: &Path, output: Output) -> anyhow::Result<
     let backup = backup.with_context(|| file.display().to_string())?;
     let response = client.backups().rewrap_backup(RewrapBackupRequest { front: backup.preamble() }).await?;
     let keyring = Keyring::decode(&response.keyring).context("cannot decode the cluster's keyring")?;
-    let (day, opens_with) = (format_date(backup.header().at), describe_providers(&keyring));
+    let day = format_date(backup.header().at);
+    let opens_with = describe_providers(&keyring);
     let chunks = backup.rewrapped(keyring)?.map(|chunk| chunk.map(Bytes::from).map_err(|error| error.to_string()));
     let progress = Progress::start();
     progress.phase("rewriting the backup");

@@ -66,7 +66,8 @@ pub(super) async fn create(
     let path = args.keyring.clone().unwrap_or_else(|| default_keyring(dir));
     let of_file = Keyring::load(&path).context("cannot read the node's keyring (see --keyring)")?;
     let barrier = Arc::new(unseal_node(&of_file, &args.unseal.providers(&of_file)?)?);
-    let (began, progress) = (Instant::now(), Progress::start());
+    let began = Instant::now();
+    let progress = Progress::start();
     progress.phase("reading the data directory");
     let (node, head, state, loss) = read_data_dir(dir, &barrier)?;
     // The log may end with a keyring that the node never applied.
@@ -74,7 +75,8 @@ pub(super) async fn create(
     let keyring = of_state.filter(|keyring| keyring.newest_term() >= of_file.newest_term()).unwrap_or(of_file);
     // Date the backup by its content, because `restore --at` and `secret recover --at` select by this time.
     let writer = BackupWriter::begin(&barrier, keyring, head, &state, None, state.time())?;
-    let (header, secrets) = (writer.header().clone(), u64::try_from(state.secret_count())?);
+    let header = writer.header().clone();
+    let secrets = u64::try_from(state.secret_count())?;
     let name = BackupName::of(&header).rescued_from(node);
     let until = format_timestamp(header.at);
     let origin = match &loss {
@@ -92,7 +94,8 @@ pub(super) async fn create(
     let chunks = with_progress(stream::iter(writer.map(|chunk| Ok(Bytes::from(chunk)))).boxed(), &progress);
     let bytes = destination.put_as(Some(name.clone()), chunks, Some(barrier)).await?.sum.bytes;
     drop(progress);
-    let (created, took) = (CreatedBackup { name, header, bytes }, began.elapsed());
+    let created = CreatedBackup { name, header, bytes };
+    let took = began.elapsed();
     let mut json = created.json(secrets, took);
     json["node"] = node.0.into();
     json["damage"] = loss.into();
@@ -103,7 +106,8 @@ pub(super) async fn create(
 
 /// Returns the number of bytes written.
 fn to_stdout(writer: BackupWriter) -> anyhow::Result<u64> {
-    let (mut out, mut bytes) = (stdio::raw_stdout(), 0);
+    let mut out = stdio::raw_stdout();
+    let mut bytes = 0;
     for chunk in writer {
         out.write_all(&chunk)?;
         bytes += u64::try_from(chunk.len())?;

@@ -113,7 +113,8 @@ fn write(out: &mut dyn Write, schedule: &BackupSchedule, described: &DescribeBac
     let BackupStatus { last, failure, overdue } = described.status.clone().unwrap_or_default();
     match last {
         Some(MadeBackup { name, at_ms, secrets, bytes, .. }) => {
-            let (at, size) = (format_timestamp(Timestamp::from_millis(at_ms)), size(bytes));
+            let at = format_timestamp(Timestamp::from_millis(at_ms));
+            let size = size(bytes);
             writeln!(out, "last    {at}  {name}: {}, {size}, read back and verified", counted(secrets, "secret"))?;
         }
         None => writeln!(out, "last    none yet")?,

@@ -31,7 +31,8 @@ pub(super) fn run(args: &RunArgs, output: Output) -> anyhow::Result<ExitCode> {
 fn options(args: &RunArgs, output: Output) -> anyhow::Result<Options> {
     let command = args.command.split_first().map(|(program, arguments)| {
         let words: Vec<String> = args.command.iter().map(|word| quoted(&word.to_string_lossy())).collect();
-        let (program, arguments) = (program.clone(), arguments.to_vec());
+        let program = program.clone();
+        let arguments = arguments.to_vec();
         UserCommand { program, arguments, display: words.join(" "), redirects_stdout: output == Output::Json }
     });
     let default_duration = if command.is_some() { DEFAULT_DURATION_WITH_COMMAND } else { DEFAULT_DURATION };

@@ -77,7 +77,8 @@ impl AuthorityKind {
 /// # Errors
 /// Fails if a certificate expires soon and will not be renewed automatically.
 pub(crate) async fn show(client: &Client, output: Output) -> anyhow::Result<()> {
-    let (all, now) = (client.certificates().await?, SystemTime::now());
+    let all = client.certificates().await?;
+    let now = SystemTime::now();
     output.print(&all_json(&all), |out| write_all(out, &all))?;
     let expiring = all.certificates.iter().filter(|certificate| needs_renewal(certificate, now)).count();
     anyhow::ensure!(
@@ -106,7 +107,8 @@ pub(crate) async fn authority(command: AuthorityCommand, output: Output) -> anyh
 
 async fn import(args: AuthorityArgs, output: Output) -> anyhow::Result<()> {
     let AuthorityArgs { authority, dir, connection } = args;
-    let (role, directory) = (authority.role(), Authorities::find(dir, connection.ca.as_deref())?);
+    let role = authority.role();
+    let directory = Authorities::find(dir, connection.ca.as_deref())?;
     let client = connect(&connection)?;
     directory.operator().ensure_same_cluster(&client).await?;
     if let Some(known) = status_of(&client, role).await? {
@@ -127,8 +129,10 @@ async fn import(args: AuthorityArgs, output: Output) -> anyhow::Result<()> {
 
 async fn rotate(args: AuthorityArgs, output: Output) -> anyhow::Result<()> {
     let AuthorityArgs { authority, dir, connection } = args;
-    let (role, directory) = (authority.role(), Authorities::find(dir, connection.ca.as_deref())?);
-    let (client, name) = (connect(&connection)?, role.name());
+    let role = authority.role();
+    let directory = Authorities::find(dir, connection.ca.as_deref())?;
+    let client = connect(&connection)?;
+    let name = role.name();
     directory.operator().ensure_same_cluster(&client).await?;
     let status = status_of(&client, role).await?.with_context(|| {
         format!("the cluster has no {name} CA yet: run `conclave cluster authority import {name}` first")
@@ -144,7 +148,8 @@ async fn rotate(args: AuthorityArgs, output: Output) -> anyhow::Result<()> {
 
 async fn drop_previous(args: AuthorityArgs, output: Output) -> anyhow::Result<()> {
     let AuthorityArgs { authority, dir, connection } = args;
-    let (client, role) = (connect(&connection)?, authority.role());
+    let client = connect(&connection)?;
+    let role = authority.role();
     let directory = Authorities::find(dir, connection.ca.as_deref());
     if let Ok(directory) = &directory {
         directory.operator().ensure_same_cluster(&client).await?;
@@ -285,7 +290,8 @@ mod tests {
                         client spiffe://corp/billing   expires 2026-12-31   recently active; needs a new certificate\n";
         assert_eq!(rendered(&all), expected);
         assert_eq!(all_json(&all)["certificates"][1]["ends"], "2026-12-31T00:00:00Z");
-        (all.authorities[0].authority, all.authorities[0].waits_for) = ("server".to_owned(), Vec::new());
+        all.authorities[0].authority = "server".to_owned();
+        all.authorities[0].waits_for = Vec::new();
         assert!(rendered(&all).contains("authority rotate server --drop"));
     }
 

@@ -123,7 +123,8 @@ async fn create_if_needed(args: CreateArgs, standby: bool, output: Output) -> an
 /// Creates a token. In text mode, stdout contains only the token, so that it can be piped to `conclave join -`.
 async fn create(args: CreateArgs, replaces: Option<u64>, standby: bool, output: Output) -> anyhow::Result<()> {
     let CreateArgs { hosts, ttl, connection } = args;
-    let (client, operator) = (connect(&connection)?, OperatorDir::containing(connection.ca.as_deref()));
+    let client = connect(&connection)?;
+    let operator = OperatorDir::containing(connection.ca.as_deref());
     let highest_issued_id = operator.as_ref().map(members::highest_issued_id).transpose()?.flatten();
     let ttl_seconds = ttl.map(|ttl| ttl.as_secs());
     let request = CreateJoinTokenRequest { hosts: hosts.clone(), ttl_seconds, replaces, highest_issued_id, standby };
@@ -134,11 +135,13 @@ async fn create(args: CreateArgs, replaces: Option<u64>, standby: bool, output: 
         "standbys require cluster version 5. Upgrade all nodes, then run `conclave cluster upgrade finalize`"
     );
 
-    let (id, expires) = (created.id, time(created.expiration.as_ref()));
+    let id = created.id;
+    let expires = time(created.expiration.as_ref());
     let listed = fetch(&client).await;
     // The cluster adds its shared host names.
     let stored = listed.iter().flat_map(|listed| &listed.tokens).find(|token| token.id == id);
-    let (host, hosts) = (&hosts[0], stored.map_or(&hosts, |token| &token.hosts));
+    let host = &hosts[0];
+    let hosts = stored.map_or(&hosts, |token| &token.hosts);
     let is_drill = listed.as_ref().is_some_and(|listed| listed.drill);
     let json = json!({
         "changed": true, "id": id, "token": created.token, "hosts": hosts, "replaces": replaces, "expires": expires,

@@ -396,7 +396,9 @@ fn status_table(nodes: &[NodeStatus], standbys: &BTreeMap<u64, Option<Duration>>
             Some(facts) => role(facts.role),
         };
         let version = facts.as_ref().map_or("-", |facts| &facts.version);
-        let (term, applied, last_log) = (number(|it| it.term), number(|it| it.applied), number(|it| it.last_log));
+        let term = number(|it| it.term);
+        let applied = number(|it| it.applied);
+        let last_log = number(|it| it.last_log);
         [id.to_string(), role.to_owned(), term, applied, last_log, version.to_owned(), address.clone()]
     };
     Table::new(["ID", "ROLE", "TERM", "APPLIED", "LAST LOG", "VERSION", "ADDRESS"]).with(nodes.iter().map(row))

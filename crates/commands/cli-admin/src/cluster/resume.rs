@@ -116,7 +116,8 @@ impl Report {
 
     fn write(&self, out: &mut dyn Write) -> io::Result<()> {
         let Self { hold, tried, rejected, unrepaired, untested, skipped, withheld, is_drill } = self;
-        let (deletions, secrets) = (counted(hold.due_count, "deletion"), counted(hold.rotating, "secret"));
+        let deletions = counted(hold.due_count, "deletion");
+        let secrets = counted(hold.rotating, "secret");
         match (hold.held, is_drill) {
             (true, true) => {
                 writeln!(out, "resumed: {deletions} due")?;

@@ -10,7 +10,8 @@ use crate::install::directories::Owner;
 
 pub(crate) fn run(config: &Path, output: Output) -> anyhow::Result<()> {
     let node = StoppedNode::load(config)?;
-    let (id, owner) = (node.id(), Owner::of(node.data_dir()));
+    let id = node.id();
+    let owner = Owner::of(node.data_dir());
     if owner.is_other_user() {
         return Err(owner.rerun_command());
     }

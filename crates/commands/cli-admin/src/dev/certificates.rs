@@ -109,7 +109,8 @@ mod tests {
             names.map(|file| read_text(&file).unwrap()).collect::<Vec<_>>()
         };
         let keyring = std::fs::read(layout.node(id).join("data/keyring")).unwrap();
-        let (before, now) = (files(), SystemTime::now());
+        let before = files();
+        let now = SystemTime::now();
         renew(&layout, account, [id], now + Duration::from_hours(300 * 24)).unwrap();
         assert_eq!(files(), before);
         renew(&layout, account, [id], now + Duration::from_hours(340 * 24)).unwrap();

@@ -253,7 +253,8 @@ fn create_cluster(
     options: DevOptions,
     reserved: &mut PortReservations,
 ) -> anyhow::Result<(SavedOptions, Credentials)> {
-    let (operator, nodes) = (layout.operator(), layout.nodes());
+    let operator = layout.operator();
+    let nodes = layout.nodes();
     let unfinished = layout.staging_dir();
     if unfinished.exists() {
         std::fs::remove_dir_all(&unfinished)?;

@@ -95,7 +95,8 @@ impl Cluster {
 
     async fn pause(&self, target: FaultTarget) -> Result<Done> {
         let entry = self.resolve(target).await?;
-        let (changed, began) = (!node::is_paused(&self.layout, entry), Instant::now());
+        let changed = !node::is_paused(&self.layout, entry);
+        let began = Instant::now();
         node::signal(&self.layout, entry, Signal::STOP);
         while !node::is_paused(&self.layout, entry) {
             self.ensure_alive(entry)?;
@@ -142,7 +143,8 @@ impl Cluster {
     }
 
     async fn partition(&self, groups: &[FaultGroup]) -> Result<Done> {
-        let (mut resolved, mut seen) = (Vec::new(), BTreeSet::new());
+        let mut resolved = Vec::new();
+        let mut seen = BTreeSet::new();
         for FaultGroup(targets) in groups {
             let mut group = Vec::new();
             for target in targets {
@@ -158,7 +160,8 @@ impl Cluster {
     }
 
     async fn delay(&self, target: FaultTarget, delay: Duration) -> Result<Done> {
-        let (id, delay_ms) = (self.resolve(target).await?.id, milliseconds(delay));
+        let id = self.resolve(target).await?.id;
+        let delay_ms = milliseconds(delay);
         self.control.apply(Change::DelayNode(id, delay))?;
         let text = format!("node {id} delayed by {delay_ms} ms in each direction");
         Ok((json!({ "fault": "delay", "node": id, "delay_ms": delay_ms }), text))
@@ -195,14 +198,16 @@ impl Cluster {
     }
 
     async fn disk(&self, target: FaultTarget, fault: DiskFault, calls: FaultCalls) -> Result<Done> {
-        let (entry, calls) = (self.resolve(target).await?, disk_calls(calls));
+        let entry = self.resolve(target).await?;
+        let calls = disk_calls(calls);
         self.layout.machine(entry).set_disk_fault_on(calls, fault)?;
         let text = format!("node {}: {}", entry.id, fault.describe(calls));
         Ok((json!({ "fault": fault.name(), "node": entry.id }), text))
     }
 
     fn slow_all_disks(&self, delay: Duration, calls: FaultCalls) -> Result<Done> {
-        let (fault, calls) = (DiskFault::Slow(delay), disk_calls(calls));
+        let fault = DiskFault::Slow(delay);
+        let calls = disk_calls(calls);
         self.nodes.iter().try_for_each(|entry| self.layout.machine(entry).set_disk_fault_on(calls, fault))?;
         let ids: Vec<u64> = self.nodes.iter().map(|entry| entry.id).collect();
         Ok((json!({ "fault": "disk-slow-all", "nodes": ids }), format!("all nodes: {}", fault.describe(calls))))
@@ -246,7 +251,8 @@ impl Cluster {
         }
         let resumed: Vec<u64> = self.paused().iter().map(|entry| entry.id).collect();
         self.nodes.iter().for_each(|entry| node::signal(&self.layout, entry, Signal::CONT));
-        let (mut restarted, mut failure) = (Vec::new(), None);
+        let mut restarted = Vec::new();
+        let mut failure = None;
         for entry in &self.nodes {
             // One node that cannot start must not keep the others down.
             match node::start_if_dead(&self.layout, NodeId(entry.id), Some(&self.control)).await {
@@ -283,7 +289,8 @@ impl Cluster {
             (true, true) => "paused",
             (true, false) => "running",
         };
-        let (disk, offset) = (machine.disk_fault()?.map(DiskFault::name), machine.clock_offset()?);
+        let disk = machine.disk_fault()?.map(DiskFault::name);
+        let offset = machine.clock_offset()?;
         Ok(NodeState { id: entry.id, state, disk, clock_offset_s: (offset != 0).then_some(offset) })
     }
 

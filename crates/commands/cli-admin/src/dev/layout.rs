@@ -121,7 +121,8 @@ impl Layout {
     }
 
     pub(crate) fn server(&self, entry: &NodeEntry) -> anyhow::Result<Server> {
-        let (client_addr, peer_addr) = (entry.client_addr.parse()?, entry.peer_addr.parse()?);
+        let client_addr = entry.client_addr.parse()?;
+        let peer_addr = entry.peer_addr.parse()?;
         Ok(Server { id: entry.id, dir: self.node(NodeId(entry.id)), client_addr, peer_addr })
     }
 

@@ -65,7 +65,8 @@ fn hide_secret(args: &DevArgs) -> anyhow::Result<()> {
 /// Returns the arguments without the secret access key, or `None` if they do not contain it.
 fn without_secret(mut arguments: impl Iterator<Item = OsString>) -> Option<Vec<OsString>> {
     const OPTION: &str = "--secret-access-key";
-    let (mut others, mut was_there) = (Vec::new(), false);
+    let mut others = Vec::new();
+    let mut was_there = false;
     while let Some(argument) = arguments.next() {
         let text = argument.to_string_lossy();
         if text == OPTION {
@@ -82,7 +83,8 @@ fn without_secret(mut arguments: impl Iterator<Item = OsString>) -> Option<Vec<O
 
 async fn run_cluster(args: DevArgs) -> anyhow::Result<()> {
     // Install the handlers first, so that an early signal stops any nodes that have already started.
-    let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut terminate = signal(SignalKind::terminate())?;
     if let Some(warning) = platform::Limitation::Node.warning() {
         cli::output::warn(warning);
     }
@@ -120,7 +122,8 @@ async fn stop(cluster: DevCluster) -> anyhow::Result<()> {
 }
 
 fn print_ready(cluster: &DevCluster) {
-    let (dir, env) = (cluster.layout().dir().display(), path_text(&cluster.layout().env_file()));
+    let dir = cluster.layout().dir().display();
+    let env = path_text(&cluster.layout().env_file());
     let address = cluster.layout().read_nodes().unwrap_or_default().into_iter().find_map(|node| node.console_addr);
     let console = address.map(|address| format!("console: http://{address} (`conclave console` signs you in)\n"));
     let console = console.unwrap_or_default();

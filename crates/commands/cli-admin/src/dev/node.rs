@@ -39,7 +39,8 @@ pub(crate) fn spawn(layout: &Layout, entry: &mut NodeEntry, links: Option<&[Link
         }
     }
     let child = layout.server(entry)?.spawn(command, &[])?;
-    (entry.pid, entry.proxied) = (child.id(), links.is_some());
+    entry.pid = child.id();
+    entry.proxied = links.is_some();
     Ok(child)
 }
 

@@ -73,7 +73,8 @@ impl NodeArgs {
         if self.console_port.is_some_and(|port| port == self.client_port || port == self.peer_port) {
             return Err(Usage("--console-port must differ from --client-port and --peer-port".to_owned()).into());
         }
-        let (dir, data_dir) = (std::path::absolute(&self.dir)?, std::path::absolute(&self.data_dir)?);
+        let dir = std::path::absolute(&self.dir)?;
+        let data_dir = std::path::absolute(&self.data_dir)?;
         if dir.starts_with(&data_dir) {
             return Err(Usage("--dir must be outside --data-dir".to_owned()).into());
         }
@@ -197,7 +198,8 @@ impl FirstNode {
 
 impl NewCluster {
     fn read(operator: OperatorDir) -> anyhow::Result<Self> {
-        let ((file, id), keyring) = (operator.read_cluster()?, Keyring::load(&operator.keyring())?);
+        let (file, id) = operator.read_cluster()?;
+        let keyring = Keyring::load(&operator.keyring())?;
         let provider = keyring.providers().next().context("the keyring has no provider")?.kind;
         Ok(Self { operator, id, account: operator::account(&file.account_id)?, provider, shares: Vec::new() })
     }

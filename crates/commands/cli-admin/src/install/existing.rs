@@ -22,7 +22,8 @@ pub(super) fn find(node: &NodeArgs) -> anyhow::Result<Option<ConfiguredNode>> {
 
 /// Fails if the installed node is not the one that the options describe.
 pub(super) fn ensure_matches(found: &ConfiguredNode, node: &NodeArgs, host: Option<&String>) -> anyhow::Result<()> {
-    let (id, data_dir) = (found.id, found.data_dir.display());
+    let id = found.id;
+    let data_dir = found.data_dir.display();
     ensure!(
         found.data_dir == node.data_dir,
         "node {id} is installed here with --data-dir {data_dir}. Nothing was changed. Pass that directory to use the \

@@ -163,7 +163,8 @@ fn ensure_same_cluster(args: &InitArgs, node: &NodeArgs, found: &ConfiguredNode)
 
 /// Returns a warning unless the host resolves promptly. Its DNS record may be created later.
 fn resolution_warning(host: &str, resolve: fn(&str) -> io::Result<()>) -> Option<String> {
-    let ((sender, receiver), name) = (mpsc::channel(), host.to_owned());
+    let (sender, receiver) = mpsc::channel();
+    let name = host.to_owned();
     std::thread::spawn(move || sender.send(resolve(&name)));
     let error = receiver.recv_timeout(RESOLVE_TIMEOUT).unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())).err()?;
     Some(format!("--host {host} does not resolve on this machine ({error}). Clients and other nodes need that name"))
@@ -203,7 +204,8 @@ fn print_result(
     start_command: Option<&str>,
     output: Output,
 ) -> anyhow::Result<()> {
-    let (operator, id) = (&cluster.operator, cluster.id);
+    let operator = &cluster.operator;
+    let id = cluster.id;
     let json = json!({
         "changed": true,
         "cluster_id": id.to_string(),

@@ -28,7 +28,8 @@ pub(crate) enum Launcher {
 
 impl Launcher {
     pub(crate) fn of(node: &NodeArgs) -> Self {
-        let (config, owner) = (node.config(), Owner::of(&node.data_dir));
+        let config = node.config();
+        let owner = Owner::of(&node.data_dir);
         if let Some(unit) = Unit::show().filter(|unit| unit.runs(&config)) {
             match unit.obstacle(&node.data_dir, &user(owner.user)) {
                 Some(obstacle) => warn(&format!("the systemd unit cannot run this node: {obstacle}")),
@@ -101,7 +102,8 @@ impl Unit {
 
     /// Explains why the unit's user cannot use the data directory.
     fn obstacle(&self, data_dir: &Path, owner: &str) -> Option<String> {
-        let (user, shown) = (self.words("User").next().unwrap_or("root"), quoted(&path_text(data_dir)));
+        let user = self.words("User").next().unwrap_or("root");
+        let shown = quoted(&path_text(data_dir));
         if user != owner {
             return Some(format!(
                 "it runs as {user}, but {shown} belongs to {owner}. Change the owner of the node's directories"

@@ -71,7 +71,8 @@ impl Authorities {
             return Ok(false);
         }
         let own = own.map_or_else(|| "does not exist".to_owned(), |own| format!("is {}", pki::describe(&own)));
-        let (name, dir) = (role.name(), self.0.0.display());
+        let name = role.name();
+        let dir = self.0.0.display();
         anyhow::bail!(
             "the cluster already has the {name} CA {}, but {} {own}. Use the operator directory that has the \
              cluster's CA, or install a new CA in both the cluster and this directory with `conclave cluster \

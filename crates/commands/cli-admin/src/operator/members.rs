@@ -45,7 +45,8 @@ pub(crate) fn sync_members(operator: &OperatorDir, cluster: &ListJoinTokensRespo
     if cluster.drill || operator.read_cluster()?.0.cluster_id != cluster.cluster_id {
         return Ok(false);
     }
-    let (before, known) = (issued_addresses(operator)?, issued_records(operator)?);
+    let before = issued_addresses(operator)?;
+    let known = issued_records(operator)?;
     files::private_dir(&operator.issued())?;
     for (id, record) in updated_records(&known, cluster) {
         if known.get(&id) != Some(&record) {

@@ -141,7 +141,8 @@ pub fn run(command: OperatorCommand, output: Output) -> anyhow::Result<()> {
             let operator = OperatorDir(args.dir);
             let IssuedNode { config, pin_file } = issue_node(&operator, &args.out, &options)?;
             env::write(&operator, None)?;
-            let (created, data) = (args.out.join("data"), &options.data_dir);
+            let created = args.out.join("data");
+            let data = &options.data_dir;
             let mut json = serde_json::json!({ "id": args.id, "dir": args.out, "config": config, "data_dir": data });
             if let Some(pin_file) = &pin_file {
                 json["pin_file"] = pin_file.display().to_string().into();

@@ -74,7 +74,8 @@ impl<'a> Enrollment<'a> {
     }
 
     async fn create_token(&self, client: &Client, listed: &ListJoinTokensResponse) -> anyhow::Result<JoinToken> {
-        let (host, tokens) = (self.args.host(), client.join_tokens());
+        let host = self.args.host();
+        let tokens = client.join_tokens();
         // An unfinished join on this host belongs to a process or a volume that no longer exists.
         for token in listed.tokens.iter().filter(|token| token.hosts.first().is_some_and(|first| first == host)) {
             if is_in(token, &PENDING) {

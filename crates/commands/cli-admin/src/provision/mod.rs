@@ -61,7 +61,8 @@ pub fn run(args: &ProvisionArgs, output: Output) -> anyhow::Result<()> {
     let provisioned = runtime.block_on(Box::pin(until_signal(Box::pin(provisioner.provision()))));
     // A DNS lookup may still be in flight.
     runtime.shutdown_background();
-    let (node, config) = (provisioned?, volume.node.config());
+    let node = provisioned?;
+    let config = volume.node.config();
     let json = json!({ "cluster_id": node.cluster.to_string(), "node": node.id.0, "config": config });
     output.print(&json, |out| writeln!(out, "Node {} of cluster {} is ready to start.", node.id, node.cluster))?;
     if !args.run {
@@ -72,7 +73,8 @@ pub fn run(args: &ProvisionArgs, output: Output) -> anyhow::Result<()> {
 
 /// A container's first process ignores the signals that it does not handle.
 async fn until_signal<T>(work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
-    let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut terminate = signal(SignalKind::terminate())?;
     tokio::select! {
         result = work => return result,
         _ = interrupt.recv() => {}

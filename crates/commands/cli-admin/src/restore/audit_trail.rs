@@ -235,9 +235,11 @@ impl Reader<'_> {
         states: &RestoreInputs,
         files: impl Iterator<Item = &String>,
     ) -> anyhow::Result<Option<(ManifestName, Series)>> {
-        let (header, barrier) = (&states.newest().header, &states.unsealed.barrier);
+        let header = &states.newest().header;
+        let barrier = &states.unsealed.barrier;
         for name in ManifestName::all_in(files, header.cluster) {
-            let (file, term) = (name.to_string(), name.term());
+            let file = name.to_string();
+            let term = name.term();
             let is_ancestor = name.epoch() < header.cluster_epoch.epoch
                 && states.newest().history().may_include(|lineage| name.is_of(name.epoch(), lineage));
             if !name.is_of(header.cluster_epoch.epoch, header.cluster_epoch.lineage) && !is_ancestor {

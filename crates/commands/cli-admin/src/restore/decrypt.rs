@@ -131,7 +131,8 @@ fn lineage_of(header: &BackupHeader) -> Option<Lineage> {
 /// backup to an older one.
 pub(super) async fn open(sources: &Sources, args: &RestoreArgs, progress: &Progress) -> anyhow::Result<RestoreInputs> {
     let mut failures = Failures { may_skip: args.skip_unreadable, all: Vec::new() };
-    let (mut entered, known_backups) = (None, sources.known_backups());
+    let mut entered = None;
+    let known_backups = sources.known_backups();
     let sources = &Box::pin(select_history(sources, args, &mut entered, progress)).await?;
     for source in &sources.candidates {
         if let Some(found) = &source.listed {
@@ -229,7 +230,8 @@ struct Failure {
 
 impl Failures {
     fn add(&mut self, source: &Source, error: &anyhow::Error) {
-        let (file, position) = (source.file.clone(), source.listed.as_ref().map(backup_store::BackupInfo::position));
+        let file = source.file.clone();
+        let position = source.listed.as_ref().map(backup_store::BackupInfo::position);
         self.all.push(Failure { text: format!("{}: {error:#}", file.display()), file, position });
     }
 

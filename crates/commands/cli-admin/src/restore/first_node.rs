@@ -71,7 +71,8 @@ impl RestoredCluster {
     ) -> anyhow::Result<Self> {
         let now = SystemClock.now();
         let newest = states.newest();
-        let (cluster, mut keyring) = (newest.header.cluster, newest.header.keyring.clone());
+        let cluster = newest.header.cluster;
+        let mut keyring = newest.header.keyring.clone();
         let barrier = keyring.add_term(&states.unsealed.root, now)?;
         let chain = key_chain(&keyring, &barrier)?;
         let prior = states.prior()?.with_history(&state, last_epoch);
@@ -92,7 +93,9 @@ impl RestoredCluster {
             shared_hosts.clear();
         }
         let state = start_epoch(state, found, args.drill)?.with_known_backups(&states.known_backups);
-        let (keyfile, token, barrier) = (args.keyfile.clone(), args.token()?, Arc::new(barrier));
+        let keyfile = args.keyfile.clone();
+        let token = args.token()?;
+        let barrier = Arc::new(barrier);
         let audit = states.audit.clone();
         Ok(Self {
             cluster,
@@ -176,7 +179,8 @@ impl RestoredCluster {
     /// # Errors
     /// Fails if a directory is not empty or a file cannot be written. The directories are then rolled back.
     pub(super) fn write(&self, args: &RestoreArgs) -> anyhow::Result<RestoredNode> {
-        let (dir, data_dir) = (std::path::absolute(&args.dir)?, std::path::absolute(&args.data_dir)?);
+        let dir = std::path::absolute(&args.dir)?;
+        let data_dir = std::path::absolute(&args.data_dir)?;
         directories::create(&dir, &data_dir, || self.write_into(&dir, &data_dir, args))
     }
 
@@ -248,7 +252,8 @@ fn start_epoch(state: State, params: RestoreParams, is_drill: bool) -> anyhow::R
 /// Checks that the node's directories are empty and writable, as [`RestoredCluster::write`] requires, without changing
 /// them.
 pub(super) fn check_directories(args: &RestoreArgs) -> anyhow::Result<()> {
-    let (dir, data_dir) = (std::path::absolute(&args.dir)?, std::path::absolute(&args.data_dir)?);
+    let dir = std::path::absolute(&args.dir)?;
+    let data_dir = std::path::absolute(&args.data_dir)?;
     directories::check_empty(&dir, &data_dir)?;
     keyfile_store(args).map(drop)
 }

@@ -103,6 +103,7 @@ fn describe(histories: &[&BackupInfo]) -> String {
 }
 
 fn passed_over(fork: &BackupInfo) -> String {
-    let (file, id) = (fork.file.display(), fork.history_id());
+    let file = fork.file.display();
+    let id = fork.history_id();
     format!("{file} and the rest of history {id} since the fork: their changes and revocations do not apply")
 }

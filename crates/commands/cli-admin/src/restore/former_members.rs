@@ -61,7 +61,8 @@ pub(super) async fn survey(states: &RestoreInputs, prior: &PriorMembership, mut 
         surveys.push(surveyor.survey(id, &member.peer_address));
     }
     for ((_, member), finding) in prior.members().zip(join_all(surveys).await) {
-        let (at, index) = (&member.peer_address, newest.header.index);
+        let at = &member.peer_address;
+        let index = newest.header.index;
         let found = match finding {
             Finding::Survivor(survivor) if !survivor.has_quorum && survivor.last.index > index => {
                 format!("node {} at {at} has a newer log than the backup", survivor.node)

@@ -131,7 +131,8 @@ async fn prepare(
     } else if args.drill || state.is_drill() {
         (RestoredCluster::next_epoch(states, state, sources.last(), clients, args)?, Ok(Vec::new()))
     } else {
-        let (cluster, prior) = (states.newest().header.cluster, states.prior()?);
+        let cluster = states.newest().header.cluster;
+        let prior = states.prior()?;
         let silent = former_members::ensure_stopped(cluster, &prior, &state, &clients.trusted).await;
         let last = Box::pin(former_members::survey(states, &prior, sources.last())).await;
         (RestoredCluster::next_epoch(states, state, last, clients, args)?, silent)

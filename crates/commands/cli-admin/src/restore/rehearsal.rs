@@ -58,7 +58,8 @@ pub(super) async fn run(
     let all = started.elapsed();
     drop(directory);
 
-    let (secrets, seconds) = (restored_cluster.state.secret_count(), all.as_secs_f64());
+    let secrets = restored_cluster.state.secret_count();
+    let seconds = all.as_secs_f64();
     let json = json!({
         "secrets": secrets,
         "read": name.is_some(),
@@ -84,7 +85,8 @@ fn loopback_args(args: &RestoreArgs, directory: &Path) -> anyhow::Result<Restore
     own.hosts = vec![Ipv4Addr::LOCALHOST.to_string()];
     own.bind = IpAddr::V4(Ipv4Addr::LOCALHOST);
     (own.client_port, own.peer_port) = (free()?, free()?);
-    (own.dir, own.data_dir) = (directory.join("node"), directory.join("data"));
+    own.dir = directory.join("node");
+    own.data_dir = directory.join("data");
     Ok(own)
 }
 

@@ -64,7 +64,8 @@ impl Summary {
         args: &RestoreArgs,
         now: Timestamp,
     ) -> Self {
-        let (header, chosen) = (&states.chosen.header, &states.chosen.state);
+        let header = &states.chosen.header;
+        let chosen = &states.chosen.state;
         let due = state.due(now).count() + state.keys_due(now).count() + state.accounts_due(now).count();
         Self {
             cluster: BackupName::short(header.cluster),
@@ -162,7 +163,8 @@ impl Summary {
             writeln!(out, "skipped       {reason}")?;
         }
         self.audit.iter().try_for_each(|audit| audit.describe(out))?;
-        let (rotations, deletions) = (counted(self.rotations, "rotation"), counted(self.deletions, "deletion"));
+        let rotations = counted(self.rotations, "rotation");
+        let deletions = counted(self.deletions, "deletion");
         let is = if self.deletions == 1 { "is" } else { "are" };
         writeln!(out, "paused        {rotations} in progress, {deletions} that {is} due")?;
         let effects = match self.shared {

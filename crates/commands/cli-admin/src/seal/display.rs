@@ -148,7 +148,8 @@ pub(super) fn none_if_empty(text: &str) -> Value {
 pub(super) fn provider_json(provider: &pb::Provider) -> Value {
     let mut json = json!({ "kind": kind(provider), "id": provider.id });
     if let (Some(needed), Some(total)) = (provider.shares_needed, provider.shares) {
-        (json["shares_needed"], json["shares"]) = (needed.into(), total.into());
+        json["shares_needed"] = needed.into();
+        json["shares"] = total.into();
     }
     if let Some(added) = added(provider) {
         json["added"] = added.to_string().into();
@@ -188,8 +189,11 @@ mod tests {
     #[test]
     fn counts_backups_needing_other_providers() {
         let rendered = |need_old_providers, lack_new_providers| {
-            let (revision, barrier_term, kept_backups) = (2, 1, 30);
-            let (providers, shares) = (Vec::new(), Vec::new());
+            let revision = 2;
+            let barrier_term = 1;
+            let kept_backups = 30;
+            let providers = Vec::new();
+            let shares = Vec::new();
             let changed = pb::ChangeKeyringResponse {
                 revision,
                 barrier_term,

@@ -26,8 +26,12 @@ pub(super) fn pack(files: &[(&str, String)], now: Timestamp) -> anyhow::Result<V
 
 fn header(path: &str, size: usize, modified: Timestamp) -> [u8; BLOCK_BYTES] {
     let put = |header: &mut [u8], at: usize, text: &str| header[at..at + text.len()].copy_from_slice(text.as_bytes());
-    let (mode, owner, regular_file, version) = ("0000600", "0000000", "0", "00");
-    let (size, modified) = (format!("{size:011o}"), format!("{:011o}", modified.as_second().max(0)));
+    let mode = "0000600";
+    let owner = "0000000";
+    let regular_file = "0";
+    let version = "00";
+    let size = format!("{size:011o}");
+    let modified = format!("{:011o}", modified.as_second().max(0));
     let mut header = [0; BLOCK_BYTES];
     for (at, text) in [
         (0, path),

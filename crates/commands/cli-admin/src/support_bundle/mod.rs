@@ -43,7 +43,8 @@ pub struct SupportBundleArgs {
 }
 
 pub fn run(args: &SupportBundleArgs, output: Output) -> anyhow::Result<()> {
-    let (is_stdout, path) = (args.out == Path::new("-"), args.out.display());
+    let is_stdout = args.out == Path::new("-");
+    let path = args.out.display();
     if is_stdout && stdio::stdout_is_terminal() {
         return Err(Usage("cannot write an archive to a terminal: redirect stdout".to_owned()).into());
     }
@@ -51,7 +52,8 @@ pub fn run(args: &SupportBundleArgs, output: Output) -> anyhow::Result<()> {
         is_stdout || !args.out.exists(),
         "{path} already exists: remove it, or choose another file with --out"
     );
-    let (mut redactor, now) = (Redactor::default(), Timestamp::now());
+    let mut redactor = Redactor::default();
+    let now = Timestamp::now();
     let parts = block_on(Box::pin(collect(args, &mut redactor)))?;
     let index = index(&parts, now);
     let texts = parts.iter().filter(|part| !part.text.is_empty()).map(|part| (part.name.as_str(), &part.text));
@@ -77,7 +79,8 @@ pub fn run(args: &SupportBundleArgs, output: Output) -> anyhow::Result<()> {
 
 async fn collect(args: &SupportBundleArgs, redactor: &mut Redactor) -> anyhow::Result<Vec<Part>> {
     let connection = Connection::find(args.connection.clone(), Environment::from_process());
-    let (progress, mut parts) = (Progress::start(), Vec::new());
+    let progress = Progress::start();
+    let mut parts = Vec::new();
     progress.phase("collecting diagnostics");
     if let Some(config) = &args.config {
         parts.extend(node::collect(config, redactor).await?);

@@ -72,7 +72,9 @@ pub(super) async fn journal() -> Part {
 
 pub(super) fn log_file(number: usize, path: &Path) -> Part {
     let read = || {
-        let (mut file, limit, mut bytes) = (File::open(path)?, MAX_PART_BYTES as u64 + 1, Vec::new());
+        let mut file = File::open(path)?;
+        let limit = MAX_PART_BYTES as u64 + 1;
+        let mut bytes = Vec::new();
         if let Some(start) = file.metadata()?.len().checked_sub(limit) {
             file.seek(SeekFrom::Start(start))?;
         }
@@ -89,7 +91,8 @@ pub(super) fn log_file(number: usize, path: &Path) -> Part {
 
 /// Runs `server --check` as the node's user.
 async fn check(config: &Path, data_dir: Option<&Path>, uses_token: bool) -> Part {
-    let (name, source) = ("node/check.txt", "conclave server --check");
+    let name = "node/check.txt";
+    let source = "conclave server --check";
     if uses_token {
         return Part::new(name, source, Err(anyhow!("skipped, because it would use one of the token's PIN attempts")));
     }
@@ -118,7 +121,8 @@ fn certificate(path: &Path) -> String {
 
 /// Lists files and directory trees. The order is breadth first, so that one large directory cannot hide the others.
 fn list(mut pending: VecDeque<PathBuf>) -> String {
-    let (mut lines, roots) = (Vec::new(), pending.len());
+    let mut lines = Vec::new();
+    let roots = pending.len();
     while lines.len() < MAX_LISTED_FILES
         && let Some(path) = pending.pop_front()
     {

@@ -79,7 +79,8 @@ fn serve(mut config: Config, options: ConnectionOptions, output: Output) -> anyh
     warn_about_aws_token(&config);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let result = runtime.block_on(async {
-        let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+        let mut interrupt = signal(SignalKind::interrupt())?;
+        let mut terminate = signal(SignalKind::terminate())?;
         let connection = Connection::find(with_config(options, &config), Environment::from_process());
         let client = connect(&connection, &config).map_err(|error| Usage(format!("{error:#}")))?;
         config.region = connection.region;

@@ -101,7 +101,8 @@ async fn keep_current(client: Client, group: FileGroup, path: &Path) -> anyhow::
         }
         Event::Written(_) | Event::Delivered | Event::TemplateRead(Ok(())) => {}
     };
-    let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut terminate = signal(SignalKind::terminate())?;
     tokio::select! {
         _ = Box::pin(follow::follow(client, vec![group], signal(SignalKind::hangup())?, report)) => {}
         _ = interrupt.recv() => {}

@@ -256,7 +256,8 @@ impl Connection {
         let endpoints = self.endpoints.or(settings.endpoint);
         // A profile without an endpoint is intended for AWS itself, so its errors are not the reason that no cluster
         // was found.
-        let (access_key, problem) = (settings.access_key, settings.problem.filter(|_| endpoints.is_some()));
+        let access_key = settings.access_key;
+        let problem = settings.problem.filter(|_| endpoints.is_some());
         let web_identity = settings.web_identity;
         Self {
             endpoints,

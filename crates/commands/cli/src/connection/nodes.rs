@@ -227,7 +227,8 @@ impl Nodes {
         F: Future<Output = Result<Response<T>, Status>>,
     {
         // Prefer an error returned by a node over a failure to connect to another node.
-        let (mut last, mut is_word) = ("no endpoints were specified".to_owned(), false);
+        let mut last = "no endpoints were specified".to_owned();
+        let mut is_word = false;
         for node in &self.nodes {
             match with_timeout(REQUEST_TIMEOUT, ask(node.client())).await {
                 Ok(response) => return Ok(response.into_inner()),

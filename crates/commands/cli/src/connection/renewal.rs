@@ -14,7 +14,8 @@ pub(crate) fn blocking_provider(
 ) -> CredentialProvider {
     let fetch = Arc::new(fetch);
     let provider = CredentialProvider::new(move || {
-        let (fetch, (sender, receiver)) = (fetch.clone(), oneshot::channel());
+        let fetch = fetch.clone();
+        let (sender, receiver) = oneshot::channel();
         async move {
             // Unlike Tokio's blocking pool, a detached thread does not delay the command's exit.
             thread::Builder::new().spawn(move || drop(sender.send(fetch()))).context("cannot start a thread")?;

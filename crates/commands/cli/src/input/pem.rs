@@ -47,7 +47,8 @@ mod tests {
     #[test]
     fn key_pair_loads_in_any_encoding() {
         let dir = tempfile::tempdir().unwrap();
-        let (certificate, key) = (dir.path().join("a.pem"), dir.path().join("a.key"));
+        let certificate = dir.path().join("a.pem");
+        let key = dir.path().join("a.key");
         let ca = CertificateAuthority::create("clients", SystemTime::now()).unwrap();
         let issued = ca.issue_client("spiffe://corp/a", "a", SystemTime::now()).unwrap();
         let chain = [&issued.certificate, ca.to_pem().0].concat();

@@ -22,7 +22,8 @@ pub struct LiveLog {
 impl LiveLog {
     /// Starts the clock. If another process also writes to the terminal, the status line is not redrawn.
     pub fn start(shares_terminal: bool) -> Self {
-        let (started, redraws) = (Instant::now(), stdio::stderr_is_terminal() && !shares_terminal);
+        let started = Instant::now();
+        let redraws = stdio::stderr_is_terminal() && !shares_terminal;
         Self { started, redraws, last_plain_status: Mutex::new(started) }
     }
 

@@ -89,7 +89,8 @@ fn draw(unit: &str, position: impl Fn() -> Position, updates: &Receiver<Update>)
     let size = |amount: u64| usize::try_from(amount).unwrap_or(usize::MAX);
     loop {
         let (done, total) = position();
-        (bar.counter, bar.total) = (size(done), total.map_or(0, size));
+        bar.counter = size(done);
+        bar.total = total.map_or(0, size);
         bar.refresh()?;
         let update = updates.recv_timeout(REDRAW_INTERVAL);
         bar.clear()?;

@@ -149,7 +149,8 @@ mod tests {
     #[test]
     fn prompts_count_shares_and_report_mistakes() {
         use key_service::RootKeyProvider;
-        let ((one, of_one), (_, of_other)) = (new_shares(), new_shares());
+        let (one, of_one) = new_shares();
+        let (_, of_other) = new_shares();
         let mut shares = ShareReader::of([one.id(), "keyfile-0011223344556677"]);
         assert_eq!(shares.prompt(), "Share 1 (not shown): ");
         assert!(shares.accept(&of_other[0]).unwrap_err().contains("of a different set"));
@@ -164,7 +165,8 @@ mod tests {
 
     #[test]
     fn sets_are_counted_separately() {
-        let ((_, of_one), (_, of_other)) = (new_shares(), new_shares());
+        let (_, of_one) = new_shares();
+        let (_, of_other) = new_shares();
         let mut shares = ShareReader::of([]);
         for share in [&of_one[0], &of_other[0], &of_other[1]] {
             shares.accept(share).unwrap();

@@ -85,7 +85,8 @@ impl SecretsManager {
     }
 
     async fn list(&self, prefix: &str, progress: &Progress) -> anyhow::Result<Vec<String>> {
-        let (mut names, mut pages) = (BTreeSet::new(), Pages::default());
+        let mut names = BTreeSet::new();
+        let mut pages = Pages::default();
         let mut request = json!({ "MaxResults": PAGE_ENTRIES, "IncludePlannedDeletion": true });
         // In a filter, a leading exclamation mark would negate the match.
         if !prefix.is_empty() && !prefix.starts_with('!') {
@@ -147,7 +148,8 @@ impl SecretsManager {
 
     /// Returns the IDs of the versions without a label, newest first.
     async fn unlabeled_ids(&self, arn: &str, labeled: &Labels) -> Result<Vec<String>, ReadError> {
-        let (mut versions, mut pages) = (Vec::new(), Pages::default());
+        let mut versions = Vec::new();
+        let mut pages = Pages::default();
         let mut request = json!({ "SecretId": arn, "MaxResults": PAGE_ENTRIES, "IncludeDeprecated": true });
         loop {
             let page: VersionPage = self.call("ListSecretVersionIds", &request).await?;
@@ -414,7 +416,8 @@ mod tests {
 
     #[test]
     fn repeated_page_token_is_an_error() {
-        let (mut pages, mut request) = (Pages::default(), json!({}));
+        let mut pages = Pages::default();
+        let mut request = json!({});
         assert!(pages.advance(&mut request, Some("a".to_owned())).unwrap());
         assert!(pages.advance(&mut request, Some("a".to_owned())).is_err());
     }

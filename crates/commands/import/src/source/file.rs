@@ -77,7 +77,8 @@ impl Document {
     }
 
     fn from_list(elements: &[&RawValue]) -> anyhow::Result<Self> {
-        let (mut pairs, mut keys) = (Vec::new(), HashSet::new());
+        let mut pairs = Vec::new();
+        let mut keys = HashSet::new();
         for (index, element) in elements.iter().enumerate() {
             let pair = Pair::from_element(element).with_context(|| format!("element {} of the list", index + 1))?;
             ensure!(keys.insert(pair.key.clone()), JsonError::DuplicateKey(pair.key));
@@ -94,7 +95,8 @@ impl Document {
 
     /// Returns one secret, a JSON object with all keys.
     pub fn into_secret(self, name: &str) -> Entry {
-        let (mut fields, mut warnings) = (Zeroizing::new(Vec::new()), Vec::new());
+        let mut fields = Zeroizing::new(Vec::new());
+        let mut warnings = Vec::new();
         for Pair { key, json, is_reference, warning } in self.0 {
             warnings.extend(warning);
             if is_reference {

@@ -57,7 +57,8 @@ async fn read_each(
     let read = &read;
     let reads = stream::iter(names).map(|name| async move { (name, read(name.as_str()).await) });
     let mut reads = reads.buffer_unordered(MAX_IN_FLIGHT);
-    let (mut entries, mut bytes) = (Vec::with_capacity(names.len()), 0);
+    let mut entries = Vec::with_capacity(names.len());
+    let mut bytes = 0;
     while let Some((name, result)) = reads.next().await {
         let entry = match result {
             Ok(entry) => entry,

@@ -94,7 +94,8 @@ impl Connection {
         request: impl Fn() -> Option<Request<Bytes>>,
         is_throttled: impl Fn(&Response<Bytes>) -> bool,
     ) -> Result<Response<Bytes>, ReadError> {
-        let (mut retry, mut failures) = (Retry::new(THROTTLE_TIMEOUT), 0);
+        let mut retry = Retry::new(THROTTLE_TIMEOUT);
+        let mut failures = 0;
         loop {
             let request = request().ok_or_else(|| ReadError::Secret("cannot encode the request".to_owned()))?;
             let sent = tokio::time::timeout(REQUEST_TIMEOUT, Box::pin(self.client.read(request, MAX_RESPONSE_BYTES)));

@@ -31,7 +31,8 @@ impl Mock {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let server = Server { url: format!("http://{}", listener.local_addr().unwrap()), ..Server::default() };
         let mock = Self { server, requests: Arc::default(), connections: Arc::default() };
-        let (requests, connections) = (mock.requests.clone(), mock.connections.clone());
+        let requests = mock.requests.clone();
+        let connections = mock.connections.clone();
         let respond = Arc::new(move |request: &str| {
             requests.lock().unwrap().push(request.to_owned());
             respond(request)
@@ -178,7 +179,8 @@ async fn aws_credentials_are_renewed() {
 
 /// Starts a Vault whose token has one second left, and which throttles reads until it has been renewed.
 async fn vault_with_expiring_token(is_renewable: bool) -> Mock {
-    let (lookups, renewals) = (AtomicUsize::new(0), AtomicUsize::new(0));
+    let lookups = AtomicUsize::new(0);
+    let renewals = AtomicUsize::new(0);
     Mock::start(move |request| match request {
         _ if request.starts_with("POST /v1/auth/token/renew-self ") => {
             renewals.fetch_add(1, Ordering::Relaxed);

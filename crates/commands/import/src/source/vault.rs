@@ -219,9 +219,12 @@ impl<'v> Engine<'v> {
             format!("cannot list {path} (to start in a subdirectory, pass --prefix DIRECTORY/)")
         })?;
         found.retain(|(Listed::Name(name) | Listed::EmptyName(name))| name.starts_with(prefix));
-        let (mut names, mut failures, mut count) = (Vec::new(), Vec::new(), found.len());
+        let mut names = Vec::new();
+        let mut failures = Vec::new();
+        let mut count = found.len();
         while !found.is_empty() {
-            let (mut directories, known) = (Vec::new(), names.len());
+            let mut directories = Vec::new();
+            let known = names.len();
             for listed in found.drain(..) {
                 match listed {
                     Listed::Name(name) if name.ends_with('/') => directories.push(name),
@@ -388,7 +391,8 @@ impl StoredVersion<'_> {
     /// a secret is deleted and created again.
     fn to_version(&self, prefix: &str) -> Option<Arc<Version>> {
         let time = Sha256::digest(&self.metadata.created_time);
-        let (high, low) = (hex::encode(&time[..2]), hex::encode(&time[2..4]));
+        let high = hex::encode(&time[..2]);
+        let low = hex::encode(&time[2..4]);
         let id = format!("{prefix}{high}-{low}-{:012}", self.metadata.version);
         Some(Version::text(id, &compact(self.data?.get())))
     }

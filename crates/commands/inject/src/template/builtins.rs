@@ -96,7 +96,8 @@ fn strict(
 }
 
 fn ensure_defined(arguments: &[Value], input: Input) -> Result<(), Error> {
-    let (mut pending, mut budget) = (arguments.to_vec(), MAX_NESTED_VALUES);
+    let mut pending = arguments.to_vec();
+    let mut budget = MAX_NESTED_VALUES;
     while let Some(value) = pending.pop() {
         let before = pending.len();
         match value.kind() {

@@ -117,7 +117,9 @@ impl Template {
 
     /// Renders the template with secrets from the cluster.
     pub async fn render(&self, snapshot: &Snapshot) -> anyhow::Result<Rendered> {
-        let (template, snapshot, runtime) = (self.clone(), snapshot.clone(), Handle::current());
+        let template = self.clone();
+        let snapshot = snapshot.clone();
+        let runtime = Handle::current();
         let read = move |source: &Source| runtime.block_on(snapshot.read(source));
         tokio::task::spawn_blocking(move || template.render_with(read)).await?
     }
@@ -130,11 +132,14 @@ impl Template {
         &self,
         read: impl Fn(&Source) -> anyhow::Result<SecretValue> + Send + Sync + 'static,
     ) -> anyhow::Result<Rendered> {
-        let (reads, missing) = (Arc::new(Mutex::new(Reads::default())), MissingKey::default());
+        let reads = Arc::new(Mutex::new(Reads::default()));
+        let missing = MissingKey::default();
         let printer = Printer::default();
         let mut environment = environment(&printer)?;
         environment.add_function("secret", {
-            let (reads, missing, printer) = (reads.clone(), missing.clone(), printer.clone());
+            let reads = reads.clone();
+            let missing = missing.clone();
+            let printer = printer.clone();
             move |reference: &str, options: Kwargs| -> Result<Value, Error> {
                 let is_raw = options.get::<Option<bool>>("raw")?.unwrap_or_default();
                 options.assert_all_used()?;

@@ -141,7 +141,8 @@ impl Export {
     }
 
     fn push(&mut self, RecordSpan { facts, before, after, frames }: RecordSpan) -> io::Result<()> {
-        let (node, content) = (facts.node, &mut self.series.content);
+        let node = facts.node;
+        let content = &mut self.series.content;
         let previous = content.ends.get(&node.0).filter(|end| end.sequence == before.sequence && !end.hash.is_empty());
         if previous.is_some_and(|end| end.hash != before.hash) {
             // Stop copying this chain, to preserve the earlier copy as evidence.
@@ -176,7 +177,8 @@ impl Export {
             }
             all => all?,
         };
-        let (mut wanted, tail) = (Records::default(), &mut self.series.content.tail);
+        let mut wanted = Records::default();
+        let tail = &mut self.series.content.tail;
         for (node, sequence, message) in all.iter() {
             let covers = |(of, first, last): &(u64, u64, u64)| *of == node.0 && (*first..=*last).contains(&sequence);
             if self.series.skipped.iter().any(covers) {

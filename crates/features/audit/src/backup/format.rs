@@ -143,8 +143,10 @@ pub struct Series {
 impl Series {
     /// Starts an empty series with new keys.
     pub fn new(cluster: &Barrier) -> Self {
-        let (id, keys) = (u64::from_le_bytes(key_service::random()), cluster.create_local());
-        let (content, skipped) = (Content::default(), Vec::new());
+        let id = u64::from_le_bytes(key_service::random());
+        let keys = cluster.create_local();
+        let content = Content::default();
+        let skipped = Vec::new();
         Self { id, keys, term: cluster.active_term(), content, skipped, retained_file: 0, at: Timestamp::ZERO }
     }
 
@@ -157,7 +159,8 @@ impl Series {
             let (length, rest) = file.strip_prefix(MANIFEST_MAGIC)?.split_first_chunk()?;
             rest.split_at_checked(usize::try_from(u32::from_le_bytes(*length)).ok()?)
         };
-        let ((keys, content), binding) = (parts().ok_or(FileError::Malformed)?, name.to_string());
+        let (keys, content) = parts().ok_or(FileError::Malformed)?;
+        let binding = name.to_string();
         let keys = cluster.open_local(binding.as_bytes(), keys)?;
         let content = keys.open(SealedKind::AuditTable, binding.as_bytes(), content)?;
         let content = Content::decode(content.as_slice()).map_err(|_| FileError::Malformed)?;
@@ -240,13 +243,15 @@ impl Series {
     /// Adds a key after a barrier key rotation, so that an old barrier term cannot decrypt later segments.
     pub(super) fn renew_keys(&mut self, cluster_term: u32) {
         if self.term < cluster_term {
-            (self.keys, self.term) = (self.keys.with_new_term(), cluster_term);
+            self.keys = self.keys.with_new_term();
+            self.term = cluster_term;
         }
     }
 
     /// Encrypts the tail as a segment. The series is unchanged.
     pub(super) fn seal_tail(&self) -> (Listed, BackupFile) {
-        let (id, tail) = (u64::from_le_bytes(key_service::random()), &self.content.tail);
+        let id = u64::from_le_bytes(key_service::random());
+        let tail = &self.content.tail;
         let name = segment_name(self.cluster(), self.id, id);
         let bytes =
             self.keys.seal_with_prefix(SEGMENT_MAGIC, SealedKind::AuditBlock, name.as_bytes(), &tail.encode_to_vec());

@@ -81,7 +81,8 @@ impl Inventory {
     }
 
     fn count(&mut self, run: &Run) {
-        let (facts, before) = (run.facts, run.before());
+        let facts = run.facts;
+        let before = run.before();
         let previous = self.spans.get(&facts.node).map(|(_, last)| *last);
         let may_lack_start = self.has_skipped && !before.begins_chain();
         if previous.map_or(may_lack_start, |last| last < before.sequence) {

@@ -86,7 +86,8 @@ pub(super) fn segment_name(cluster: ClusterId, series: u64, id: u64) -> String {
 /// Returns the series ID if `file` is a segment of this cluster.
 fn series_of_segment(file: &str, cluster: ClusterId) -> Option<u64> {
     let mut numbers = file.strip_suffix(SEGMENT)?.split('-').skip(1).map(|part| u64::from_str_radix(part, 16).ok());
-    let (series, id) = (numbers.next()??, numbers.next()??);
+    let series = numbers.next()??;
+    let id = numbers.next()??;
     (segment_name(cluster, series, id) == file).then_some(series)
 }
 
@@ -112,7 +113,8 @@ pub fn obsolete(
 ) -> Vec<String> {
     let cluster = current.cluster();
     let mut retained = BTreeMap::from([((newest.epoch, newest.lineage, newest.term), 1)]);
-    let (mut needed, mut obsolete) = (BTreeSet::new(), Vec::new());
+    let mut needed = BTreeSet::new();
+    let mut obsolete = Vec::new();
     for name in ManifestName::all_in(files.keys(), cluster).into_iter().filter(|name| *name != newest) {
         let count = retained.entry((name.epoch, name.lineage, name.term)).or_insert(0);
         let has_backup = oldest_backup.is_none_or(|oldest| name.index >= oldest);
@@ -150,7 +152,8 @@ mod tests {
     #[test]
     fn retention_keeps_manifests_for_retained_backups() {
         let current = Series::new(&Barrier::ephemeral(CLUSTER));
-        let (own, other_cluster) = (|index, term| name(CLUSTER, index, term, current.id), ClusterId([8; 16]));
+        let own = |index, term| name(CLUSTER, index, term, current.id);
+        let other_cluster = ClusterId([8; 16]);
         let retained = [
             name(CLUSTER, 20, 2, 2).to_string(),
             segment_name(CLUSTER, 2, 1),

@@ -211,7 +211,8 @@ impl Fields<'_> {
         let mut length = self.0.len() - at - 1;
         while length >= usize::from(CONTINUATION_BIT) {
             self.0.insert(at, length.to_le_bytes()[0] | CONTINUATION_BIT);
-            (at, length) = (at + 1, length >> 7);
+            at += 1;
+            length >>= 7;
         }
         self.0[at] = length.to_le_bytes()[0];
     }
@@ -239,7 +240,9 @@ mod tests {
         let mut edges = full();
         edges.failure.as_mut().unwrap().reason = Some(Reason::KeyDisabled);
         edges.account = AccountId::from_number(0);
-        (edges.user_agent, edges.applied_index, edges.count) = (Some(String::new()), Some(0), u64::MAX);
+        edges.user_agent = Some(String::new());
+        edges.applied_index = Some(0);
+        edges.count = u64::MAX;
         let numbers = [i64::MIN, -1, 0, 63, 64, i64::MAX].map(Value::Integer);
         let hollow = [Value::Bool(false), Value::List(Vec::new()), Value::Map(Vec::new())];
         // The enclosing messages get length prefixes of one, two and three bytes.

@@ -20,7 +20,8 @@ const LOW_BITS: u128 = (1 << 62) - 1;
 
 /// Returns the event ID of a record.
 pub(crate) fn event_id(cluster: ClusterId, node: u64, sequence: u64) -> String {
-    let (mut left, mut right) = (node & HALF, sequence & HALF);
+    let mut left = node & HALF;
+    let mut right = sequence & HALF;
     for number in 0..ROUNDS {
         (left, right) = (right, left ^ round(cluster, number, right));
     }
@@ -34,7 +35,8 @@ pub(crate) fn decode_event_id(cluster: ClusterId, id: &str) -> Option<(u64, u64)
     let spread = Uuid::try_parse(id).ok()?.as_u128();
     let bits = spread >> 6 & HIGH_BITS | spread >> 2 & MIDDLE_BITS | spread & LOW_BITS;
     let half = |bits: u128| u64::try_from(bits & u128::from(HALF)).ok();
-    let (mut left, mut right) = (half(bits >> HALF_BITS)?, half(bits)?);
+    let mut left = half(bits >> HALF_BITS)?;
+    let mut right = half(bits)?;
     for number in (0..ROUNDS).rev() {
         (left, right) = (right ^ round(cluster, number, left), left);
     }

@@ -214,7 +214,8 @@ impl Record {
 
     /// Returns whether someone without credentials for the record's account could have caused this record.
     pub fn is_unauthenticated(&self) -> bool {
-        let (kind, code) = (self.actor.kind, self.failure.as_ref().map(|failure| failure.code.as_str()));
+        let kind = self.actor.kind;
+        let code = self.failure.as_ref().map(|failure| failure.code.as_str());
         kind == ActorKind::Unknown || is_unauthenticated(kind == ActorKind::WebIdentity, &self.action, code)
     }
 
@@ -262,7 +263,8 @@ impl Resource {
     /// Derives a resource's type, name and account from its ARN.
     pub fn from_arn(arn: String) -> Self {
         let mut parts = arn.splitn(6, ':').skip(2);
-        let (service, account) = (parts.next().unwrap_or_default(), parts.nth(1));
+        let service = parts.next().unwrap_or_default();
+        let account = parts.nth(1);
         let (word, name) = parts.next().and_then(|rest| rest.split_once([':', '/'])).unwrap_or_default();
         let kind = match (service, word) {
             ("secretsmanager", _) => "AWS::SecretsManager::Secret",
@@ -284,8 +286,8 @@ impl Resource {
             ("iam", "user" | "group" | "role" | "policy") => name.rsplit('/').next().unwrap_or_default(),
             _ => name,
         };
-        let (name, account) =
-            (Some(name.to_owned()).filter(|name| !name.is_empty()), account.and_then(|id| id.parse().ok()));
+        let name = Some(name.to_owned()).filter(|name| !name.is_empty());
+        let account = account.and_then(|id| id.parse().ok());
         Self { kind: kind.to_owned(), name, account, arn }
     }
 }

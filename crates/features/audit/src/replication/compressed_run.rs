@@ -59,7 +59,9 @@ impl Packed {
         let before = *take::<HASH_BYTES>(&mut rest)?;
         take::<{ MARK.len() }>(&mut rest)?;
         let mut number = || take::<8>(&mut rest).map(|number| u64::from_le_bytes(*number));
-        let (count, earliest, latest) = (number()?, number()?, number()?);
+        let count = number()?;
+        let earliest = number()?;
+        let latest = number()?;
         let after = *take::<HASH_BYTES>(&mut rest)?;
         let last = first.checked_add(count).filter(|_| first > 0 && count > 0).ok_or(Damaged::Malformed)? - 1;
         let [earliest, latest] = [earliest, latest].map(Timestamp::from_millis);

@@ -129,7 +129,8 @@ impl RecordSpan {
             return false;
         }
         self.frames.extend_from_slice(run.frame_bytes());
-        (self.facts, self.after) = (self.facts.merged_with(&run.facts), after);
+        self.facts = self.facts.merged_with(&run.facts);
+        self.after = after;
         true
     }
 }
@@ -159,7 +160,9 @@ impl ParcelSource<'_> {
         packed: bool,
         is_expired: impl Fn(Timestamp) -> bool,
     ) -> Result<Vec<Parcel>, ReadError> {
-        let (mut reader, mut parcels, mut bytes) = (Reader::new(self.store), Vec::new(), 0);
+        let mut reader = Reader::new(self.store);
+        let mut parcels = Vec::new();
+        let mut bytes = 0;
         let began = Instant::now();
         for (node, head) in self.catalog.heads() {
             let mut sequence = known.get(&node).copied().unwrap_or(0);
@@ -177,7 +180,8 @@ impl ParcelSource<'_> {
                         let is_backlog = self.catalog.latest().since(latest) > BACKLOG_AGE;
                         limit =
                             if is_backlog && began.elapsed() < BACKLOG_TIME { BACKLOG_BYTES } else { RESPONSE_BYTES };
-                        (sequence, bytes) = (last, bytes + parcel.sealed.len());
+                        sequence = last;
+                        bytes += parcel.sealed.len();
                         parcels.push(parcel);
                     }
                     Ok(None) => break,
@@ -273,7 +277,8 @@ pub(crate) fn read_after(
 
 /// Returns the frames of a run after `sequence`, and the chain head before them.
 pub(crate) fn rest_of(run: &Run, sequence: u64) -> (Head, &[u8]) {
-    let (mut head, mut skipped) = (run.before(), 0);
+    let mut head = run.before();
+    let mut skipped = 0;
     for frame in frames(run.frame_bytes()) {
         if head.sequence >= sequence {
             break;

@@ -273,7 +273,8 @@ impl Eviction<'_> {
 
     fn classify_block(&mut self, facts: &RunSummary, run: Option<&Run>) -> io::Result<()> {
         let unreadable = if run.is_some() { 0 } else { facts.count };
-        let (earliest_ms, latest_ms) = (facts.earliest.as_millis(), facts.latest.as_millis());
+        let earliest_ms = facts.earliest.as_millis();
+        let latest_ms = facts.latest.as_millis();
         let span = Evicted { first: facts.first, last: facts.last(), records: unreadable, earliest_ms, latest_ms };
         let Some(run) = run else {
             self.list.add_for_all_accounts(facts.node, span);

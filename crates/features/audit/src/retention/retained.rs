@@ -184,7 +184,8 @@ impl Retained {
             DirBuilder::new().mode(0o700).create(&self.dir)?;
             self.dir.parent().map_or(Ok(()), |parent| File::open(parent)?.sync_all())?;
         }
-        let (path, temporary) = (self.dir.join(name_of(number)), self.dir.join(TEMP_FILE));
+        let path = self.dir.join(name_of(number));
+        let temporary = self.dir.join(TEMP_FILE);
         Replacement::write(&path, temporary, PRIVATE, |file| file.write_all(&content))?.commit()?;
         self.files.insert(number, header.into_file(number, content.len() as u64));
         Ok(number)
@@ -233,7 +234,8 @@ fn damaged(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Er
 }
 
 fn read_header(file: &mut media::Reader, barrier: &Barrier, number: u64) -> io::Result<Header> {
-    let (mut magic, mut length) = ([0; MAGIC.len()], [0; 4]);
+    let mut magic = [0; MAGIC.len()];
+    let mut length = [0; 4];
     file.read_exact(&mut magic)?;
     file.read_exact(&mut length)?;
     let length = usize::try_from(u32::from_le_bytes(length)).map_err(damaged)?;

@@ -52,7 +52,8 @@ impl<'a> PageScan<'a> {
             }
         }
         let texts = search.attributes.iter().filter_map(Attribute::required_substring).map(Finder::new).collect();
-        let (found, began) = (BTreeMap::new(), Instant::now());
+        let found = BTreeMap::new();
+        let began = Instant::now();
         let limit = search.limit.clamp(1, MAX_PAGE_RECORDS);
         Some(Self { cluster, search, limit, only, texts, found, skipped: Vec::new(), began, scanned_bytes: 0 })
     }

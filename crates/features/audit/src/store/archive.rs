@@ -78,7 +78,9 @@ impl Archive {
         DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
         // Remove any partial file left by a crash.
         let _none = fs::remove_file(dir.join(TEMP_FILE));
-        let (mut files, mut newest, mut unreadable) = (BTreeMap::new(), 0, Vec::new());
+        let mut files = BTreeMap::new();
+        let mut newest = 0;
+        let mut unreadable = Vec::new();
         for entry in fs::read_dir(dir)? {
             let name = entry?.file_name();
             let Some(number) = name.to_str().and_then(|name| name.strip_suffix(EXTENSION)?.parse().ok()) else {
@@ -317,7 +319,8 @@ impl ArchiveFile {
         let trailer = read_at(&file, trailer, TRAILER_BYTES).map_err(failed)?;
         let (fields, _) = trailer.as_chunks::<8>();
         let [offset, length, magic] = fields else { return Err(damaged(Damaged::Malformed)) };
-        let (offset, length) = (u64::from_le_bytes(*offset), u64::from_le_bytes(*length));
+        let offset = u64::from_le_bytes(*offset);
+        let length = u64::from_le_bytes(*length);
         if magic != MAGIC
             || length > TABLE_BYTES_LIMIT
             || offset.checked_add(length) != bytes.checked_sub(TRAILER_BYTES)
@@ -412,7 +415,8 @@ impl<'a> Writer<'a> {
 
     /// Adds a run. `end` is the index of the log entry after it.
     fn add(&mut self, run: &Run, end: Entry) -> io::Result<()> {
-        let (node, before) = (run.facts.node, run.before());
+        let node = run.facts.node;
+        let before = run.before();
         if self.open.get(&node).is_some_and(|open| open.first + open.count != run.facts.first) {
             // The chain has a gap, and a block must be contiguous.
             self.close(node)?;

@@ -181,8 +181,11 @@ impl Store {
         catalog.clear();
         let archived = archive.load_catalog(catalog);
         let has_lost_log = log.state().last.map_or(0, |last| last.index + 1) < archived;
-        let (dir, aside, unfinished) = (dir.to_owned(), Mutex::default(), PendingIntents::default());
-        let (archiving, retention) = (Mutex::default(), Mutex::default());
+        let dir = dir.to_owned();
+        let aside = Mutex::default();
+        let unfinished = PendingIntents::default();
+        let archiving = Mutex::default();
+        let retention = Mutex::default();
         let mut store = Self {
             log,
             terms,
@@ -252,7 +255,8 @@ impl Store {
     /// call finds that entry at the start of the log and quarantines it.
     pub(crate) fn archive(&self, node: NodeId, catalog: &Catalog, end: Index) -> io::Result<Archived> {
         let _alone = self.archiving.lock();
-        let (mut reader, mut index) = (Reader::new(self), self.first());
+        let mut reader = Reader::new(self);
+        let mut index = self.first();
         let mut failed = None;
         let next = || {
             while index < end {

@@ -80,7 +80,8 @@ impl HeadFile {
             }
             written => written?,
         }
-        (state.file, state.needs_sync) = (Some(file), true);
+        state.file = Some(file);
+        state.needs_sync = true;
         Ok(())
     }
 

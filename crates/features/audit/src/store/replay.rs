@@ -44,7 +44,8 @@ type Replayed = (Index, Option<(RunSummary, Head)>);
 impl Store {
     /// Loads the log into the catalog, which must already contain the archive.
     pub(super) fn replay(&mut self, node: NodeId, catalog: &Catalog, mode: ReplayMode) -> Result<(), OpenError> {
-        let (first, end) = (self.first(), self.next());
+        let first = self.first();
+        let end = self.next();
         let mut replay = Replay::new(node, first..end, catalog.heads());
         if mode == ReplayMode::AfterSummary
             && let Some(from) = self.load_summary(catalog)
@@ -106,7 +107,9 @@ impl Replay {
                 continue;
             }
             let run = store.run(entry).map_err(damaged)?;
-            let (node, before, after) = (run.facts.node, run.before(), run.after());
+            let node = run.facts.node;
+            let before = run.before();
+            let after = run.after();
             if self.heads.insert(node, after).is_some_and(|head| head.sequence == before.sequence && head != before) {
                 tracing::error!(%node, first = run.facts.first, "the audit hash chain is broken");
             }

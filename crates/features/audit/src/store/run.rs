@@ -207,12 +207,16 @@ impl Run {
     /// Parses a run that starts at sequence number `first`.
     pub(crate) fn parse(node: NodeId, first: u64, bytes: Vec<u8>) -> Result<Self, Damaged> {
         let frames_bytes = bytes.get(HASH_BYTES..).ok_or(Damaged::Malformed)?;
-        let (mut count, mut length) = (0, 0);
-        let (mut earliest, mut latest) = (Timestamp::from_millis(u64::MAX), Timestamp::ZERO);
+        let mut count = 0;
+        let mut length = 0;
+        let mut earliest = Timestamp::from_millis(u64::MAX);
+        let mut latest = Timestamp::ZERO;
         for frame in frames(frames_bytes) {
-            (count, length) = (count + 1, length + frame.len());
+            count += 1;
+            length += frame.len();
             let time = time(message(frame));
-            (earliest, latest) = (earliest.min(time), latest.max(time));
+            earliest = earliest.min(time);
+            latest = latest.max(time);
         }
         if count == 0 || length != frames_bytes.len() || first == 0 || first.checked_add(count).is_none() {
             return Err(Damaged::Malformed);

@@ -39,7 +39,8 @@ pub(crate) fn rescue(
     catalog: &Catalog,
     end: impl FnOnce(u64) -> Option<(Head, Record)>,
 ) -> Result<PathBuf, OpenError> {
-    let (damaged, rescued) = (dir.join(LOG), dir.join(RESCUED));
+    let damaged = dir.join(LOG);
+    let rescued = dir.join(RESCUED);
     remove(&rescued).map_err(failed(&rescued))?;
     // The summary lists entries that the new log will not have.
     summary::remove(dir).map_err(failed(dir))?;
@@ -72,7 +73,8 @@ pub(crate) fn rescue(
 /// Renames a recovered log into place, including after a crash. The recovered log is known to be complete once the
 /// damaged log is gone.
 pub(crate) fn install_rescued_log(dir: &Path) -> io::Result<()> {
-    let (log, rescued) = (dir.join(LOG), dir.join(RESCUED));
+    let log = dir.join(LOG);
+    let rescued = dir.join(RESCUED);
     if log.exists() || !rescued.exists() {
         return Ok(());
     }

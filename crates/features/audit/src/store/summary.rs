@@ -133,7 +133,8 @@ impl Store {
 
     fn try_load_summary(&self, catalog: &Catalog) -> Result<Index, Unusable> {
         let summary = self.read_summary()?;
-        let (first, last) = (self.first(), summary.runs.last().ok_or(Unusable::Malformed)?.index);
+        let first = self.first();
+        let last = summary.runs.last().ok_or(Unusable::Malformed)?.index;
         if self.entry_hash(last)?.is_none_or(|hash| hash != summary.last_entry_hash) {
             return Err(Unusable::Stale);
         }
@@ -173,7 +174,8 @@ impl Store {
 impl LoggedRun {
     fn new(index: Index, facts: &RunSummary) -> Self {
         let RunSummary { node, first, count, earliest, latest } = *facts;
-        let (earliest_ms, span_ms) = (earliest.as_millis(), latest.as_millis().wrapping_sub(earliest.as_millis()));
+        let earliest_ms = earliest.as_millis();
+        let span_ms = latest.as_millis().wrapping_sub(earliest.as_millis());
         Self { index, node: node.0, first, count, earliest_ms, span_ms }
     }
 

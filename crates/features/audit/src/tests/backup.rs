@@ -61,13 +61,16 @@ async fn restore_reports_exactly_the_gap_on_every_node() {
     add(&trail, (0..700).map(large)).await;
     trail.settle().await;
     add(&trail, (700..710).map(read)).await;
-    let (expected, backed_up) = (trail.find(&reads()).await.unwrap(), anchor(&trail));
+    let expected = trail.find(&reads()).await.unwrap();
+    let backed_up = anchor(&trail);
     let chunks = back_up(&home, &trail).await;
     add(&trail, [read(710)]).await;
     let anchors = [backed_up, anchor(&trail)];
 
-    let (restored, joining) = (restore(&home, &chunks, &anchors), TrailFixture { node: NodeId(102), ..home.of_peer() });
-    let (restored, joining) = (restored.open(), joining.open());
+    let restored = restore(&home, &chunks, &anchors);
+    let joining = TrailFixture { node: NodeId(102), ..home.of_peer() };
+    let restored = restored.open();
+    let joining = joining.open();
     joining.enable_intents(|| true);
     assert_eq!(faults(&joining, &anchors), [(home.node, 1, false)], "anchors without records");
     copy(&restored, &joining).await;
@@ -107,7 +110,8 @@ async fn overlapping_chunks_are_imported_once() {
 async fn recovery_records_gaps_of_higher_node_ids() {
     let home = TrailFixture::new();
     let lost = TrailFixture { node: NodeId(home.node.0 + 5), ..home.of_peer() };
-    let (survivor, lost_trail) = (home.open(), lost.open());
+    let survivor = home.open();
+    let lost_trail = lost.open();
     add(&lost_trail, [read(0)]).await;
     let anchors = [Anchor { node: lost.node, ..anchor(&lost_trail) }];
     let ranges = [MissingRange { node: lost.node, first: 1, last: None }];

@@ -45,7 +45,8 @@ async fn archiving_quarantines_damaged_entry() {
     assert!((1..=50).contains(&gap.count), "{} records are lost", gap.count);
     assert!(home.audit().join("damaged-1").join("log").join("0000000001.log").exists(), "the segment is kept");
     for times in [0..=10, 60..=100] {
-        let (from, until) = (Timestamp::from_millis(*times.start()), Timestamp::from_millis(*times.end()));
+        let from = Timestamp::from_millis(*times.start());
+        let until = Timestamp::from_millis(*times.end());
         let there = found(&trail, &Search { from, until, ..all() }).await;
         assert!(there.iter().rev().map(|record| record.time.as_millis()).eq(times), "the other records survive");
     }
@@ -79,7 +80,8 @@ async fn sinks_skip_only_damaged_records() {
     let trail = home.open();
     add_long(&trail, 0..1_500).await;
     damage_log(&home);
-    let (mut times, mut after) = (Vec::new(), 0);
+    let mut times = Vec::new();
+    let mut after = 0;
     loop {
         let records = trail.records_after(trail.node(), after).unwrap();
         let Some(last) = records.last() else { break };
@@ -118,7 +120,8 @@ async fn bit_flips_never_alter_records_or_crash() {
     let audit = home.audit();
     let reads = with(Attribute::EventName("GetSecretValue".to_owned()));
     let segment = audit.join("log").join("0000000001.log");
-    let (log, terms) = (fs::read(&segment).unwrap(), fs::read(audit.join("terms")).unwrap());
+    let log = fs::read(&segment).unwrap();
+    let terms = fs::read(audit.join("terms")).unwrap();
     let written = log.iter().rposition(|byte| *byte != 0).unwrap();
     let flips = (0..written).step_by(written / 60).map(|at| (&segment, &log, at));
     let terms_file = audit.join("terms");

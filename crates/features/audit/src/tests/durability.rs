@@ -31,7 +31,8 @@ async fn concurrent_records_share_syncs() {
     let in_flight = Arc::new(AtomicUsize::new(0));
     trail.set_load_gauge(Arc::clone(&in_flight));
     let clients = (0..CLIENTS).map(|client| {
-        let (trail, in_flight) = (Arc::clone(&trail), Arc::clone(&in_flight));
+        let trail = Arc::clone(&trail);
+        let in_flight = Arc::clone(&in_flight);
         tokio::spawn(async move {
             for number in 0..READS {
                 in_flight.fetch_add(1, Ordering::Relaxed);
@@ -47,7 +48,8 @@ async fn concurrent_records_share_syncs() {
         client.await.unwrap();
     }
     let mut search = Search { limit: 200, ..all() };
-    let (mut times, mut pages) = (Vec::new(), 0);
+    let mut times = Vec::new();
+    let mut pages = 0;
     loop {
         let Page { records, next, .. } = trail.find(&search).await.unwrap();
         times.extend(records.iter().map(|located| located.position.time.as_millis()));
@@ -81,7 +83,8 @@ async fn flush_covers_dropped_tickets() {
 async fn metrics_count_only_own_records() {
     let home = TrailFixture::new();
     let peer = home.of_peer();
-    let (trail, other) = (home.open(), peer.open());
+    let trail = home.open();
+    let other = peer.open();
     for some in 1..=3 {
         add(&trail, (0..10 * some).map(read)).await;
     }
@@ -134,7 +137,8 @@ async fn archived_records_are_compressed_and_searchable() {
     let trail = home.open();
     let mut records = requests(0..4_000);
     records[77].actor.name = Some("eve".to_owned());
-    let (mut expected, eve) = (records.clone(), records[77].clone());
+    let mut expected = records.clone();
+    let eve = records[77].clone();
     for some in records.chunks(100) {
         add(&trail, some.to_vec()).await;
     }
@@ -146,7 +150,8 @@ async fn archived_records_are_compressed_and_searchable() {
         assert_eq!(found(&trail, &all()).await, expected);
         assert_eq!(found(&trail, &with(Attribute::Username("eve".to_owned()))).await, std::slice::from_ref(&eve));
         assert!(found(&trail, &with(Attribute::Username("bob".to_owned()))).await.is_empty());
-        let (mut search, mut count) = (all(), 0);
+        let mut search = all();
+        let mut count = 0;
         while let Page { records, next: Some(next), .. } = trail.find(&search).await.unwrap() {
             count += records.len();
             search.before = Some(next);

@@ -130,7 +130,8 @@ async fn oversized_intent_batch_is_written() {
 #[tokio::test]
 async fn disk_recovery_spares_in_flight_intents() {
     let home = TrailFixture::new();
-    let (disk, nothing) = (home.dir.path().join("disk"), home.dir.path().join("nothing"));
+    let disk = home.dir.path().join("disk");
+    let nothing = home.dir.path().join("nothing");
     fs::create_dir(&disk).unwrap();
     fs::write(&nothing, "").unwrap();
     let mount = |what: &Path| {

@@ -145,7 +145,8 @@ fn damage_log(home: &TrailFixture) {
     let segment = home.audit().join("log").join("0000000001.log");
     let file = fs::File::options().read(true).write(true).open(segment).unwrap();
     // Flip a byte mid-sector. Reads do not check the sector's own checksum.
-    let (at, mut byte) = (SEGMENT_BYTES / 2 + 100, [0]);
+    let at = SEGMENT_BYTES / 2 + 100;
+    let mut byte = [0];
     file.read_exact_at(&mut byte, at).unwrap();
     file.write_all_at(&[!byte[0]], at).unwrap();
 }

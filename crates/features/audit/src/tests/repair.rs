@@ -23,7 +23,8 @@ fn archive_file(home: &TrailFixture, number: u32) -> PathBuf {
 }
 
 fn flip(path: &PathBuf, offset: u64) {
-    let (file, mut byte) = (fs::File::options().read(true).write(true).open(path).unwrap(), [0]);
+    let file = fs::File::options().read(true).write(true).open(path).unwrap();
+    let mut byte = [0];
     file.read_exact_at(&mut byte, offset).unwrap();
     file.write_all_at(&[byte[0] ^ 1], offset).unwrap();
 }
@@ -73,7 +74,8 @@ async fn records_lost_from_the_log_are_fetched() {
     for damage in damages {
         let home = TrailFixture::new();
         let other = home.of_peer();
-        let (trail, peer) = (home.open(), other.open());
+        let trail = home.open();
+        let peer = other.open();
         add_long(&trail, NOW..NOW + 10).await;
         let earlier = fs::read(segment(&home)).unwrap();
         add_long(&trail, NOW + 10..NOW + 45).await;
@@ -91,7 +93,8 @@ async fn records_in_an_unreadable_sector_are_fetched() {
     for (file, offset) in [("log/0000000001.log", 2_048), ("terms", 0), ("archive/0000000001.trail", 0)] {
         let home = TrailFixture::new();
         let other = home.of_peer();
-        let (trail, peer) = (home.open(), other.open());
+        let trail = home.open();
+        let peer = other.open();
         add_long(&trail, NOW..NOW + 45).await;
         if file.starts_with("archive") {
             trail.settle().await;
@@ -113,7 +116,8 @@ async fn records_lost_from_the_archive_are_fetched() {
         for (file, restarts) in [(1, false), (1, true), (2, false), (2, true), (3, false), (3, true)] {
             let home = TrailFixture::new();
             let other = home.of_peer();
-            let (mut trail, peer) = (home.open(), other.open());
+            let mut trail = home.open();
+            let peer = other.open();
             for first in [NOW, NOW + 10, NOW + 20] {
                 add(&trail, (first..first + 10).map(read)).await;
                 trail.settle().await;
@@ -190,7 +194,8 @@ async fn replaced_directory_becomes_a_permanent_gap() {
 
 #[tokio::test]
 async fn expired_anchor_needs_no_record() {
-    let (home, empty) = (TrailFixture::new(), TrailFixture::new());
+    let home = TrailFixture::new();
+    let empty = TrailFixture::new();
     let trail = home.open();
     add(&trail, [read(NOW)]).await;
     let years_later = TrailFixture { now: || types::Timestamp::from_millis(NOW).plus_days(4_000), ..empty };

@@ -12,7 +12,8 @@ use crate::{Anchor, Head, NodeTrail, Trail};
 async fn records_replicate_to_every_node() {
     let home = TrailFixture { log_bytes: 1 << 20, ..TrailFixture::new() };
     let peer = home.of_peer();
-    let (one, other) = (home.open(), peer.open());
+    let one = home.open();
+    let other = peer.open();
     // This also lets copies be stored compressed.
     one.enable_intents(|| true);
     other.enable_intents(|| true);
@@ -66,7 +67,8 @@ async fn expired_records_are_not_replicated() {
     let now = || Timestamp::from_millis(1_000_000).plus_days(91);
     let home = TrailFixture { now, ..TrailFixture::new() };
     let peer = home.of_peer();
-    let (one, other) = (home.open(), peer.open());
+    let one = home.open();
+    let other = peer.open();
     add(&one, [read(1)]).await;
     assert!(one.parcels_after(&other.last_sequences(), false).unwrap().is_empty());
     let kept = read(now().as_millis());
@@ -78,10 +80,12 @@ async fn expired_records_are_not_replicated() {
 
 #[tokio::test]
 async fn tampering_contradicts_anchors_and_copies() {
-    let (home, forged) = (TrailFixture::new(), TrailFixture::new());
+    let home = TrailFixture::new();
+    let forged = TrailFixture::new();
     let forged = TrailFixture { cluster: Arc::clone(&home.cluster), ..forged };
     let peer = home.of_peer();
-    let (trail, other) = (home.open(), peer.open());
+    let trail = home.open();
+    let other = peer.open();
     add(&trail, (0..10).map(read)).await;
     let mut anchors = vec![anchor(&trail)];
     copy(&trail, &other).await;
@@ -136,7 +140,8 @@ async fn tampering_contradicts_anchors_and_copies() {
 async fn unknown_barrier_term_defers_replication() {
     let behind = TrailFixture::new();
     let ahead = TrailFixture { cluster: Arc::new(behind.cluster.with_new_term()), ..behind.of_peer() };
-    let (from, to) = (ahead.open(), behind.open());
+    let from = ahead.open();
+    let to = behind.open();
     add(&from, [read(1)]).await;
     let parcels = from.parcels_after(&to.last_sequences(), to.accepts_packed()).unwrap();
     assert!(to.import_parcels(&parcels).is_err());
@@ -150,7 +155,8 @@ async fn unknown_barrier_term_defers_replication() {
 async fn each_after_visits_every_record_once() {
     let home = TrailFixture::new();
     let of_peer = home.of_peer();
-    let (trail, peer) = (home.open(), of_peer.open());
+    let trail = home.open();
+    let peer = of_peer.open();
     peer.enable_intents(|| true);
     for times in [1..=3, 4..=6] {
         add(&trail, times.map(read)).await;

@@ -95,7 +95,8 @@ async fn retained_records_keep_ids_and_order() {
     let retained = flood(&trail, read, by_tenant).await;
     let by_id = trail.find(&with(Attribute::EventId(first.event_id.clone()))).await.unwrap();
     assert_eq!(by_id.records, [first]);
-    let (mut search, mut paged) = (Search { limit: 3, ..of_victim() }, Vec::new());
+    let mut search = Search { limit: 3, ..of_victim() };
+    let mut paged = Vec::new();
     loop {
         let Page { records, next, .. } = trail.find(&search).await.unwrap();
         paged.extend(records.into_iter().map(|located| located.record));
@@ -130,7 +131,8 @@ async fn eviction_is_reported_until_expiry() {
     trail.settle().await;
     assert_eq!((trail.metrics().evicted, only_chain(&trail, &[]).fault), (0, None));
     flood(&trail, read, by_tenant).await;
-    let (evicted, head) = (trail.metrics().evicted, trail.head().unwrap());
+    let evicted = trail.metrics().evicted;
+    let head = trail.head().unwrap();
     assert!(evicted >= FLOOD);
     let events = found(&trail, &with(Attribute::EventName("AuditEviction".to_owned()))).await;
     assert!(!events.is_empty() && events.iter().all(|event| event.account == tenant()), "{events:?}");
@@ -148,7 +150,8 @@ async fn eviction_is_reported_until_expiry() {
     );
     drop(trail);
 
-    (home.now, home.archive_bytes) = (|| Timestamp::from_millis(1_000_000).plus_days(91), 0);
+    home.now = || Timestamp::from_millis(1_000_000).plus_days(91);
+    home.archive_bytes = 0;
     let trail = home.open();
     trail.settle().await;
     trail.settle().await;

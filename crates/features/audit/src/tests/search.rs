@@ -143,7 +143,8 @@ async fn searches_do_not_starve_other_accounts() {
 
 #[tokio::test]
 async fn search_matches_full_scan() {
-    let (home, model) = (TrailFixture::new(), MemoryTrail::default());
+    let home = TrailFixture::new();
+    let model = MemoryTrail::default();
     let trail = home.open();
     // Timestamps repeat and sometimes go backwards.
     for number in 0..300_u64 {
@@ -179,7 +180,8 @@ async fn search_matches_full_scan() {
     for search in &searches {
         let expected = found(&model, search).await;
         assert_eq!(found(&trail, search).await, expected, "{search:?}");
-        let (mut paged, mut page) = (Vec::new(), Search { limit: 7, ..search.clone() });
+        let mut paged = Vec::new();
+        let mut page = Search { limit: 7, ..search.clone() };
         loop {
             let Page { records, next, .. } = trail.find(&page).await.unwrap();
             assert!(records.len() <= 7);

@@ -68,13 +68,15 @@ async fn summarized_trail() -> TrailFixture {
 async fn start_replays_only_entries_after_summary() {
     let home = TrailFixture::new();
     let peer = home.of_peer();
-    let (trail, other) = (open(&home), peer.open());
+    let trail = open(&home);
+    let other = peer.open();
     add_entries(&trail, 0..10).await;
     add_entries(&other, 10..20).await;
     copy(&other, &trail).await;
     assert!(trail.summarize().await);
     add_entries(&trail, 20..23).await;
-    let (head, sequences) = (trail.head(), trail.last_sequences());
+    let head = trail.head();
+    let sequences = trail.last_sequences();
     drop(trail);
 
     let trail = open(&home);
@@ -196,7 +198,8 @@ async fn purged_intent_does_not_hold_back_the_summary() {
 async fn summary_keeps_intents_of_other_nodes() {
     let home = TrailFixture::new();
     let peer = home.of_peer();
-    let (witness, other) = (open(&home), open(&peer));
+    let witness = open(&home);
+    let other = open(&peer);
     drop(other.begin(&read(1)));
     assert!(witness.witness(other.node(), &other.note().unwrap().0));
     witness.persist_notes();
@@ -251,7 +254,8 @@ async fn summary_may_overlap_the_archive() {
         add(&trail, some.to_vec()).await;
     }
     assert!(trail.summarize().await);
-    let (head, expected) = (trail.head(), found(&trail, &all()).await);
+    let head = trail.head();
+    let expected = found(&trail, &all()).await;
     drop(trail);
 
     home.log_bytes = SEGMENT_BYTES / 2;

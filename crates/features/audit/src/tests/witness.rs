@@ -19,7 +19,8 @@ impl Pair {
     fn new() -> Self {
         let home = TrailFixture::new();
         let peer = home.of_peer();
-        let (node, witness) = (home.open(), peer.open());
+        let node = home.open();
+        let witness = peer.open();
         node.enable_intents(|| true);
         witness.enable_intents(|| true);
         Self { homes: [home, peer], node, witness }

@@ -65,8 +65,10 @@ impl FormerTrail {
     /// # Errors
     /// Fails if later records exist but cannot be read.
     pub fn parcels_after(&self, known: &BTreeMap<NodeId, u64>, packed: bool) -> io::Result<Vec<Parcel>> {
-        let (recent_parcels, recent) = (RecentParcels::default(), RecentRuns::default());
-        let (store, catalog) = (&self.store, &self.catalog);
+        let recent_parcels = RecentParcels::default();
+        let recent = RecentRuns::default();
+        let store = &self.store;
+        let catalog = &self.catalog;
         let source = ParcelSource {
             store,
             catalog,

@@ -86,7 +86,8 @@ impl TrailCore {
     fn archive(&self, store: &Store) -> io::Result<()> {
         let seen = self.seen.swap(store.next(), Ordering::Relaxed);
         while store.log.state().bytes > self.options.log_bytes && !self.needs_intents() {
-            let (first, end) = (store.first(), store.next());
+            let first = store.first();
+            let end = store.next();
             if !self.archive_some(store, seen.min(end - (end - first) / LOG_KEEP_DIVISOR))? {
                 return Ok(());
             }
@@ -143,7 +144,8 @@ impl TrailCore {
 
     /// Returns a predicate for whether a record time is past the retention period.
     pub(super) fn expiry(&self) -> impl Fn(Timestamp) -> bool + use<> {
-        let (days, now) = (self.retention().days, self.retention_now());
+        let days = self.retention().days;
+        let now = self.retention_now();
         move |time| time.plus_days(days) < now
     }
 
@@ -158,7 +160,8 @@ impl TrailCore {
         if self.enforced_retention.read().is_none() {
             return Ok(());
         }
-        let (capacity, is_expired) = (self.retention().archive_bytes, self.expiry());
+        let capacity = self.retention().archive_bytes;
+        let is_expired = self.expiry();
         let round = Round { store, catalog: &self.catalog, node: self.node, capacity, is_expired: &is_expired };
         let mut report = Report::default();
         let mut retention = store.retention.lock();

@@ -168,7 +168,8 @@ impl NodeTrail {
     /// Runs a whole pass of the scrub.
     #[cfg(test)]
     pub(crate) async fn scrub(&self) {
-        let (inner, store) = (Arc::clone(&self.inner), self.inner.store().unwrap());
+        let inner = Arc::clone(&self.inner);
+        let store = self.inner.store().unwrap();
         let pass = move || {
             store.archive.sizes().into_keys().try_for_each(|file| inner.scrub_archive(&store, file))?;
             inner.scrub_log(&store)
@@ -239,7 +240,8 @@ impl NodeTrail {
     /// Archives the whole log and runs retention until the trail is within its capacity.
     #[cfg(test)]
     pub(crate) async fn settle(&self) {
-        let (inner, store) = (&self.inner, self.inner.store().unwrap());
+        let inner = &self.inner;
+        let store = self.inner.store().unwrap();
         self.flush().durable().await.unwrap();
         inner.archive_all().unwrap();
         loop {
@@ -257,7 +259,8 @@ impl NodeTrail {
     /// # Errors
     /// Fails if the trail is not open or cannot be written.
     pub async fn purge_intents(&self) -> io::Result<()> {
-        let (inner, committer) = (&self.inner, &self.inner.committer);
+        let inner = &self.inner;
+        let committer = &self.inner.committer;
         // Allow one maintenance pass to detect an unfinished request, and another for the service to record it.
         let until = Instant::now() + MAX_REQUEST_TIME + 2 * MAINTENANCE_INTERVAL;
         let is_busy = || committer.has_open_intents() || inner.witness.has_notes() || inner.needs_intents();
@@ -300,7 +303,8 @@ impl NodeTrail {
     /// Returns each node's next records after the sequence numbers in `known`, up to a size limit, for replication to a
     /// peer. If `packed` is set, they are compressed; see [`Self::accepts_packed`]. Blocks on disk I/O.
     pub fn parcels_after(&self, known: &BTreeMap<NodeId, u64>, packed: bool) -> Result<Vec<Parcel>, Unavailable> {
-        let (inner, store) = (&self.inner, self.inner.require_store()?);
+        let inner = &self.inner;
+        let store = self.inner.require_store()?;
         let own = (inner.node, inner.committer.recent());
         let source = ParcelSource {
             store: &store,
@@ -467,7 +471,8 @@ impl Trail for NodeTrail {
     }
 
     fn find<'a>(&'a self, search: &'a Search) -> TrailFuture<'a, Page> {
-        let (inner, search) = (Arc::clone(&self.inner), search.clone());
+        let inner = Arc::clone(&self.inner);
+        let search = search.clone();
         Box::pin(async move {
             // Flush first, so that a client can find its own requests. If the flush fails, search without the newest
             // records.

@@ -35,7 +35,8 @@ impl TrailCore {
                     quarantine_all(&self.dir)?
                 }
             };
-            let (error, aside) = (error_line(&error), aside.display());
+            let error = error_line(&error);
+            let aside = aside.display();
             repairs::record(Component::Audit, format_args!("moved damaged audit files to {aside}: {error}"));
             self.open_store()
         });
@@ -43,7 +44,8 @@ impl TrailCore {
             Ok((refused, has_lost_log)) if refused > 0 || is_new || has_lost_log => self.record_gap(refused),
             Ok(_) => {}
             Err(error) => {
-                let (line, term) = (error_line(&error), error.missing_term());
+                let line = error_line(&error);
+                let term = error.missing_term();
                 let reason = match term {
                     Some(term) => Unavailable(format!(
                         "its audit trail is waiting for barrier term {term}, which is missing from its keyring"
@@ -101,7 +103,8 @@ impl TrailCore {
         if !head.begins_chain() {
             self.head_file.set(head);
         }
-        let (appender, terms) = (store.log.appender(), Arc::clone(&store.terms));
+        let appender = store.log.appender();
+        let terms = Arc::clone(&store.terms);
         let rejected = self.committer.resume(appender, terms, head, next, unfinished);
         *self.store.write() = Some(Arc::new(store));
         Ok((rejected + lost, has_lost_log))

@@ -75,7 +75,8 @@ impl TrailCore {
     /// Logs a damaged run only once. Every sink encounters the run, and keeps encountering it until later records
     /// exist.
     pub(super) fn log_damaged_run(&self, facts: &RunSummary, error: &ReadError) {
-        let (first, last) = (facts.first, facts.last());
+        let first = facts.first;
+        let last = facts.last();
         if self.logged_damage.insert(facts) {
             tracing::error!(
                 error = error_line(error),
@@ -98,7 +99,8 @@ impl TrailCore {
     pub(super) fn find(&self, search: &Search, is_abandoned: impl Fn() -> bool) -> Result<Page, Unavailable> {
         let store = self.require_store()?;
         let Some(mut finding) = PageScan::begin(self.cluster.cluster(), search) else { return Ok(Page::default()) };
-        let (mut reader, mut blocks) = (Reader::new(&store), HashMap::new());
+        let mut reader = Reader::new(&store);
+        let mut blocks = HashMap::new();
         let retained = store.retained();
         let mut files: Vec<_> = retained.files().collect();
         files.sort_unstable_by_key(|file| file.latest);
@@ -113,7 +115,8 @@ impl TrailCore {
                 runs = VecDeque::from(self.catalog.before(cursor));
             }
             // Merge runs and retained files, newest first.
-            let (of_run, of_file) = (runs.front().map(|(_, facts)| facts.latest), files.last().map(|file| file.latest));
+            let of_run = runs.front().map(|(_, facts)| facts.latest);
+            let of_file = files.last().map(|file| file.latest);
             let Some(latest) = of_run.max(of_file) else { return Ok(finding.finish(None)) };
             if finding.is_complete_without(latest) || finding.should_pause_at(latest) {
                 return Ok(finding.finish(Some(latest)));

@@ -48,8 +48,12 @@ impl NodeTrail {
     /// # Errors
     /// Fails if the records cannot be decrypted or written.
     pub fn fill_hole(&self, hole: &Hole, parcels: &[Parcel]) -> io::Result<Option<Hole>> {
-        let (inner, node, end) = (&self.inner, hole.node, *hole.sequences.end());
-        let (mut runs, mut next, is_expired) = (Vec::new(), *hole.sequences.start(), inner.expiry());
+        let inner = &self.inner;
+        let node = hole.node;
+        let end = *hole.sequences.end();
+        let mut runs = Vec::new();
+        let mut next = *hole.sequences.start();
+        let is_expired = inner.expiry();
         for parcel in parcels {
             if parcel.node != node || !(next..=end).contains(&parcel.first) {
                 break;
@@ -75,7 +79,9 @@ impl NodeTrail {
     /// # Errors
     /// Fails if the trail is not open or cannot be read.
     pub fn confirm_anchor(&self, anchor: &Anchor) -> Result<Ticket, Unavailable> {
-        let (inner, is_expired, anchor) = (&self.inner, anchor.time < self.inner.expected_since(), anchor.head);
+        let inner = &self.inner;
+        let is_expired = anchor.time < self.inner.expected_since();
+        let anchor = anchor.head;
         if is_expired || inner.passes_through(&*inner.require_store()?, anchor)? {
             return Ok(Ticket::completed(Ok(())));
         }

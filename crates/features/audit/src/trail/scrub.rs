@@ -38,7 +38,8 @@ impl Scrub {
         }
         let sizes = store.archive.sizes();
         let Some(file) = self.files.pop() else {
-            (self.files, self.next_pass) = (sizes.into_keys().collect(), now + PASS_INTERVAL);
+            self.files = sizes.into_keys().collect();
+            self.next_pass = now + PASS_INTERVAL;
             self.next_step = now + Duration::from_secs(store.log.state().bytes / BYTES_PER_SECOND);
             return trail.scrub_log(store);
         };

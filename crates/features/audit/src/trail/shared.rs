@@ -144,7 +144,8 @@ impl TrailCore {
 
 /// Formats an error and its causes on one line.
 pub(super) fn error_line(error: &(dyn std::error::Error + 'static)) -> String {
-    let (mut line, mut cause) = (error.to_string(), error.source());
+    let mut line = error.to_string();
+    let mut cause = error.source();
     while let Some(error) = cause {
         line += &format!(": {error}");
         cause = error.source();

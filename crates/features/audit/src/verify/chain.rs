@@ -154,7 +154,8 @@ impl Chain {
     /// Verifies the next run.
     fn verify_run(&mut self, run: &Run) -> Result<(), TrailFault> {
         // Archiving can merge runs during verification, so this one may start with records that were already checked.
-        let (mut before, mut frames) = (run.before(), frames(run.frame_bytes()));
+        let mut before = run.before();
+        let mut frames = frames(run.frame_bytes());
         while before.sequence < self.last()
             && let Some(frame) = frames.next()
         {
@@ -192,7 +193,8 @@ impl Chain {
             head = head.after(frame);
             self.compare(head)?;
         }
-        (self.head, self.latest) = (Some(head), run.facts.latest);
+        self.head = Some(head);
+        self.latest = run.facts.latest;
         Ok(())
     }
 

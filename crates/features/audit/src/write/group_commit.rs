@@ -216,9 +216,12 @@ impl Committer {
             taken: PendingIntents::default(),
             failed: None,
         };
-        let (state, enough) = (Mutex::new(state), Condvar::new());
-        let (load_gauge, may_begin) = (OnceLock::new(), OnceLock::new());
-        let (written, recent) = (AtomicU64::new(0), RecentRuns::default());
+        let state = Mutex::new(state);
+        let enough = Condvar::new();
+        let load_gauge = OnceLock::new();
+        let may_begin = OnceLock::new();
+        let written = AtomicU64::new(0);
+        let recent = RecentRuns::default();
         Self { node, catalog, head_file, state, enough, load_gauge, may_begin, written, recent }
     }
 
@@ -364,7 +367,8 @@ impl Committer {
         state.open.awaited += 1;
         let earliest_index = state.log.as_ref().map_or(0, |tail| tail.next);
         state.open_intents.insert(earliest_index);
-        let (completion, end) = (state.open.completer.completion(), state.open.intents.len());
+        let completion = state.open.completer.completion();
+        let end = state.open.intents.len();
         drop(state);
         Some(Ticket::for_intent(completion, Arc::clone(self), IntentPosition { end, earliest_index }))
     }
@@ -377,9 +381,12 @@ impl Committer {
     /// Builds a witness note from the intents in the open batch that no witness holds yet.
     pub(crate) fn note(&self, cluster: &Barrier) -> Option<(Bytes, Receipt)> {
         let state = self.state.lock();
-        let (completion, intents) = (state.open.completer.completion(), &state.open.intents);
+        let completion = state.open.completer.completion();
+        let intents = &state.open.intents;
         let frames = intents.get(completion.witnessed()..).filter(|frames| frames.len() <= MAX_NOTE_BYTES)?;
-        let (mark, frames, end) = (state.mark, frames.to_vec(), intents.len());
+        let mark = state.mark;
+        let frames = frames.to_vec();
+        let end = intents.len();
         drop(state);
         Some((mark.note(cluster, self.node, &frames), Receipt { completion, end }))
     }
@@ -548,7 +555,8 @@ impl Committer {
     /// Returns whether the open batch should be submitted without waiting for more records.
     fn is_batch_ready(&self, state: &State) -> bool {
         let in_flight = self.load_gauge.get().map_or(0, |count| count.load(Ordering::Relaxed));
-        let (started, awaited) = (state.begun, state.open.awaited);
+        let started = state.begun;
+        let awaited = state.open.awaited;
         // Requests without an intent join a batch only when they complete.
         let to_come = in_flight.saturating_sub(started);
         to_come <= awaited && (started < HIGH_LOAD_REQUESTS || 2 * awaited >= started)
@@ -617,7 +625,8 @@ impl Committer {
         state.mark.durable_before = state.mark.open;
         if let Ok(tail) = &mut state.log {
             let written = tail.next..batch.next;
-            (tail.head, tail.next) = (batch.head, batch.next);
+            tail.head = batch.head;
+            tail.next = batch.next;
             state.open_intents.on_batch_written(written);
         }
         state = self.wait_for_batch(state, batch.began);

@@ -49,7 +49,8 @@ pub(crate) fn without_resolved(intents: Vec<u8>, mut ends: Vec<usize>) -> Vec<u8
         return intents;
     }
     ends.sort_unstable();
-    let (mut left, mut end) = (Vec::new(), 0);
+    let mut left = Vec::new();
+    let mut end = 0;
     for frame in frames(&intents) {
         end += frame.len();
         if ends.binary_search(&end).is_err() {

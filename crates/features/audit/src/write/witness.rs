@@ -205,7 +205,8 @@ impl Witness {
         let mut missing: Vec<UnresolvedIntents> = Vec::new();
         for Note { node, mark, sealed, received } in left_over {
             let at = missing.iter().position(|missing| missing.node == node).unwrap_or_else(|| {
-                let (requests, earliest) = (PendingIntents::default(), Timestamp::ZERO);
+                let requests = PendingIntents::default();
+                let earliest = Timestamp::ZERO;
                 missing.push(UnresolvedIntents { node, requests, earliest, received, is_written: false });
                 missing.len() - 1
             });
@@ -225,7 +226,8 @@ impl Witness {
 impl UnresolvedIntents {
     /// Removes the intents whose final records have been replicated, and returns their request IDs.
     fn take_resolved(&mut self, store: &Store, catalog: &Catalog) -> Vec<String> {
-        let (mut reader, mut ended) = (Reader::new(store), Vec::new());
+        let mut reader = Reader::new(store);
+        let mut ended = Vec::new();
         let mut cursor = (Timestamp::from_millis(u64::MAX), Slot::Entry(Index::MAX));
         loop {
             let runs = catalog.before(cursor);

@@ -262,7 +262,8 @@ async fn receive(stream: &mut BufReader<TcpStream>) -> Request {
     let mut head = String::new();
     while stream.read_line(&mut head).await.unwrap() > "\r\n".len() {}
     let mut words = head.split(' ').map(str::to_owned);
-    let (method, target) = (words.next().unwrap(), words.next().unwrap());
+    let method = words.next().unwrap();
+    let target = words.next().unwrap();
     let headers = head.lines().filter_map(|line| line.split_once(": "));
     let headers: BTreeMap<_, _> = headers.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
     let mut body = vec![0; headers.get("content-length").map_or(0, |length| length.parse().unwrap())];

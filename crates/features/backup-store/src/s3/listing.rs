@@ -52,7 +52,8 @@ impl Bucket {
     }
 
     async fn current_objects(&self, prefix: &str) -> Result<Vec<Object>, DestinationError> {
-        let (mut objects, mut next) = (Vec::new(), None::<String>);
+        let mut objects = Vec::new();
+        let mut next = None::<String>;
         for _ in 0..MAX_LISTING_PAGES {
             let mut query = vec![("delimiter", "/"), ("list-type", "2"), ("prefix", prefix)];
             query.extend(next.as_deref().map(|next| ("continuation-token", next)));

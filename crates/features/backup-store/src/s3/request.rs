@@ -76,7 +76,8 @@ impl Checksums {
 impl Bucket {
     /// Sends a request and reads its XML response, retrying if either fails transiently.
     pub(super) async fn document(&self, call: S3Request<'_>) -> Result<Document, DestinationError> {
-        let (sums, mut retry) = (Checksums::of(&call.body).await?, Retry::default());
+        let sums = Checksums::of(&call.body).await?;
+        let mut retry = Retry::default();
         loop {
             match self.attempt_document(&call, &sums).await {
                 Ok(document) => return Ok(document),
@@ -91,7 +92,8 @@ impl Bucket {
         call: S3Request<'_>,
         headers: &[(&'static str, &str)],
     ) -> Result<StreamingResponse, DestinationError> {
-        let (sums, mut retry) = (Checksums::of(&call.body).await?, Retry::default());
+        let sums = Checksums::of(&call.body).await?;
+        let mut retry = Retry::default();
         loop {
             match self.attempt(&call, headers, &sums).await {
                 Ok(response) => return Ok(response),
@@ -111,7 +113,8 @@ impl Bucket {
 
     async fn attempt_document(&self, call: &S3Request<'_>, sums: &Checksums) -> Result<Document, DestinationError> {
         let response = self.attempt(call, &[], sums).await?;
-        let (status, version) = (response.status(), version_of(&response));
+        let status = response.status();
+        let version = version_of(&response);
         let body =
             timeout(DOCUMENT_TIMEOUT, response.read_to_end(DOCUMENT_BYTES)).await.unwrap_or(Err(FetchError::Timeout));
         let body = body.map_err(|error| self.transport_error(error))?;

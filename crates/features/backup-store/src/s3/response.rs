@@ -29,7 +29,8 @@ impl Element {
 
 /// Returns the children of the root element, or the root itself if it is an `Error`. Returns `None` for invalid XML.
 pub(super) fn parse_elements(document: &str) -> Option<Vec<Element>> {
-    let (mut open, mut count) = (vec![Element::default()], 0);
+    let mut open = vec![Element::default()];
+    let mut count = 0;
     for token in Tokenizer::from(document.trim_start()) {
         match token.ok()? {
             // Dropping a more deeply nested tree could overflow the stack.

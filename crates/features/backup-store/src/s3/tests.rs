@@ -33,7 +33,8 @@ fn destination_of(store: &S3ClientOptions) -> BackupDestination {
 async fn put(store: &S3ClientOptions, index: u64) -> Result<StoredBackup, DestinationError> {
     let last = LogId { term: 1, leader: NodeId(1), index };
     let head = Head { last, membership_log_id: None, membership: Vec::new() };
-    let (barrier, keyring) = (Arc::new(Barrier::ephemeral(CLUSTER)), scratch::keyring(CLUSTER));
+    let barrier = Arc::new(Barrier::ephemeral(CLUSTER));
+    let keyring = scratch::keyring(CLUSTER);
     let at = Timestamp::from_millis(START_MS + index);
     let writer = BackupWriter::begin(&barrier, keyring, head, &state::State::default(), None, at).unwrap();
     let chunks: Vec<_> = writer.map(|chunk| Ok(Bytes::from(chunk))).collect();
@@ -42,7 +43,8 @@ async fn put(store: &S3ClientOptions, index: u64) -> Result<StoredBackup, Destin
 
 /// Runs retention at a time when all but the last three backups are outdated.
 async fn apply_retention(fake: &Fake) {
-    let (keep, now) = (Duration::from_hours(1), Timestamp::from_millis(2 * START_MS));
+    let keep = Duration::from_hours(1);
+    let now = Timestamp::from_millis(2 * START_MS);
     destination_of(&fake.store()).prune(&History::of(&state::State::default(), CLUSTER), keep, &[], now).await.unwrap();
 }
 

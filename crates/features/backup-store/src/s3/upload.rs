@@ -104,7 +104,8 @@ impl Bucket {
         written: WrittenDigest,
         barrier: Option<Arc<Barrier>>,
     ) -> Result<BackupChecksum, DestinationError> {
-        let (is_unknown, mut retry) = (matches!(commit, Commit::Unknown(_)), Retry::default());
+        let is_unknown = matches!(commit, Commit::Unknown(_));
+        let mut retry = Retry::default();
         loop {
             match self.download(key).await {
                 Ok(object) => return written.compare(object, barrier).await,

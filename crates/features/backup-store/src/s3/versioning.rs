@@ -55,7 +55,9 @@ impl Bucket {
 
     /// Lists the versions and delete markers whose keys start with `prefix`.
     pub(super) async fn versions(&self, prefix: &str) -> Result<Versions, DestinationError> {
-        let (mut versions, mut next_key, mut next_id) = (Vec::new(), None::<String>, None::<String>);
+        let mut versions = Vec::new();
+        let mut next_key = None::<String>;
+        let mut next_id = None::<String>;
         for _ in 0..MAX_LISTING_PAGES {
             let mut query = vec![("delimiter", "/"), ("prefix", prefix), ("versions", "")];
             query.extend(next_key.as_deref().map(|key| ("key-marker", key)));

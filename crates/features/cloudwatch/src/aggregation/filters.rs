@@ -119,7 +119,8 @@ impl<'a> Filters<'a> {
         steps: &Steps,
     ) -> usize {
         let is_local = filters.first().is_some_and(|filter| filter.stored.home.region.as_str() == record.region);
-        let (concerns_all, mut bytes) = (is_local || record.is_global(), 0);
+        let concerns_all = is_local || record.is_global();
+        let mut bytes = 0;
         let applies = |filter: &&Filter| {
             (concerns_all || matches!(filter.matcher, Matcher::ReadsOf(_))) && filter.stored.created <= record.time
         };

@@ -99,7 +99,8 @@ impl<'a> Tally<'a> {
     /// A rejected request can specify any region, so only regions that the cluster serves are used as keys. A request
     /// for any other region counts only as a security event of the default region.
     pub fn add(&mut self, located: &LocatedRecord) {
-        let (record, state) = (&located.record, self.state);
+        let record = &located.record;
+        let state = self.state;
         let served = self.regions.iter().find(|region| region.as_str() == record.region);
         let (Some(account), Some(region)) = (record.account, served.or(self.regions.first())) else { return };
         if !state.is_open(account) && !is_charged(record) {
@@ -124,12 +125,15 @@ impl<'a> Tally<'a> {
 
     /// Applies the filters of the record's region, and then those of other regions that the record concerns.
     fn apply_filters(&mut self, located: &LocatedRecord, account: AccountId, region: &Region) {
-        let (record, by_region) = (&located.record, self.filters.of(account, self.regions));
+        let record = &located.record;
+        let by_region = self.filters.of(account, self.regions);
         if by_region.is_empty() {
             return;
         }
-        let (text, steps) = (Text::from_record(located), self.filters.withdraw(account, record.time));
-        let (limit, no_steps) = (self.bytes + OTHER_REGIONS_BYTES, Steps::new(0));
+        let text = Text::from_record(located);
+        let steps = self.filters.withdraw(account, record.time);
+        let limit = self.bytes + OTHER_REGIONS_BYTES;
+        let no_steps = Steps::new(0);
         let is_shared = record.is_global() || record.is_read_attempt();
         let others = by_region.iter().filter(|(home, _)| is_shared && *home != region);
         for (home, filters) in by_region.get_key_value(region).into_iter().chain(others) {

@@ -363,7 +363,8 @@ mod tests {
                 failure.map(|(code, text)| Failure { code: code.to_owned(), message: text.to_owned(), reason: None });
             let position = RecordPosition { time: record.time, node: 1, sequence: 1 };
             let located = LocatedRecord { position, event_id: String::new(), record };
-            let (json, record) = (cloudtrail(&located), Text::from_record(&located));
+            let json = cloudtrail(&located);
+            let record = Text::from_record(&located);
             for name in ["eventName", "eventSource", "eventType", "errorCode", "errorMessage"] {
                 let selector = Selector::parse(&format!("$.{name}")).unwrap();
                 let steps = Steps::default();

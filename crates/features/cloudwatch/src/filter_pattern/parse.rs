@@ -141,14 +141,17 @@ impl<'a> Parser<'a> {
     }
 
     fn words(&mut self) -> Option<Form> {
-        let (mut all, mut none, mut any) = (Vec::new(), Vec::new(), Vec::new());
+        let mut all = Vec::new();
+        let mut none = Vec::new();
+        let mut any = Vec::new();
         while !self.rest.trim().is_empty() {
             let words = match () {
                 () if self.take("-") => &mut none,
                 () if self.take("?") => &mut any,
                 () => &mut all,
             };
-            let (at, is_quoted) = (self.rest, self.rest.trim_start().starts_with('"'));
+            let at = self.rest;
+            let is_quoted = self.rest.trim_start().starts_with('"');
             let term = self.text(|letter| !letter.is_whitespace())?;
             self.note(at, mistake_in_term(&term, is_quoted));
             words.push(term);
@@ -231,7 +234,8 @@ impl<'a> Parser<'a> {
     }
 
     fn comparison(&mut self, sign: &str, wanted: [bool; 3]) -> Option<Test> {
-        let (at, is_quoted) = (self.rest, self.rest.trim_start().starts_with('"'));
+        let at = self.rest;
+        let is_quoted = self.rest.trim_start().starts_with('"');
         let text = self.text(|letter| !letter.is_whitespace() && !"(){}&|".contains(letter))?;
         self.note(at, if is_quoted { None } else { mistake_in_value(&text) });
         let test = match text.parse::<f64>() {
@@ -250,7 +254,8 @@ impl<'a> Parser<'a> {
             let word = (!self.rest.starts_with(['%', '['])).then(|| self.run(is_of_word))?;
             return (!word.is_empty()).then(|| word.to_owned());
         }
-        let (mut text, mut letters) = (String::new(), self.rest.chars());
+        let mut text = String::new();
+        let mut letters = self.rest.chars();
         loop {
             let Some(letter) = letters.next() else {
                 let is_typographic = text.contains(TYPOGRAPHIC_QUOTES);

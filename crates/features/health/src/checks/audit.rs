@@ -129,14 +129,16 @@ mod tests {
     #[test]
     fn contradiction_blames_the_author_once() {
         let mut facts = cluster(3);
-        (report(&mut facts, 1).audit.contradicted, report(&mut facts, 2).audit.contradicted) = (vec![3], vec![3]);
+        report(&mut facts, 1).audit.contradicted = vec![3];
+        report(&mut facts, 2).audit.contradicted = vec![3];
         report(&mut facts, 1).audit.has_lost_records = true;
         assert_eq!(found(&facts), ["problem audit-trail 3", "warning audit-trail 1"]);
     }
 
     #[test]
     fn failing_and_lagging_sinks_are_problems() {
-        let (mut facts, well) = (cluster(3), SinkFacts { name: "file".to_owned(), ..SinkFacts::default() });
+        let mut facts = cluster(3);
+        let well = SinkFacts { name: "file".to_owned(), ..SinkFacts::default() };
         report(&mut facts, 1).sinks = vec![well.clone(), SinkFacts { skipped: 1, ..well.clone() }];
         report(&mut facts, 2).sinks = vec![SinkFacts { overdue: 1, ..well.clone() }];
         report(&mut facts, 3).sinks = vec![SinkFacts { failure: Some("refused".to_owned()), overdue: 1, ..well }];

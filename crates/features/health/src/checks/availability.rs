@@ -21,7 +21,8 @@ fn majority(facts: &ClusterFacts) -> usize {
 }
 
 pub(super) fn quorum(facts: &ClusterFacts) -> Vec<Finding> {
-    let (voters, needed) = (facts.voters().count(), majority(facts));
+    let voters = facts.voters().count();
+    let needed = majority(facts);
     let running = facts.voters().filter_map(Member::running).count();
     let serving = facts.voters().filter_map(Member::running).filter(|node| node.has_quorum).count();
     let finding = if running < needed {
@@ -177,7 +178,8 @@ mod tests {
     #[test]
     fn lost_majority_overrides_a_stale_quorum_flag() {
         let mut facts = cluster(3);
-        (facts.members[1].state, facts.members[2].state) = (NodeState::Down(None), NodeState::Down(None));
+        facts.members[1].state = NodeState::Down(None);
+        facts.members[2].state = NodeState::Down(None);
         assert_eq!(found(&facts), ["problem quorum", "problem node-down 2", "problem node-down 3"]);
         assert!(command(&facts).starts_with("conclave cluster recover --config "));
         assert!(evaluate(&facts).iter().all(|finding| !finding.action.contains("replace-node")));
@@ -199,7 +201,8 @@ mod tests {
         let mut stopped = facts.clone();
         stopped.members[3].state = NodeState::Down(None);
         assert_eq!(found(&stopped), ["warning node-down 4"]);
-        (facts.members[1].state, facts.members[2].state) = (NodeState::Sealed, NodeState::Sealed);
+        facts.members[1].state = NodeState::Sealed;
+        facts.members[2].state = NodeState::Sealed;
         assert!(!has_quorum(&facts));
     }
 
@@ -231,7 +234,8 @@ mod tests {
     fn leader_is_blamed_if_its_followers_cannot_call_it() {
         let mut facts = cluster(3);
         for id in [2, 3] {
-            (report(&mut facts, id).unreachable_peers, node(&mut facts, id).has_quorum) = (vec![1], false);
+            report(&mut facts, id).unreachable_peers = vec![1];
+            node(&mut facts, id).has_quorum = false;
         }
         assert_eq!(found(&facts), ["problem fault-tolerance", "problem network 1"]);
     }

@@ -201,18 +201,21 @@ mod tests {
     fn observed_clients_are_warnings() {
         let mut facts = cluster(3);
         let seen = report(&mut facts, 2);
-        (seen.expiring_root, seen.expiring_clients) = (Some(("123456789012".into(), NOW.as_millis() + 1)), 2);
+        seen.expiring_root = Some(("123456789012".into(), NOW.as_millis() + 1));
+        seen.expiring_clients = 2;
         assert_eq!(found(&facts), ["warning root-certificate", "warning client-certificate"]);
     }
 
     #[test]
     fn own_certificate_is_a_problem_early_only_for_root() {
         let severity = |days_left, lifetime_days: u64, root_of: Option<&str>| {
-            let (expires, lifetime) = (NOW.plus_days(days_left), Duration::from_hours(24 * lifetime_days));
+            let expires = NOW.plus_days(days_left);
+            let lifetime = Duration::from_hours(24 * lifetime_days);
             let own = ClientCertificate { path: "a.pem".into(), expires, lifetime, root_of: root_of.map(Into::into) };
             client_certificate(&own, NOW).map(|finding| finding.severity)
         };
-        let (problem, warning) = (Some(Severity::Problem), Some(Severity::Warning));
+        let problem = Some(Severity::Problem);
+        let warning = Some(Severity::Warning);
         assert_eq!([31, 30, 14].map(|days| severity(days, 365, Some("1"))), [None, warning, problem]);
         assert_eq!([31, 14, 0].map(|days| severity(days, 365, None)), [None, warning, problem]);
         assert_eq!(severity(1, 2, None), None);

@@ -97,7 +97,8 @@ mod tests {
     #[test]
     fn only_what_stops_a_node_is_a_problem() {
         let mut facts = cluster(5);
-        (start(&mut facts, 1).failure, report(&mut facts, 1).tls_reload_failed) = (Some("no key".into()), true);
+        start(&mut facts, 1).failure = Some("no key".into());
+        report(&mut facts, 1).tls_reload_failed = true;
         start(&mut facts, 2).unsealing = Unsealing::Fails;
         report(&mut facts, 3).tls_reload_failed = true;
         start(&mut facts, 4).provider_failures = vec!["no library".into()];

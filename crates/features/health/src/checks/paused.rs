@@ -53,7 +53,8 @@ mod tests {
         facts.defers_backups = true;
         assert_eq!(found(&facts), ["problem resume"]);
         assert!(crate::evaluate(&facts)[0].message.contains("backups"));
-        (facts.awaits_resume, facts.is_drill) = (false, true);
+        facts.awaits_resume = false;
+        facts.is_drill = true;
         assert_eq!(found(&facts), ["warning drill"]);
     }
 }

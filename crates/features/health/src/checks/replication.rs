@@ -17,7 +17,8 @@ pub(super) fn lag(facts: &ClusterFacts) -> Vec<Finding> {
     let earlier = facts.reports().map(|(_, report)| report.committed_earlier).max().unwrap_or(0);
     let voters = facts.running().filter(|(member, node)| member.is_voter && node.has_quorum && has_quorum(facts));
     let lagging = voters.filter_map(|(member, node)| {
-        let (id, behind) = (member.id, committed.saturating_sub(node.applied));
+        let id = member.id;
+        let behind = committed.saturating_sub(node.applied);
         let message = if node.applied < earlier || behind > MAX_LAG {
             format!("node {id} is behind: it has applied {} of {committed} log entries", node.applied)
         } else {
@@ -116,7 +117,8 @@ mod tests {
         assert!(found(&facts).is_empty());
         node(&mut facts, 2).applied = 89;
         assert_eq!(found(&facts), ["problem lag 2"]);
-        (node(&mut facts, 1).committed, node(&mut facts, 1).applied) = (MAX_LAG + 101, MAX_LAG + 101);
+        node(&mut facts, 1).committed = MAX_LAG + 101;
+        node(&mut facts, 1).applied = MAX_LAG + 101;
         assert_eq!(found(&facts), ["problem lag 2", "problem lag 3"]);
     }
 
@@ -134,7 +136,8 @@ mod tests {
         assert_eq!(found(&facts), ["problem digest 1"]);
         assert_eq!(command(&facts), "conclave cluster replace-node 1 --host n1");
         node(&mut facts, 1).digest = None;
-        (report(&mut facts, 2).differing_peers, report(&mut facts, 3).differing_peers) = (vec![1], vec![1]);
+        report(&mut facts, 2).differing_peers = vec![1];
+        report(&mut facts, 3).differing_peers = vec![1];
         assert_eq!(found(&facts), ["problem digest 1"]);
         node(&mut facts, 1).digest = Some((50, [1; 32]));
         assert!(found(&facts).is_empty());
@@ -143,7 +146,8 @@ mod tests {
     #[test]
     fn no_node_is_blamed_without_a_majority() {
         let mut facts = cluster(3);
-        (node(&mut facts, 1).digest, node(&mut facts, 2).digest) = (Some((50, [2; 32])), None);
+        node(&mut facts, 1).digest = Some((50, [2; 32]));
+        node(&mut facts, 2).digest = None;
         assert_eq!(found(&facts), ["problem digest"]);
         assert_eq!(command(&facts), DIGEST);
     }
@@ -163,7 +167,9 @@ mod tests {
         assert_eq!(found(&facts), ["warning version"]);
         assert_eq!(command(&facts), "conclave cluster upgrade finalize");
         let old = node(&mut facts, 3);
-        (old.version, old.newest_level, old.report) = ("0.2.0".to_owned(), Some(2), None);
+        old.version = "0.2.0".to_owned();
+        old.newest_level = Some(2);
+        old.report = None;
         assert_eq!(found(&facts), ["warning version", "unknown node-report 3"]);
         assert_eq!(command(&facts), "conclave cluster upgrade status");
         facts.members[2].state = NodeState::Down(None);

@@ -65,7 +65,8 @@ fn disk(id: NodeId, disk: Option<Disk>) -> Option<Finding> {
 
 pub(super) fn slow_disks(facts: &ClusterFacts) -> Vec<Finding> {
     let slow = facts.reports().filter_map(|(id, report)| {
-        let (millis, is_sick) = (report.slow_sync_ms?, report.has_sick_disk());
+        let millis = report.slow_sync_ms?;
+        let is_sick = report.has_sick_disk();
         let delay = if is_sick { rounded_duration(Duration::from_millis(millis)) } else { format!("{millis} ms") };
         let effect = if is_sick && report.audit.failure.is_some() { ", so the node rejects requests" } else { "" };
         let severity = if is_sick { Severity::Problem } else { Severity::Warning };
@@ -230,7 +231,8 @@ mod tests {
     #[test]
     fn key_findings_are_warnings() {
         let mut facts = cluster(3);
-        (report(&mut facts, 1).barrier_key_overdue, report(&mut facts, 2).has_unlocked_keys) = (true, true);
+        report(&mut facts, 1).barrier_key_overdue = true;
+        report(&mut facts, 2).has_unlocked_keys = true;
         assert_eq!(found(&facts), ["warning key-memory 2", "warning barrier-key 1"]);
     }
 }

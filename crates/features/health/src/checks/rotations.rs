@@ -68,7 +68,8 @@ mod tests {
     #[test]
     fn retries_and_tenants_cannot_make_the_cluster_unhealthy() {
         let mut facts = cluster(3);
-        (facts.rotations.retrying, facts.rotations.tenants) = (1, 9);
+        facts.rotations.retrying = 1;
+        facts.rotations.tenants = 9;
         assert_eq!(found(&facts), ["warning rotation", "warning rotation"]);
         facts.rotations.failed.insert("eu-west-1".to_owned(), 1);
         assert_eq!(found(&facts)[0], "problem rotation");

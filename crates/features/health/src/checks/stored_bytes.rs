@@ -68,7 +68,8 @@ mod tests {
     use crate::facts::NodeState;
 
     fn storing(used_mib: u64, account_quota_mib: u64) -> ClusterFacts {
-        let (used, account_quota) = (used_mib << 20, account_quota_mib << 20);
+        let used = used_mib << 20;
+        let account_quota = account_quota_mib << 20;
         let largest_account = Some(("123456789012".parse().unwrap(), used));
         ClusterFacts {
             storage: Some(StorageFacts { used, quota: 100 << 20, largest_account, account_quota, memory: Vec::new() }),

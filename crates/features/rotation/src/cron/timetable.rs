@@ -121,7 +121,8 @@ impl Timetable {
         if !self.months.contains(&unsigned(date.month())) || !self.years.contains(&year_of(date)) {
             return false;
         }
-        let (of_month, of_week) = (self.days_of_month.contains(date), self.days_of_week.contains(date));
+        let of_month = self.days_of_month.contains(date);
+        let of_week = self.days_of_week.contains(date);
         if self.either_day { of_month || of_week } else { of_month && of_week }
     }
 }
@@ -152,7 +153,8 @@ impl DaysOfMonth {
     }
 
     fn contains(&self, date: Date) -> bool {
-        let (day, length) = (unsigned(date.day()), unsigned(date.days_in_month()));
+        let day = unsigned(date.day());
+        let length = unsigned(date.days_in_month());
         // The days whose nearest weekday is this one. The search never leaves the month.
         let stands_in_for = match date.weekday() {
             Weekday::Saturday | Weekday::Sunday => 1..1,
@@ -207,7 +209,8 @@ fn parse_crontab_days_of_week(field: &str) -> Option<Days> {
 /// Parses a list of `*`, `a` and `a-b`, each with an optional `/step`. A range such as `22-2` wraps around. The first
 /// of `names` stands for the start of `range`.
 fn parse_list(field: &str, range: RangeInclusive<u64>, names: &[&str]) -> Option<BTreeSet<u64>> {
-    let (start, end) = (*range.start(), *range.end());
+    let start = *range.start();
+    let end = *range.end();
     let value = |text: &str| {
         let named = range.clone().zip(names).find(|(_, name)| name.eq_ignore_ascii_case(text));
         number(text).filter(|value| range.contains(value)).or(named.map(|(value, _)| value))

@@ -230,7 +230,9 @@ proptest! {
             rotator: "one".into(),
         };
         let mut planner = Planner::default();
-        let (mut entry, mut now, mut last) = (known, at(start), None::<Window>);
+        let mut entry = known;
+        let mut now = at(start);
+        let mut last = None::<Window>;
         planner.set(7, Some(entry.clone()), now);
         for (succeeds, pause_days) in steps {
             // The clock skips some days, then advances until a secret is due.

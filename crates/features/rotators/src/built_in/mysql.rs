@@ -152,10 +152,12 @@ impl Session for MySqlSession {
     }
 
     async fn change_other_password(mut self, to: &Login, like: &Login, store: &dyn Store) -> Result<(), Failure> {
-        let (hosts, hosts_of_alternate) = (self.hosts(like.user()).await?, self.hosts(to.user()).await?);
+        let hosts = self.hosts(like.user()).await?;
+        let hosts_of_alternate = self.hosts(to.user()).await?;
         let host = common_host(&hosts, &hosts_of_alternate)?;
         let method = self.method(like.user(), host).await?;
-        let (like, alternate) = (account(like.user(), host), account(to.user(), host));
+        let like = account(like.user(), host);
+        let alternate = account(to.user(), host);
         let wanted = self.settings(&like, &alternate).await?;
         if hosts_of_alternate.is_empty() {
             let nobodys = new_password::<MySql>(store).await?;
@@ -192,7 +194,8 @@ impl MySqlSession {
         match (self.relay.allows_cleartext_password(), self.is_mariadb().await?) {
             (true, true) => Ok(Method::MariaDb),
             (true, false) => {
-                let (user, host) = (literal(user), literal(host));
+                let user = literal(user);
+                let host = literal(host);
                 let named = format!("SELECT plugin FROM mysql.user WHERE User = {user} AND Host = {host}");
                 Ok(Method::MySql(self.column(&named).await?.concat()))
             }

@@ -163,7 +163,8 @@ impl PostgresSession {
     ///
     /// The empty search path keeps user-defined functions and operators from running with the master user's privileges.
     async fn begin(&self) -> Result<(), Failure> {
-        let (idle, statement) = (SESSION_IDLE_LIMIT.as_millis(), STATEMENT_LIMIT.as_millis());
+        let idle = SESSION_IDLE_LIMIT.as_millis();
+        let statement = STATEMENT_LIMIT.as_millis();
         let mut begin = format!("BEGIN; SET LOCAL statement_timeout = {statement}");
         if !self.redshift {
             begin += &format!("; SET LOCAL idle_in_transaction_session_timeout = {idle}; SET LOCAL search_path = ''");

@@ -107,11 +107,13 @@ impl Application {
 
 /// Creates a table for each version of the secret.
 async fn run(secret: Secret, seen: watch::Sender<(u32, usize)>) {
-    let (mut latest, mut tables) = (0, 0);
+    let mut latest = 0;
+    let mut tables = 0;
     while !seen.is_closed() {
         let (version, login) = secret.current();
         if version != latest {
-            (latest, tables) = (version, tables + 1);
+            latest = version;
+            tables += 1;
         }
         let worked = work(&login, tables).await;
         assert!(worked.is_ok(), "{} is refused, the user of version {version}: {worked:?}", login["username"]);

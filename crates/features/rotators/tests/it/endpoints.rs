@@ -30,7 +30,8 @@ async fn call(rotator: &dyn Rotator, step: Step) -> Result<(), Failure> {
 }
 
 async fn call_within(rotator: &dyn Rotator, step: Step, timeout: Duration) -> Result<(), Failure> {
-    let (secret, token) = (SecretArn::from_stored(SECRET), VersionId::parse(TOKEN).unwrap());
+    let secret = SecretArn::from_stored(SECRET);
+    let token = VersionId::parse(TOKEN).unwrap();
     let store = NoStore::default();
     let response = rotator
         .invoke(

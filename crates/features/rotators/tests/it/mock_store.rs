@@ -74,7 +74,8 @@ impl Secret {
     /// Starts setSecret for version 2 on a leader that pauses just before its statement. It resumes once the semaphore
     /// has permits.
     pub(crate) async fn paused(&self, rotator: &Arc<dyn Rotator>) -> (Arc<Semaphore>, JoinHandle<Result<(), Failure>>) {
-        let (entered, resume) = (Arc::new(Semaphore::new(0)), Arc::new(Semaphore::new(0)));
+        let entered = Arc::new(Semaphore::new(0));
+        let resume = Arc::new(Semaphore::new(0));
         let mut paused = self.rotation(2);
         paused.leads = Leadership::Paused(entered.clone(), resume.clone());
         paused.step(&**rotator, Step::CreateSecret).await.unwrap();

@@ -20,7 +20,8 @@ use crate::rotations::rotations;
 #[tokio::test]
 async fn users_are_scoped_to_their_database() {
     let served = TestDatabase::start(DatabaseKind::MongoDb).await;
-    let (secret, twin) = (served.user("app", true).await, served.user("app_clone", false).await);
+    let secret = served.user("app", true).await;
+    let twin = served.user("app_clone", false).await;
     let mut value = secret.value(1);
     value["username"] = "app_clone".into();
     value["password"] = "theirs".into();
@@ -43,7 +44,8 @@ async fn rights(served: &TestDatabase, user: &str) -> (Bson, Bson) {
 #[tokio::test]
 async fn alternate_tracks_roles_and_restrictions() {
     let served = TestDatabase::start(DatabaseKind::MongoDb).await;
-    let (rotator, secret) = (served.rotator(), served.user("app", true).await);
+    let rotator = served.rotator();
+    let secret = served.user("app", true).await;
     for restrictions in [vec![doc! {"clientSource": ["127.0.0.1", "10.0.0.0/8"]}], Vec::new()] {
         let (_, value) = secret.current();
         let user = value["username"].as_str().unwrap();
@@ -162,7 +164,8 @@ async fn referral_to_primary_is_followed_if_allowed() {
     let only_localhost = members[0].rotator_with(|config| {
         config.ca = Some(authorities);
         let Kind::BuiltIn { reach, tls_mode, .. } = &mut config.kind else { unreachable!("not a database") };
-        (reach.hosts, reach.cidrs) = (vec!["localhost".to_owned()], Vec::new());
+        reach.hosts = vec!["localhost".to_owned()];
+        reach.cidrs = Vec::new();
         *tls_mode = Some(TlsMode::VerifyCa);
     });
     let secret = secret_at(&address.replace("127.0.0.1", "localhost"));

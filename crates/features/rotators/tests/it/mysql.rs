@@ -33,7 +33,8 @@ impl TestDatabase {
 
 /// Runs setSecret for the next version and returns why it fails.
 async fn refusal(served: &TestDatabase, secret: &Secret) -> String {
-    let (rotator, rotation) = (served.rotator(), secret.rotation(2));
+    let rotator = served.rotator();
+    let rotation = secret.rotation(2);
     rotation.step(&*rotator, Step::CreateSecret).await.unwrap();
     rotation.step(&*rotator, Step::SetSecret).await.unwrap_err().message
 }

@@ -41,7 +41,8 @@ async fn managed(served: &TestDatabase) -> Secret {
 #[tokio::test]
 async fn alternate_copies_settings_and_attributes() {
     let served = TestDatabase::start(DatabaseKind::Postgres).await;
-    let (rotator, secret) = (served.rotator(), managed(&served).await);
+    let rotator = served.rotator();
+    let secret = managed(&served).await;
     let version = run_statements(
         &served,
         &[
@@ -74,7 +75,8 @@ async fn alternate_copies_settings_and_attributes() {
 #[tokio::test]
 async fn superuser_only_setting_is_reported() {
     let served = TestDatabase::start(DatabaseKind::Postgres).await;
-    let (rotator, secret) = (served.rotator(), managed(&served).await);
+    let rotator = served.rotator();
+    let secret = managed(&served).await;
     let own = run_statements(&served, &["ALTER ROLE app SET log_statement = 'none'", "SHOW server_version_num"]).await;
     if own[0].parse::<u32>().unwrap() >= NEEDS_ADMIN_OPTION {
         run_statements(&served, &["GRANT app TO manager WITH ADMIN OPTION"]).await;
@@ -116,7 +118,8 @@ async fn master_never_calls_user_defined_functions() {
 #[tokio::test]
 async fn hba_rejection_is_not_blamed_on_password() {
     let served = TestDatabase::start(DatabaseKind::Postgres).await;
-    let (rotator, secret) = (served.rotator(), served.user("app", false).await);
+    let rotator = served.rotator();
+    let secret = served.user("app", false).await;
     run_statements(&served, &["ALTER ROLE app NOLOGIN"]).await;
     let rejected = secret.rotation(1).step(&*rotator, Step::TestSecret).await.unwrap_err().message;
     assert!(rejected.contains("28000") && rejected.contains("may not log in"), "{rejected}");

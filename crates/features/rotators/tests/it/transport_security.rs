@@ -59,12 +59,14 @@ fn packet(number: u8, body: &[u8]) -> Vec<u8> {
 impl Mock {
     async fn start(self) -> (u16, Wire) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let (port, wire) = (listener.local_addr().unwrap().port(), Wire::default());
+        let port = listener.local_addr().unwrap().port();
+        let wire = Wire::default();
         let received = wire.clone();
         let acceptor = acceptor();
         tokio::spawn(async move {
             while let Ok((socket, _)) = listener.accept().await {
-                let (received, acceptor) = (received.clone(), acceptor.clone());
+                let received = received.clone();
+                let acceptor = acceptor.clone();
                 tokio::spawn(async move { self.serve(socket, &received, &acceptor).await });
             }
         });
@@ -244,7 +246,8 @@ async fn invalid_sslmode_is_reported() {
 /// Starts a recording proxy that makes a real server appear to lack TLS.
 async fn without_tls(software: DatabaseKind, port: u16) -> (u16, Wire) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let (own, wire) = (listener.local_addr().unwrap().port(), Wire::default());
+    let own = listener.local_addr().unwrap().port();
+    let wire = Wire::default();
     let received = wire.clone();
     tokio::spawn(async move {
         while let Ok((client, _)) = listener.accept().await {
@@ -334,7 +337,8 @@ async fn mongodb_rotates_without_tls_or_leaks() {
 /// Tests each mode against a server with a certificate for 127.0.0.1 from a private CA.
 async fn enforces_tls_modes(software: DatabaseKind) {
     let served = TestDatabase::start(software).await;
-    let (own, other) = (served.server.ca().to_owned(), foreign_ca().unwrap());
+    let own = served.server.ca().to_owned();
+    let other = foreign_ca().unwrap();
     let secret = served.user("app", false).await;
     for (ca, mode, host, is_let_in) in [
         (None, TlsMode::Require, "127.0.0.1", true),

@@ -43,7 +43,10 @@ fn empty() -> ApiError {
 /// Rejects a body that is nested too deeply or has too many entries, since an entry of a few bytes can take a hundred
 /// bytes once decoded. Unknown fields count too.
 fn check_limits(body: &[u8], max_entries: usize) -> Result<(), ApiError> {
-    let (mut depth, mut commas, mut in_string, mut escaped) = (0_usize, 0_usize, false, false);
+    let mut depth = 0_usize;
+    let mut commas = 0_usize;
+    let mut in_string = false;
+    let mut escaped = false;
     for byte in body {
         match (in_string, byte) {
             (true, _) if escaped => escaped = false,

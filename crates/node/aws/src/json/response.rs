@@ -36,7 +36,8 @@ pub(crate) fn write_enveloped(operation: &str, output: &dyn Output, request_id: 
 
 /// Writes a Query service's error response as JSON.
 pub(crate) fn write_error(service: AwsService, error: &ApiError, request_id: &str) -> Vec<u8> {
-    let (code, fault) = (service.error_name(error.code), service.fault_type(error.code));
+    let code = service.error_name(error.code);
+    let fault = service.fault_type(error.code);
     let error = json!({ "Code": code, "Message": error.message, "Type": fault });
     json!({ "Error": error, "RequestId": request_id }).to_string().into_bytes()
 }

@@ -37,7 +37,8 @@ fn single_parameter(form: &[u8], name: &str) -> Result<String, ApiError> {
 /// # Errors
 /// Serialization, which never echoes a value.
 pub(crate) fn read(form: &[u8], message: &Message, input: &mut dyn Input) -> Result<(), ApiError> {
-    let (mut parameters, max) = (Vec::new(), message.max_entries().max(limits::FORM_PARAMETERS));
+    let mut parameters = Vec::new();
+    let max = message.max_entries().max(limits::FORM_PARAMETERS);
     for (count, (name, value)) in pairs(form).enumerate() {
         if count == max {
             return Err(malformed(format!("The request has more than {max} parameters.")));

@@ -37,7 +37,9 @@ impl<'a> Authorization<'a> {
             return Err(incomplete("Unsupported AWS 'algorithm': the Authorization header must say AWS4-HMAC-SHA256."));
         }
 
-        let (mut credential, mut signed_headers, mut signature) = (None, None, None);
+        let mut credential = None;
+        let mut signed_headers = None;
+        let mut signature = None;
         for parameter in parameters.split(',').map(str::trim).filter(|p| !p.is_empty()) {
             let (name, value) = parameter.split_once('=').ok_or_else(|| {
                 incomplete(

@@ -136,7 +136,8 @@ impl SignatureCheck for SignedRequest {
     fn verify(&self, secret: Option<(&[u8], u64)>) -> Result<(), ApiError> {
         let key = match secret {
             Some((secret, changed_at)) => {
-                let (access_key, region) = (self.access_key.clone(), self.region.clone());
+                let access_key = self.access_key.clone();
+                let region = self.region.clone();
                 self.keys
                     .key(SigningKeyId { access_key, changed_at, day: self.day, region, service: self.service }, secret)
             }

@@ -105,7 +105,8 @@ pub(super) fn plain_page(error: &ApiError) -> Response {
 }
 
 fn redirect_to_sign_in(head: &Parts, has_expired: bool) -> Response {
-    let (is_post, has_cookie) = (head.method == Method::POST, cookie(head).is_some());
+    let is_post = head.method == Method::POST;
+    let has_cookie = cookie(head).is_some();
     // Browsers omit the `SameSite=Strict` cookie on a cross-site navigation, but send it when this page reloads itself.
     if !is_post && !has_cookie && head.headers.get("sec-fetch-site").is_some_and(|site| site == "cross-site") {
         return render_page(

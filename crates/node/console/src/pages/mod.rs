@@ -71,7 +71,9 @@ pub(crate) async fn handle(console: &Arc<Console>, request: Request) -> Response
     let Some(region) = service.regions().first().cloned() else {
         return failure::plain_page(&ErrorCode::InternalService.into());
     };
-    let (caller, console, shared) = (caller(&head, region), console.clone(), service.clone());
+    let caller = caller(&head, region);
+    let console = console.clone();
+    let shared = service.clone();
     let page = Box::pin(async move { handle_page(&console.settings, &shared, &head, body).await });
     service.offload(&caller, page).await.unwrap_or_else(|error| failure::plain_page(&error))
 }

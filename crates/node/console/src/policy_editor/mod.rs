@@ -127,7 +127,8 @@ impl Visit<'_> {
         stored: impl Future<Output = Result<Doc, ApiError>>,
         confirmation: Confirmation,
     ) -> Result<Option<Confirmation>, ApiError> {
-        let (draft, base) = (self.form.get("policy"), self.base_digest());
+        let draft = self.form.get("policy");
+        let base = self.base_digest();
         let findings = Findings::new(self, self.form.get("editor"), draft);
         findings.check()?;
         if self.is_confirmed() || !findings.is_valid() {

@@ -172,7 +172,8 @@ mod tests {
     #[test]
     fn conditions_narrow_both_effects() {
         for (effect, when_added, when_removed) in [("Allow", 1, 0), ("Deny", 0, 1)] {
-            let (plain, mut conditional) = (statement(effect, &["*"], "*"), statement(effect, &["*"], "*"));
+            let plain = statement(effect, &["*"], "*");
+            let mut conditional = statement(effect, &["*"], "*");
             conditional["Condition"] = json!({ "Bool": { "aws:MultiFactorAuthPresent": "true" } });
             assert_eq!(compare(&plain, &conditional).len(), when_added);
             assert_eq!(compare(&conditional, &plain).len(), when_removed);

@@ -71,10 +71,12 @@ pub(super) fn output(input: &dyn Any) -> Option<Box<dyn Output>> {
     } else if input.is::<HoldUpgradeInput>() || input.is::<FinalizeUpgradeInput>() || input.is::<RevertUpgradeInput>() {
         Box::new(UpgradeOutput { level: 2, held: true, rises_in: None, nodes: Vec::new() })
     } else if input.is::<ListCertificatesInput>() {
-        let (ends, renews) = (Timestamp::from_millis(9), Some(Timestamp::from_millis(6)));
+        let ends = Timestamp::from_millis(9);
+        let renews = Some(Timestamp::from_millis(6));
         let path = "node.pem".to_owned();
         let certificate = NodeCertificate { node: NodeId(2), kind: "node", ends, renews, path };
-        let (certificate_text, former) = ("new".to_owned(), Some("old".to_owned()));
+        let certificate_text = "new".to_owned();
+        let former = Some("old".to_owned());
         let waits_for = vec![NodeId(3)];
         let authority = AuthorityStatus { role: "node", number: 2, certificate: certificate_text, former, waits_for };
         let clients = vec![ExpiringClient { name: "spiffe://corp/billing".to_owned(), ends }];

@@ -38,7 +38,8 @@ fn input(fake: &Fake) -> String {
 async fn policy_fields_round_trip() {
     let fake = Fake::new();
     let mut client = secrets(&fake);
-    let (id, policy) = ("prod/db".to_owned(), POLICY.to_owned());
+    let id = "prod/db".to_owned();
+    let policy = POLICY.to_owned();
 
     let request = pb::PutResourcePolicyRequest {
         secret_id: id.clone(),

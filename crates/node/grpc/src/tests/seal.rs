@@ -24,7 +24,8 @@ pub(super) fn output(input: &dyn Any) -> Option<Box<dyn Output>> {
         Box::new(SealOutput { nodes: vec![(NodeId(1), Ok(())), (NodeId(2), Err("request timed out".to_owned()))] })
     } else if input.is::<ChangeKeyringInput>() {
         let shares = vec![Plaintext::copy_from(b"CKS-1")];
-        let (kept_backups, need_old_providers) = (0, Vec::new());
+        let kept_backups = 0;
+        let need_old_providers = Vec::new();
         let providers = vec![shamir()];
         Box::new(ChangeKeyringOutput {
             uncompacted_members: Vec::new(),

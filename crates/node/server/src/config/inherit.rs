@@ -37,8 +37,10 @@ impl InheritedConfig {
     /// # Errors
     /// Fails if a file is not TOML.
     pub fn merge(generated: &str, former: &str) -> anyhow::Result<Self> {
-        let (original, former): (Table, Table) = (files::parse_toml(generated)?, files::parse_toml(former)?);
-        let (mut table, mut result) = (original.clone(), Self::default());
+        let original: Table = files::parse_toml(generated)?;
+        let former: Table = files::parse_toml(former)?;
+        let mut table = original.clone();
+        let mut result = Self::default();
         if !former.contains_key("console") {
             table.remove("console");
         }

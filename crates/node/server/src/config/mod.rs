@@ -772,7 +772,8 @@ impl Config {
         let shared = shared.collect();
         let uniform = KeyScope::UNIFORM.iter().copied().filter(|name| shared::lookup(&table, name).is_some()).collect();
         let mut config: Self = table.try_into().map_err(|error| one_line(&error))?;
-        (config.shared, config.uniform) = (shared, uniform);
+        config.shared = shared;
+        config.uniform = uniform;
         config.keys.credentials_dir = credentials_dir;
         if let Some(token) = &mut config.keys.pkcs11 {
             token.refused_pin_note = Some(config.node.data_dir.join(REFUSED_PIN_NOTE));

@@ -68,7 +68,8 @@ impl Notify {
     }
 
     fn webhooks(&self) -> anyhow::Result<Option<Destinations>> {
-        let (networks, hosts) = (self.allow_networks.as_deref(), self.allow_hosts.as_deref());
+        let networks = self.allow_networks.as_deref();
+        let hosts = self.allow_hosts.as_deref();
         let listed = networks.or(hosts).map(|_| Destinations::parse(networks, hosts));
         listed.transpose().map_err(|reason| anyhow!("[notify]: {reason}"))
     }
@@ -137,7 +138,8 @@ enum Trial {
 
 impl Default for Usage {
     fn default() -> Self {
-        let (price_per_secret_month, price_per_10000_calls) = (0.40, 0.05);
+        let price_per_secret_month = 0.40;
+        let price_per_10000_calls = 0.05;
         Self {
             currency: "USD".to_owned(),
             price_per_secret_month,

@@ -74,7 +74,8 @@ impl Shared {
 
     /// Returns the file that a key refers to, if the key is set.
     pub(crate) fn material(&mut self, key: SettingKey) -> Option<&mut Material> {
-        let (audit, notify) = (&mut self.audit, &mut self.notify);
+        let audit = &mut self.audit;
+        let notify = &mut self.notify;
         match key.name {
             "audit.syslog.ca" => audit.syslog.as_mut()?.ca.as_mut(),
             "audit.syslog.certificate" => audit.syslog.as_mut()?.certificate.as_mut(),

@@ -9,7 +9,8 @@ impl Config {
     /// disabled console.
     pub(crate) fn uniform_values(&self) -> Vec<(&'static str, String)> {
         let keys = &self.keys;
-        let (timing, millis) = (self.raft.timing(), |duration: Duration| duration.as_millis().to_string());
+        let timing = self.raft.timing();
+        let millis = |duration: Duration| duration.as_millis().to_string();
         let durable = match self.audit.durable {
             Durable::Disk => "\"disk\"",
             Durable::TwoMachines => "\"two-machines\"",

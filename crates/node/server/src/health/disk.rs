@@ -37,7 +37,8 @@ pub(crate) fn slow_sync() -> Option<Duration> {
 
 /// Checks the disk for as long as the node runs.
 pub(crate) async fn watch(replica: Replica, trail: Arc<NodeTrail>) {
-    let (mut was_suspect, mut was_stalled) = (false, false);
+    let mut was_suspect = false;
+    let mut was_stalled = false;
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
         let delay = slow_sync();

@@ -184,7 +184,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn watchers_see_changes_until_shutdown() {
-        let (ready, stopping) = (Arc::new(AtomicBool::new(true)), CancellationToken::new());
+        let ready = Arc::new(AtomicBool::new(true));
+        let stopping = CancellationToken::new();
         let is_ready = ready.clone();
         let mut client = HealthClient::new(routes(
             move || is_ready.load(Ordering::Relaxed),
@@ -195,7 +196,8 @@ mod tests {
             let request = HealthCheckRequest { service: service.to_owned() };
             client.watch(request).await.unwrap().into_inner()
         };
-        let (mut node, mut unknown) = (watch("").await, watch("conclave.secrets.v1.Other").await);
+        let mut node = watch("").await;
+        let mut unknown = watch("conclave.secrets.v1.Other").await;
         let next = async |stream: &mut tonic::Streaming<HealthCheckResponse>| {
             stream.message().await.unwrap().map(|response| response.status())
         };

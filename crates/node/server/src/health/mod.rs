@@ -60,7 +60,8 @@ pub(crate) struct Readiness {
 impl Readiness {
     /// Probes the read path in the background until `stopping` is cancelled.
     pub(crate) fn start(service: &Service, trail: &Arc<NodeTrail>, stopping: &CancellationToken) -> Arc<Self> {
-        let (service, trail) = (service.clone(), trail.clone());
+        let service = service.clone();
+        let trail = trail.clone();
         let readiness = Arc::new(Self { service, trail, stopping: stopping.clone(), stalled: Mutex::default() });
         let probe = stopping.clone().run_until_cancelled_owned(readiness.clone().watch());
         readiness.service.replica().supervisor().critical().spawn("readiness probe", async move { _ = probe.await });

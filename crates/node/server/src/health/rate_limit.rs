@@ -77,7 +77,8 @@ mod tests {
 
     #[test]
     fn only_the_flooding_address_is_delayed() {
-        let (pace, now) = (ProbeLimiter::default(), Instant::now());
+        let pace = ProbeLimiter::default();
+        let now = Instant::now();
         for _ in 0..BURST {
             assert_eq!(pace.wait(v4(1), now), Duration::ZERO);
         }
@@ -93,7 +94,8 @@ mod tests {
 
     #[test]
     fn buckets_are_per_prefix_and_bounded() {
-        let (pace, now) = (ProbeLimiter::default(), Instant::now());
+        let pace = ProbeLimiter::default();
+        let now = Instant::now();
         for number in 0..u128::from(BURST) {
             pace.wait(Ipv6Addr::from_bits((0x2001_0db8 << 96) | number).into(), now);
         }

@@ -37,11 +37,13 @@ pub(crate) fn app(
 ) -> Handler {
     let not_in_a_cluster = from_fn_with_state(unjoined.clone(), non_member::reject_until_joined);
     let is_ready = {
-        let (readiness, unjoined) = (readiness.clone(), unjoined.clone());
+        let readiness = readiness.clone();
+        let unjoined = unjoined.clone();
         move || unjoined.advice().is_none() && readiness.failure().is_none()
     };
     let shedding = Shedding::new({
-        let (readiness, unjoined) = (readiness.clone(), unjoined.clone());
+        let readiness = readiness.clone();
+        let unjoined = unjoined.clone();
         move || unjoined.advice().is_some() || readiness.has_outage()
     });
     service.replica().supervisor().critical().spawn("connection shedding", shedding.clone().move_watches());
@@ -66,7 +68,8 @@ pub(crate) fn app(
 /// Dispatches to the gRPC or AWS API. Rejects requests if the node is overloaded or not a cluster member.
 fn api_handler(service: &Service, unjoined: Arc<Unjoined>, overload: Arc<Overload>) -> Handler {
     let grpc = aws::accept_signatures(grpc::handler(service.clone()), service.clone());
-    let (aws, replica) = (aws::handler(service.clone()), service.replica().clone());
+    let aws = aws::handler(service.clone());
+    let replica = service.replica().clone();
     Handler::new(move |request| {
         if let Some(response) = overload.reject(&request) {
             return Box::pin(ready(response));

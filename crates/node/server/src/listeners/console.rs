@@ -54,7 +54,8 @@ impl ConsolePort {
             node: config.node.id.0,
             manual,
         });
-        let (app, browsers) = (console.router(), Arc::new(tls.console.for_browsers()));
+        let app = console.router();
+        let browsers = Arc::new(tls.console.for_browsers());
         let limits = ListenerLimits {
             connections: CONNECTIONS,
             source_share_percent: SOURCE_SHARE_PERCENT,

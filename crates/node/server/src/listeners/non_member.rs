@@ -23,7 +23,9 @@ impl Unjoined {
     pub(crate) fn new(config: &Config, replica: &Replica) -> Self {
         // The first node bootstraps the cluster itself.
         let is_first = config.cluster.bootstrap_file.as_ref().is_some_and(|file| file.exists());
-        let (id, peer, client) = (config.node.id, &config.peer.advertise, &config.client.advertise);
+        let id = config.node.id;
+        let peer = &config.peer.advertise;
+        let client = &config.client.advertise;
         let advice = format!(
             "node {id} is not in a cluster yet. After `conclave join`, the leader adds it automatically. Otherwise run \
              `conclave cluster add-node {id} --peer-addr {peer} --client-addr {client}`. A former member that has \

@@ -37,7 +37,9 @@ pub(crate) struct MetricSources {
 impl MetricSources {
     /// Collects all metrics. Blocks.
     pub(super) fn collect_metrics(&self) -> MetricSet {
-        let (sheet, now, replica) = (basic_metrics(false), NodeClock.now(), self.service.replica());
+        let sheet = basic_metrics(false);
+        let now = NodeClock.now();
+        let replica = self.service.replica();
         let state = &replica.local_state().state;
         sheet.gauge(
             "secrets",
@@ -72,7 +74,8 @@ impl MetricSources {
 
 /// Returns the metrics that are also available on a sealed node.
 pub(crate) fn basic_metrics(is_sealed: bool) -> MetricSet {
-    let (sheet, MemoryStatus { locked_bytes, unlocked_bytes, .. }) = (MetricSet::new(), memory::status());
+    let sheet = MetricSet::new();
+    let MemoryStatus { locked_bytes, unlocked_bytes, .. } = memory::status();
     sheet.gauges("build_info", "Always 1; the label holds the release version.", "version", [(version::VERSION, 1.0)]);
     sheet.flag("sealed", "Whether the node is sealed.", is_sealed);
     sheet.gauge(

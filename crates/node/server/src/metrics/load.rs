@@ -11,13 +11,15 @@ const SAMPLE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Records a load sample every 10 seconds. Never returns.
 pub(crate) async fn sample_periodically(metrics: Arc<Metrics>) {
-    let (service, counts) = (&metrics.sources.service, &metrics.sources.counts);
+    let service = &metrics.sources.service;
+    let counts = &metrics.sources.counts;
     let read = || (Instant::now(), counts.totals(), service.replica().local_state().applied_index);
     let mut before: (Instant, Totals, u64) = read();
     loop {
         tokio::time::sleep(SAMPLE_INTERVAL).await;
         let now = read();
-        let ((then, old, old_index), (at, new, index)) = (before, now);
+        let (then, old, old_index) = before;
+        let (at, new, index) = now;
         let per_second = |count: u64| count as f64 / (at - then).as_secs_f64();
         let mean_ms = |(count, sum): (u64, f64), (old_count, old_sum): (u64, f64)| {
             1e3 * (sum - old_sum) / count.saturating_sub(old_count).max(1) as f64

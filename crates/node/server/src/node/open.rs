@@ -58,7 +58,8 @@ pub(super) async fn open(
     let mut client_port = Port::Bound(bind(config.client.listen).context(CLIENT_PORT)?);
     let mut peer_port = Port::Bound(bind(config.peer.listen).context(PEER_PORT)?);
     critical.spawn("certificate expiry", renewer.certificates().clone().watch());
-    let (tls, renewer) = (renewer.tls().clone(), renewer.spawn(&critical)?);
+    let tls = renewer.tls().clone();
+    let renewer = renewer.spawn(&critical)?;
     let metrics_port = MetricsPort::start(config.metrics.listen, &tls.client, &critical)?;
     let console = ConsolePort::start(config, &tls, args.manual, &critical)?;
     let attempt = tokio::select! {

@@ -25,10 +25,12 @@ const SAMPLES_BEFORE_RETRY: u32 = 100;
 
 /// Adjusts `overflow` to the load. Must run on the main thread.
 pub(super) async fn run(overflow: Overflow) {
-    let (mut balancer, mut previous) = (Balancer::default(), Clocks::read());
+    let mut balancer = Balancer::default();
+    let mut previous = Clocks::read();
     loop {
         tokio::time::sleep(SAMPLE_INTERVAL).await;
-        let (current, before) = (Clocks::read(), balancer.moved_groups);
+        let current = Clocks::read();
+        let before = balancer.moved_groups;
         let load = current.load_since(&previous);
         balancer.observe(load);
         if balancer.moved_groups != before {

@@ -113,7 +113,8 @@ impl Custody {
     }
 
     fn scrub(&self) {
-        let (file, path) = (self.file.lock(), &self.keys.keyring);
+        let file = self.file.lock();
+        let path = &self.keys.keyring;
         let (Some(valid), Err(damage)) = (&*file, Keyring::load(path)) else { return };
         match valid.store(path) {
             Ok(()) => {
@@ -261,7 +262,8 @@ impl KeyCustody for Custody {
         // Verify the encoded bytes rather than the in-memory keyring, because these bytes will replace a keyring that
         // is known to work.
         let read = Keyring::decode(&sealed).map_err(|error| with_causes(&error))?;
-        let (mut opens, mut failed) = (false, Vec::new());
+        let mut opens = false;
+        let mut failed = Vec::new();
         for report in read.verify(&available.refs()) {
             match report.outcome {
                 Ok(()) => opens = true,
@@ -322,7 +324,8 @@ impl KeyCustody for Custody {
 impl KeyringEditor for Custody {
     fn terms(&self, current: Option<&state::Keyring>) -> Result<Terms, String> {
         let keyring = self.keyring(current)?;
-        let (oldest, newest) = (keyring.oldest_term(), keyring.newest_term());
+        let oldest = keyring.oldest_term();
+        let newest = keyring.newest_term();
         Ok(Terms { oldest, newest, created: keyring.term_created(newest) })
     }
 
@@ -411,7 +414,8 @@ pub(crate) fn persist_peer_keyring(
     if let Err(damage) = own {
         repairs::record(Component::Metadata, format_args!("fetched the keyring from a peer: {damage}"));
     }
-    let (held, given) = (held.newest_term(), barrier.active_term());
+    let held = held.newest_term();
+    let given = barrier.active_term();
     if held == given {
         Ok(())
     } else {
@@ -562,7 +566,8 @@ mod tests {
     const CLUSTER: ClusterId = ClusterId([7; 16]);
 
     fn revision(revision: u64, keyring: &Keyring) -> state::Keyring {
-        let (sealed, terms) = (keyring.encode().into(), Vec::<u8>::new().into());
+        let sealed = keyring.encode().into();
+        let terms = Vec::<u8>::new().into();
         state::Keyring {
             revision,
             sealed,
@@ -586,7 +591,8 @@ mod tests {
         let mut root = term.clone();
         root.rotate_root(&unsealed.root, &[&keyfile]).unwrap();
 
-        let (term, root) = (revision(1, &term), revision(2, &root));
+        let term = revision(1, &term);
+        let root = revision(2, &root);
         let kept = |keyring: &state::Keyring| {
             keep(CLUSTER, &path, keyring).unwrap();
             std::fs::read(&path).unwrap()
@@ -643,7 +649,8 @@ mod tests {
         both.add_term(&unsealed.root, now()).unwrap();
         let mut left = both.clone();
         left.retire_terms_before(2);
-        let (both, left) = (revision(1, &both), revision(2, &left));
+        let both = revision(1, &both);
+        let left = revision(2, &left);
         keep(CLUSTER, &path, &both).unwrap();
         assert_eq!(keep(CLUSTER, &path, &left).unwrap().oldest_term(), 2);
         assert_eq!(keep(CLUSTER, &path, &both).unwrap().oldest_term(), 2);
@@ -670,7 +677,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let keyfile = Keyfile::create(dir.path().join("keyfile")).unwrap();
         let (mut keyring, unsealed) = Keyring::create(CLUSTER, &[&keyfile], now()).unwrap();
-        let (mut chain, mut barrier) = (Vec::new(), unsealed.barrier);
+        let mut chain = Vec::new();
+        let mut barrier = unsealed.barrier;
         let mut fill = |limit| {
             while keyring.encode().len() + chain.len() <= limit {
                 let newer = keyring.add_term(&unsealed.root, now()).unwrap();

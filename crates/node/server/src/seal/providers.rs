@@ -78,7 +78,8 @@ impl AvailableProviders {
     }
 
     fn add(&mut self, keyring: &Keyring, given: &[UnsealCredential]) -> Result<(), String> {
-        let (mut passphrases, mut shares) = (Vec::new(), Vec::new());
+        let mut passphrases = Vec::new();
+        let mut shares = Vec::new();
         for given in given {
             match given {
                 UnsealCredential::Passphrase(passphrase) => {

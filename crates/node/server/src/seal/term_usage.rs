@@ -104,7 +104,8 @@ impl TermCount {
     /// disk.
     pub(crate) fn resume(data_dir: &Path, barrier: Arc<Barrier>) -> anyhow::Result<Self> {
         let path = path(data_dir);
-        let (term, before) = (barrier.active_term(), read(&path));
+        let term = barrier.active_term();
+        let before = read(&path);
         let counted = before.filter(|reserved| reserved.term == term);
         barrier.add_sealed_count(term, counted.map_or(RESERVATION_SIZE, |reserved| reserved.records));
         let needed = before.map(|reserved| reserved.needed.unwrap_or(reserved.term));
@@ -135,7 +136,8 @@ impl TermCount {
     pub(crate) async fn run(self: Arc<Self>, replica: Replica) {
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
-            let (count, replica) = (self.clone(), replica.clone());
+            let count = self.clone();
+            let replica = replica.clone();
             let Ok(written) = tasks::blocking(move || count.persist_if_needed(&replica)).await else {
                 return;
             };
@@ -261,7 +263,8 @@ mod tests {
     #[test]
     fn count_never_decreases_across_restarts() {
         let dir = tempfile::tempdir().unwrap();
-        let (mut highest, mut sealed) = (0, 0);
+        let mut highest = 0;
+        let mut sealed = 0;
         for _ in 0..4 {
             let barrier = barrier();
             let count = TermCount::resume(dir.path(), barrier.clone()).unwrap();

@@ -150,7 +150,8 @@ pub(crate) async fn wait(
         refusals: LogRateLimiter::default(),
         opened,
     });
-    let (stop, stop_peers) = (CancellationToken::new(), CancellationToken::new());
+    let stop = CancellationToken::new();
+    let stop_peers = CancellationToken::new();
     let limits = ListenerLimits { serves_expired_clients: true, ..client_limits() };
     let app = Shedding::new(|| true).layer(app(&node, &stop, spawner).into());
     let clients =
@@ -292,7 +293,8 @@ impl SealedNode {
     /// Returns the full seal status to root. Other clients get the public status and the share progress.
     fn status(&self, client: &ClientIdentity, sealed: bool) -> pb::SealStatusResponse {
         let (given, needed) = self.shares.lock().count();
-        let (shares_given, shares_needed) = (u32::try_from(given).unwrap_or(u32::MAX), needed.into());
+        let shares_given = u32::try_from(given).unwrap_or(u32::MAX);
+        let shares_needed = needed.into();
         let of_all = pb::SealStatusResponse { shares_given, shares_needed, ..self.public_status(sealed) };
         if !self.is_root(client) {
             return of_all;
@@ -622,7 +624,8 @@ mod tests {
 
         /// Starts an unseal attempt and disconnects.
         async fn unseal_and_leave(&self, client: &ClientIdentity, credential: Option<pb::credential::Credential>) {
-            let (frontend, request) = (SealedService(self.frontend.0.clone()), by(client, unseal_request(credential)));
+            let frontend = SealedService(self.frontend.0.clone());
+            let request = by(client, unseal_request(credential));
             let left = tokio::spawn(async move { frontend.unseal(request).await });
             tokio::task::yield_now().await;
             left.abort();

@@ -26,7 +26,8 @@ impl ShareCollector {
 
         let of_set = |shares: &Vec<Share>| shares.iter().any(|held| held.set() == share.set());
         let mut shares = self.sets.iter().position(of_set).map_or_else(Vec::new, |place| self.sets.remove(place));
-        let (index, needed) = (share.index(), usize::from(share.threshold()));
+        let index = share.index();
+        let needed = usize::from(share.threshold());
         let is_known = shares.iter().any(|held| held.index() == index);
         if !is_known {
             shares.push(share);
@@ -54,8 +55,8 @@ mod tests {
 
     #[test]
     fn share_sets_are_independent() {
-        let ((first, of_first), (second, of_second)) =
-            (Shamir::generate(3, 5).unwrap(), Shamir::generate(2, 3).unwrap());
+        let (first, of_first) = Shamir::generate(3, 5).unwrap();
+        let (second, of_second) = Shamir::generate(2, 3).unwrap();
         let now = Timestamp::from_millis(1);
         let (keyring, _) = Keyring::create(ClusterId([7; 16]), &[&first, &second], now).unwrap();
         let mut shares = ShareCollector::default();

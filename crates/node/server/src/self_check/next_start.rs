@@ -39,8 +39,10 @@ pub(crate) fn watch(
     args: &Options,
     spawner: &Spawner,
 ) -> io::Result<watch::Receiver<Option<NextStart>>> {
-    let (running, args) = (running.clone(), Options { rejoin: false, ..args.clone() });
-    let (mut hangup, (latest, receiver)) = (signal(SignalKind::hangup())?, watch::channel(None));
+    let running = running.clone();
+    let args = Options { rejoin: false, ..args.clone() };
+    let mut hangup = signal(SignalKind::hangup())?;
+    let (latest, receiver) = watch::channel(None);
     spawner.spawn("startup check", async move {
         while !latest.is_closed() {
             let mut pending = spawn_check(running.clone(), args.clone());
@@ -175,7 +177,9 @@ mod tests {
         let (shamir, _) = Shamir::generate(2, 3).unwrap();
         let create =
             |with: &[&dyn RootKeyProvider]| Keyring::create(ClusterId([1; 16]), with, Timestamp::ZERO).unwrap().0;
-        let (unattended, attended, both) = (create(&[&keyfile]), create(&[&shamir]), create(&[&keyfile, &shamir]));
+        let unattended = create(&[&keyfile]);
+        let attended = create(&[&shamir]);
+        let both = create(&[&keyfile, &shamir]);
         for (keyring, configured, peer_unseal, expected, cause) in [
             (&unattended, Some("right"), false, Unsealing::Works, ""),
             (&unattended, Some("wrong"), false, Unsealing::Fails, "wrong keyfile"),

@@ -153,7 +153,8 @@ fn expiring_clients(sources: &MetricSources) -> (Option<(String, u64)>, u64) {
 fn sample(sources: &MetricSources, history: &mut History) -> NodeReport {
     // Read the lags first, so that a record written in between does not count as overdue.
     let lags: Vec<_> = sources.sinks.progress().iter().map(|sink| (sink.clone(), sink.lag(&sources.trail))).collect();
-    let (trail, committed) = (sources.trail.metrics(), sources.service.replica().status().committed);
+    let trail = sources.trail.metrics();
+    let committed = sources.service.replica().status().committed;
     let now = Instant::now();
     let written = trail.written + trail.waiting;
     let refused_headers = sources.clients.get().map_or(0, |clients| clients.refused_proxy_headers());
@@ -283,7 +284,8 @@ mod tests {
 
     #[test]
     fn history_is_bounded_and_reaches_back_a_minute() {
-        let (start, mut history) = (Instant::now(), History::default());
+        let start = Instant::now();
+        let mut history = History::default();
         for second in 0..500 {
             let at = start + Duration::from_secs(second);
             history.record(Counters { at, committed: second, written: 0, evicted: 0, refused_headers: 0 });
@@ -305,7 +307,8 @@ mod tests {
 
     #[test]
     fn only_new_evictions_count() {
-        let (at, mut history) = (Instant::now(), History::default());
+        let at = Instant::now();
+        let mut history = History::default();
         history.record(Counters { at, committed: 0, written: 0, evicted: 5, refused_headers: 0 });
         assert!(!history.is_evicting(at));
         history.record(Counters { at, committed: 0, written: 0, evicted: 6, refused_headers: 0 });

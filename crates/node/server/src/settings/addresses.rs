@@ -23,7 +23,8 @@ pub(super) fn publish(replica: Replica, config: Arc<Config>) -> watch::Receiver<
 }
 
 async fn run(replica: &Replica, config: &Config, problem: &watch::Sender<Option<String>>) {
-    let (wanted, started) = (config.member(), Instant::now());
+    let wanted = config.member();
+    let started = Instant::now();
     while replica.eviction_reason().is_none() {
         tokio::time::sleep(RETRY_INTERVAL).await;
         let has_caught_up = replica.has_caught_up();

@@ -116,7 +116,8 @@ struct Slot {
 impl Applier {
     /// Applies whatever has changed, and publishes the report. Blocks.
     fn refresh(&mut self) {
-        let (replica, config) = (self.node.service.replica(), &self.node.loader.config);
+        let replica = self.node.service.replica();
+        let config = &self.node.loader.config;
         let has_caught_up = replica.has_caught_up();
         let state = &replica.local_state().state;
         let values = SettingValues::open(state, &self.barrier);
@@ -139,7 +140,8 @@ impl Applier {
         }
         report.problems.extend(self.address_problem.borrow().clone());
         report.settled &= !self.node.sinks.is_switching();
-        (self.seen, self.is_settled) = (state.settings().cloned(), report.settled);
+        self.seen = state.settings().cloned();
+        self.is_settled = report.settled;
         replica.publish_settings_report(report);
     }
 }
@@ -173,7 +175,8 @@ impl Slot {
                 tracing::error!("cannot apply a setting: {problem}");
             }
         }
-        (self.problems, self.is_checked) = (problems, true);
+        self.problems = problems;
+        self.is_checked = true;
     }
 }
 
@@ -188,7 +191,8 @@ struct Node {
 
 impl Node {
     fn install(&self, loaded: Loaded) -> anyhow::Result<()> {
-        let (service, ports) = (&self.service, self.loader.ports.clone());
+        let service = &self.service;
+        let ports = self.loader.ports.clone();
         match loaded {
             Loaded::Retention(limits) => self.trail.enforce_retention(limits),
             Loaded::Sink(name, sink) => self.sinks.replace(name, sink)?,
@@ -211,7 +215,8 @@ impl Node {
             (Component::Notify, _) => Loaded::Notify(Box::<NotifySettings>::default()),
             (Component::Oidc, _) => Loaded::Oidc(Destinations::deny_all()),
             (Component::Rotation, _) => {
-                let (destinations, ports) = (Destinations::deny_all(), self.loader.ports.clone());
+                let destinations = Destinations::deny_all();
+                let ports = self.loader.ports.clone();
                 Loaded::Rotation(RotationSettings { destinations, ports, ..RotationSettings::default() })
             }
             _ => return,

@@ -82,7 +82,8 @@ fn every_key_is_parsed_and_reported_without_secrets() {
 
 #[test]
 fn invalid_settings_are_rejected_as_in_a_file() {
-    let (ca, lines) = (ca(), format!("{SECRET}\n{SECRET}"));
+    let ca = ca();
+    let lines = format!("{SECRET}\n{SECRET}");
     let https = [("audit.https.url", "https://siem.example.com/"), ("audit.https.ca", ca.as_str())];
     for (settings, reason) in [
         (&[("oidc.allow_networks", "['example.com']")][..], "not a valid network"),

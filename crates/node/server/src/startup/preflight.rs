@@ -66,7 +66,9 @@ pub(crate) fn check(config: &Config, args: &Options) -> anyhow::Result<Vec<Strin
     let own = effective_uid();
     // Root can access every file, but the node's own user could not access the files that root writes.
     if own == 0 && metadata.uid() != 0 {
-        let (shown, owner, file) = (data_dir.display(), user(metadata.uid()), quoted(&path_text(&args.config)));
+        let shown = data_dir.display();
+        let owner = user(metadata.uid());
+        let file = quoted(&path_text(&args.config));
         let more = match (args.rejoin, args.check) {
             (true, _) => " --rejoin",
             (false, true) => " --check",
@@ -141,11 +143,14 @@ fn check_access(data_dir: &Path, path: &Path, access: Access, own: u32) -> anyho
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         metadata => metadata.with_context(|| format!("cannot use {}", path.display()))?,
     };
-    let (shown, dir, error) = (path.display(), data_dir.display(), io::Error::from(error));
+    let shown = path.display();
+    let dir = data_dir.display();
+    let error = io::Error::from(error);
     if metadata.uid() == own {
         bail!("cannot use {shown}: {error}. It has mode {:04o}: run `chmod -R u+rwX {dir}`", metadata.mode() & 0o7777);
     }
-    let (owner, own) = (user(metadata.uid()), user(own));
+    let owner = user(metadata.uid());
+    let own = user(own);
     bail!(
         "cannot use {shown}: {error}. It belongs to user {owner}, but this process runs as {own}: run `chown -R \
          {own}: {dir}`, as root"
@@ -154,8 +159,11 @@ fn check_access(data_dir: &Path, path: &Path, access: Access, own: u32) -> anyho
 
 /// Returns the configured paths with their configuration keys.
 fn paths(config: &Config) -> [(&'static str, Option<&PathBuf>); 17] {
-    let (syslog, https) = (config.audit.syslog.as_ref(), config.audit.https.as_ref());
-    let (client, peer, keys) = (&config.client, &config.peer, &config.keys);
+    let syslog = config.audit.syslog.as_ref();
+    let https = config.audit.https.as_ref();
+    let client = &config.client;
+    let peer = &config.peer;
+    let keys = &config.keys;
     [
         ("[node] data_dir", Some(&config.node.data_dir)),
         (BOOTSTRAP_FILE, config.cluster.bootstrap_file.as_ref()),
@@ -220,7 +228,8 @@ mod tests {
             ("127.0.0.1:7400", "127.0.0.2:7400", true),
             ("127.0.0.1:0", "127.0.0.1:0", true),
         ] {
-            (config.client.listen, config.peer.listen) = (client.parse().unwrap(), peer.parse().unwrap());
+            config.client.listen = client.parse().unwrap();
+            config.peer.listen = peer.parse().unwrap();
             assert_eq!(check(&config, &args()).is_ok(), differ, "{client} {peer}");
         }
         config.keys.keyfile = Some("root.keyfile".into());

@@ -129,7 +129,9 @@ impl Certificates {
     /// Returns warnings about expired and expiring certificates.
     pub(crate) fn expiry_warnings(&self, now: SystemTime) -> Vec<String> {
         let warnings_for = |(Certificate { path, valid, care, .. }, days): (&Certificate, Option<u64>)| {
-            let (path, end, advice) = (path.display(), date(*valid.end()), care.advice());
+            let path = path.display();
+            let end = date(*valid.end());
+            let advice = care.advice();
             match days {
                 Some(days) => format!("certificate {path} expires in {days} days, on {end}: {advice}"),
                 None => format!("certificate {path} expired on {end}: {advice}"),
@@ -141,12 +143,15 @@ impl Certificates {
     /// Logs certificates that are not yet valid, then logs expiring ones once a day. Never returns.
     pub(crate) async fn watch(self: Arc<Self>) {
         for Certificate { path, valid, .. } in not_yet_valid(&self.all(), SystemTime::now()) {
-            let (certificate, begin) = (path.display(), date(*valid.start()));
+            let certificate = path.display();
+            let begin = date(*valid.start());
             tracing::error!(%certificate, begin, "a certificate is not yet valid, or this machine's clock is behind");
         }
         loop {
             for (Certificate { path, valid, care, .. }, days) in expiring(&self.all(), SystemTime::now()) {
-                let (certificate, end, advice) = (path.display(), date(*valid.end()), care.advice());
+                let certificate = path.display();
+                let end = date(*valid.end());
+                let advice = care.advice();
                 match days {
                     Some(days) => tracing::warn!(%certificate, end, days, "a certificate expires soon: {advice}"),
                     None => tracing::error!(%certificate, end, "a certificate has expired: {advice}"),
@@ -181,7 +186,8 @@ impl Certificates {
 
     /// Adds the certificate expiry and reload metrics to `sheet`.
     pub(crate) fn export_metrics(&self, sheet: &MetricSet) {
-        let (all, help) = (self.all(), "Expiry time of a certificate on this node.");
+        let all = self.all();
+        let help = "Expiry time of a certificate on this node.";
         let expires = all.iter().map(|Certificate { name, valid, .. }| (name, seconds(*valid.end()) as f64));
         sheet.gauges("certificate_end_timestamp_seconds", help, "certificate", expires);
         let help = "Whether a changed certificate file failed to load.";

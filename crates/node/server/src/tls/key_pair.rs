@@ -62,7 +62,8 @@ impl KeyFiles {
     /// Validates a configured pair. The pair keeps the exact text of its files, because a renewed pair is bound to that
     /// text.
     fn check(&self, pair: &KeyPair) -> anyhow::Result<()> {
-        let (certificate, key) = (self.certificate.display(), self.key.display());
+        let certificate = self.certificate.display();
+        let key = self.key.display();
         check_key_pair(&pair.certificate, &pair.key).with_context(|| format!("cannot use {certificate} with {key}"))?;
         warn_if_skipped(&self.certificate, types::pem::skipped_certificates(pair.certificate.as_bytes()));
         Ok(())
@@ -96,13 +97,15 @@ impl ActiveKeyPair {
     /// # Errors
     /// Fails if a file is unreadable or invalid, or if other users can read the key.
     pub(crate) fn for_client_port(config: &Config) -> anyhow::Result<Self> {
-        let (certificate, key) = (config.client.certificate.clone(), config.client.key.clone());
+        let certificate = config.client.certificate.clone();
+        let key = config.client.key.clone();
         Self::read(KeyFiles { certificate, key, renewed: config.node.data_dir.join(RENEWED_FILES[0]) })
     }
 
     /// Loads the peer port's pair. Fails like [`Self::for_client_port`].
     pub(crate) fn for_peer_port(config: &Config) -> anyhow::Result<Self> {
-        let (certificate, key) = (config.peer.certificate.clone(), config.peer.key.clone());
+        let certificate = config.peer.certificate.clone();
+        let key = config.peer.key.clone();
         Self::read(KeyFiles { certificate, key, renewed: config.node.data_dir.join(RENEWED_FILES[1]) })
     }
 
@@ -169,7 +172,8 @@ impl ActiveKeyPair {
 
     /// Switches to a validated configured pair and discards the renewed one.
     pub(crate) fn use_configured(&mut self, pair: KeyPair) {
-        (self.configured, self.renewed) = (pair, None);
+        self.configured = pair;
+        self.renewed = None;
         // A leftover file is ignored.
         let _none = std::fs::remove_file(&self.files.renewed);
     }
@@ -197,9 +201,11 @@ mod tests {
 
     #[test]
     fn configured_change_overrides_renewed_pair() {
-        let (dir, now) = (tempfile::tempdir().unwrap(), SystemTime::now());
+        let dir = tempfile::tempdir().unwrap();
+        let now = SystemTime::now();
         let mut config = example_in(dir.path());
-        (config.client.certificate, config.client.key) = (dir.path().join("s.pem"), dir.path().join("s.key"));
+        config.client.certificate = dir.path().join("s.pem");
+        config.client.key = dir.path().join("s.key");
         let authority = CertificateAuthority::create("servers", now).unwrap();
         let issue = || authority.issue_server(&["localhost".to_owned()], now).unwrap();
         let put = |issued: &CertificateAndKey| {
@@ -208,9 +214,11 @@ mod tests {
         };
         let read = || ActiveKeyPair::for_client_port(&config).unwrap();
         put(&issue());
-        let (mut used, next) = (read(), issue());
+        let mut used = read();
+        let next = issue();
         assert!(!used.is_renewed() && used.changed(now).unwrap().is_none());
-        let (certificate, key) = (next.certificate.clone(), next.key.expose_secret().to_owned());
+        let certificate = next.certificate.clone();
+        let key = next.key.expose_secret().to_owned();
         used.use_renewed(next).unwrap();
         for used in [&used, &read()] {
             assert!(used.is_renewed() && used.changed(now).unwrap().is_none());

@@ -104,7 +104,8 @@ pub(crate) fn read(data_dir: &Path, dial: &BTreeMap<NodeId, String>) -> KnownPee
 pub(crate) async fn sync_periodically(replica: Replica, data_dir: PathBuf) {
     let mut written = KnownPeers::default();
     loop {
-        let (replica, data_dir) = (replica.clone(), data_dir.clone());
+        let replica = replica.clone();
+        let data_dir = data_dir.clone();
         let sync = move || {
             let is_intact = written.members.is_empty() || read(&data_dir, &BTreeMap::new()) == written;
             let known = write_if_changed(&replica, &data_dir, if is_intact { written } else { KnownPeers::default() });

@@ -112,7 +112,8 @@ impl TlsFiles {
     /// # Errors
     /// Fails if a file is unusable or the peer certificate belongs to another node.
     pub(crate) fn read(config: &Config) -> anyhow::Result<Self> {
-        let (client, mut peer) = (ActiveKeyPair::for_client_port(config)?, ActiveKeyPair::for_peer_port(config)?);
+        let client = ActiveKeyPair::for_client_port(config)?;
+        let mut peer = ActiveKeyPair::for_peer_port(config)?;
         let node_ca = CaFile::read(&config.peer.node_ca)?.log_skipped();
         let client_ca = CaFile::read(&config.client.client_ca)?.log_skipped();
         let of_clients = client_ca.authorities.clone();
@@ -309,7 +310,8 @@ mod tests {
 
     #[test]
     fn server_ca_is_not_trusted_for_clients() {
-        let (dir, now) = (tempfile::tempdir().unwrap(), SystemTime::now());
+        let dir = tempfile::tempdir().unwrap();
+        let now = SystemTime::now();
         let clients = CertificateAuthority::create("clients", now).unwrap();
         let servers = CertificateAuthority::create_for_servers("servers", now).unwrap();
         let file = dir.path().join("client-ca.pem");

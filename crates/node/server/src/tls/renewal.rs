@@ -70,7 +70,8 @@ pub(crate) struct CertificateRenewer {
 impl CertificateRenewer {
     /// Loads the node's certificates and CAs.
     pub(crate) fn read(config: &Arc<Config>) -> anyhow::Result<Self> {
-        let (files, config) = (TlsFiles::read(config)?, config.clone());
+        let files = TlsFiles::read(config)?;
+        let config = config.clone();
         let mut renewer = Self {
             config,
             files,
@@ -247,7 +248,8 @@ impl CertificateRenewer {
     }
 
     fn is_damaged(&self, state: &State, role: AuthorityRole, now: SystemTime) -> anyhow::Result<bool> {
-        let (used, dialer) = (self.files.key_pair_in_use(role), &self.files.tls().dialer);
+        let used = self.files.key_pair_in_use(role);
+        let dialer = &self.files.tls().dialer;
         if state.authority(role).is_none() {
             return Ok(false);
         }
@@ -353,8 +355,8 @@ impl CertificateRenewer {
     }
 
     fn build_report(&self, state: &State, replica: &Replica, now: SystemTime) -> anyhow::Result<NodeCertificates> {
-        let (peer, server) =
-            (self.certificate_note(state, AuthorityRole::Node)?, self.certificate_note(state, AuthorityRole::Server)?);
+        let peer = self.certificate_note(state, AuthorityRole::Node)?;
+        let server = self.certificate_note(state, AuthorityRole::Server)?;
         let known = state.authority(AuthorityRole::Node).map(|known| known.certificate.clone());
         let certificate = &self.files.key_pair_in_use(AuthorityRole::Node).pair().certificate;
         let mut authorities = self.files.node_ca().iter().cloned().chain(known);
@@ -379,7 +381,8 @@ impl CertificateRenewer {
     fn certificate_note(&self, state: &State, role: AuthorityRole) -> anyhow::Result<CertificateNote> {
         let RenewalSchedule { valid, authority, renews } = self.renewal_schedule(state, role)?;
         let path = self.files.key_pair_in_use(role).pair().path.display().to_string();
-        let (ends, renews) = (timestamp(*valid.end()), renews.map(timestamp));
+        let ends = timestamp(*valid.end());
+        let renews = renews.map(timestamp);
         Ok(CertificateNote { ends, renews, authority, path: path.into() })
     }
 
@@ -397,7 +400,8 @@ impl CertificateRenewer {
             )?,
         ];
         let of_state = |role| state.as_ref().map(|state| trusted_authorities(state, role)).unwrap_or_default();
-        let (of_nodes, of_servers) = (of_state(AuthorityRole::Node), of_state(AuthorityRole::Server));
+        let of_nodes = of_state(AuthorityRole::Node);
+        let of_servers = of_state(AuthorityRole::Server);
         all.push(if of_nodes.is_empty() {
             // A rotation does not update the file, but the node has saved the cluster's CAs.
             let (saved, _) = self.files.tls().dialer.trusted();
@@ -433,7 +437,8 @@ impl CertificateRenewer {
             Some(state) => self.renewal_schedule(state, role)?.renews.is_some(),
             None => used.is_renewed(),
         };
-        let (path, valid) = (used.pair().path.clone(), validity(&used.pair().certificate)?);
+        let path = used.pair().path.clone();
+        let valid = validity(&used.pair().certificate)?;
         Ok(Certificate {
             name,
             path,

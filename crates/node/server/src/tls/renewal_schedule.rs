@@ -34,8 +34,8 @@ impl RenewalSchedule {
     ) -> anyhow::Result<Self> {
         let valid = validity(certificate)?;
         let key = pki::key_digest(certificate).context("the certificate has no key")?;
-        let (present, authority) =
-            (state.authority(role).map_or(0, |known| known.number), signer(state, role, certificate));
+        let present = state.authority(role).map_or(0, |known| known.number);
+        let authority = signer(state, role, certificate);
         let is_outdated =
             state.authority(role).is_some_and(|ca| depends_on_dropped_ca(ca, certificate, *valid.start()));
         let renews = match authority {
@@ -105,7 +105,8 @@ mod tests {
     #[test]
     fn renewal_is_jittered_after_two_thirds() {
         let now = SystemTime::UNIX_EPOCH + 20_000 * DAY;
-        let (valid, lifetime) = (|days: u32| now - CLOCK_SKEW_ALLOWANCE..=now + days * DAY, 90 * DAY);
+        let valid = |days: u32| now - CLOCK_SKEW_ALLOWANCE..=now + days * DAY;
+        let lifetime = 90 * DAY;
         let at = |first, days| renewal_time(&valid(days), lifetime, &[first; 32]).duration_since(now).unwrap();
         assert_eq!(at(0, 90), 60 * DAY);
         assert!(at(128, 90) > 62 * DAY && at(128, 90) < 63 * DAY);

@@ -123,7 +123,8 @@ pub fn uris(state: &State) -> Vec<Arc<str>> {
 
 /// Durably rewrites the file if it is out of date.
 pub(crate) fn write_if_changed(keyring: &Path, cluster: ClusterId, published: &Published) -> anyhow::Result<()> {
-    let (state, index) = (&published.state, published.applied_index);
+    let state = &published.state;
+    let index = published.applied_index;
     let uris = uris(state);
     if uris.is_empty() {
         return Ok(());
@@ -151,7 +152,8 @@ pub(crate) fn write_if_changed(keyring: &Path, cluster: ClusterId, published: &P
 /// Keeps the file in sync with the state until the replica stops.
 pub(crate) async fn sync_with_state(mut changes: AccessChanges, keyring: PathBuf, cluster: ClusterId) {
     loop {
-        let (published, keyring) = (changes.current(), keyring.clone());
+        let published = changes.current();
+        let keyring = keyring.clone();
         let noted = tasks::blocking(move || write_if_changed(&keyring, cluster, &published)).await;
         if let Ok(Err(error)) = noted {
             tracing::warn!(error = format!("{error:#}"), "cannot save the list of root certificates");
@@ -178,7 +180,8 @@ mod tests {
     fn file_overrides_initial_root_certificate() {
         let dir = tempfile::tempdir().unwrap();
         let keyring = dir.path().join("keyring");
-        let (first, second) = (ClientIdentity::root(CLUSTER, "123456789012".parse().unwrap()), client("spiffe://a/b"));
+        let first = ClientIdentity::root(CLUSTER, "123456789012".parse().unwrap());
+        let second = client("spiffe://a/b");
         let are_root = || [&first, &second].map(|client| is_root(&keyring, CLUSTER, client).unwrap());
         assert_eq!(are_root(), [true, false]);
         let write =

@@ -20,16 +20,19 @@ async fn worst_case_agent_requests_are_bounded() {
     if rerun_in_own_process() {
         return;
     }
-    let (node, mut meter) = (Node::start().await, Meter::default());
+    let node = Node::start().await;
+    let mut meter = Meter::default();
     let names: Vec<_> = (0..BATCH).map(|number| format!("s{number}")).collect();
     for name in &names {
         node.root.call("CreateSecret", &expensive_requests::secret(name)).await.unwrap().success().unwrap();
     }
-    let (mut config, token_file) = (Config::default(), node.cluster.dir().join("token"));
+    let mut config = Config::default();
+    let token_file = node.cluster.dir().join("token");
     config.listen = ([127, 0, 0, 1], 0).into();
     config.token_file.clone_from(&token_file);
     let agent = Agent::bind(config, node.cluster.client().unwrap()).unwrap();
-    let (address, token) = (agent.address().to_string(), std::fs::read_to_string(token_file).unwrap());
+    let address = agent.address().to_string();
+    let token = std::fs::read_to_string(token_file).unwrap();
     tokio::spawn(agent.run());
     tokio::spawn(observer::measure_runtime(Thread::Other));
 

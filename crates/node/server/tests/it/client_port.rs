@@ -27,7 +27,8 @@ async fn worst_case_aws_requests_are_bounded() {
     if rerun_in_own_process() {
         return;
     }
-    let (node, mut meter) = (Node::start().await, Meter::default());
+    let node = Node::start().await;
+    let mut meter = Meter::default();
     node.store_largest_policies().await;
     let [id, secret] = node.create_user("user", "conclave:*").await;
     for Operation { aws_service, name, request: message, .. } in OPERATIONS.iter().chain(ABSENT.iter()) {

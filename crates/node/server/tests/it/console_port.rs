@@ -80,7 +80,8 @@ fn generate(name: &str) -> String {
         "trust" => policies::trust(limits::TRUST_POLICY_CHARS),
         "oversized" => policies::trust(32 << 10),
         "sid" => {
-            let (sid, resources) = ("a".repeat(16_000), vec!["arn:*::::"; 1_300]);
+            let sid = "a".repeat(16_000);
+            let resources = vec!["arn:*::::"; 1_300];
             json!({ "Statement": { "Sid": sid, "Effect": "Deny", "Principal": "*", "Action": "*", "Resource": resources } }).to_string()
         }
         "lines" => "\n".repeat(limits::SECRET_VALUE_BYTES),
@@ -123,9 +124,10 @@ impl Case {
             Some((name, value)) => format!("{name}={}", generate(value)),
             None => field.to_owned(),
         };
-        let (line, form) =
-            (format!("{}?{}", self.route, self.query), self.form.split('&').map(expand).collect::<Vec<_>>());
-        let (name, before) = (format!("{}, as {user}", self.name), turns());
+        let line = format!("{}?{}", self.route, self.query);
+        let form = self.form.split('&').map(expand).collect::<Vec<_>>();
+        let name = format!("{}, as {user}", self.name);
+        let before = turns();
         let (status, page) = meter.measure(&name, browser.send(&line, &form.join("&"))).await;
         if self.form.contains("do=password") || self.route == "POST /add-person" {
             meter.allow_password_hash();
@@ -151,7 +153,8 @@ async fn worst_case_console_input_is_bounded() {
     if rerun_in_own_process() {
         return;
     }
-    let (node, mut meter) = (Node::start().await, Meter::default());
+    let node = Node::start().await;
+    let mut meter = Meter::default();
     node.store_largest_policies().await;
     node.iam("CreateUser", &[("UserName", "admin")]).await;
     let browser = Browser::sign_in(&node, &node.root_key()).await;
@@ -169,7 +172,8 @@ async fn worst_case_console_users_are_bounded() {
     if rerun_in_own_process() {
         return;
     }
-    let (node, mut meter) = (Node::start().await, Meter::default());
+    let node = Node::start().await;
+    let mut meter = Meter::default();
     node.store_largest_policies().await;
     for (user, excluded) in [("admin", "conclave:SealCluster"), ("nobody", "*")] {
         let browser = Browser::sign_in(&node, &node.create_user(user, excluded).await).await;

@@ -16,7 +16,8 @@ pub(crate) struct Size {
 fn shares(message: &Message, size: Size) -> impl Iterator<Item = (&'static Field, usize, Size)> {
     let fields = message.fields.iter().filter(|field| matches!(field.kind, Kind::Text | Kind::Blob | Kind::Message));
     let nested = fields.clone().filter(|field| field.is_list || field.message.is_some());
-    let (bytes, entries) = (size.bytes / fields.clone().count().max(1), size.entries / nested.count().max(1));
+    let bytes = size.bytes / fields.clone().count().max(1);
+    let entries = size.entries / nested.count().max(1);
     fields.map(move |field| match field.is_list {
         true => (field, entries, Size { bytes: bytes / entries.max(1), entries: 0 }),
         false => (field, 1, Size { bytes, entries }),

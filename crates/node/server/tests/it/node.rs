@@ -68,8 +68,8 @@ impl Node {
             Ok(cluster.get(1, probe).await.ok().filter(|(status, _)| status.is_success()))
         };
         until_async("the node to start", WAIT_TIMEOUT, responds).await.unwrap();
-        let (cluster_id, root) =
-            (table["cluster"]["id"].as_str().unwrap().parse().unwrap(), cluster.signed(1).unwrap());
+        let cluster_id = table["cluster"]["id"].as_str().unwrap().parse().unwrap();
+        let root = cluster.signed(1).unwrap();
         Self { cluster, cluster_id, console, metrics, root, thread: Some(thread) }
     }
 
@@ -107,8 +107,8 @@ impl Node {
         let key = call(&kms, "CreateKey", json!({ "Policy": policies::resource(limits::KEY_POLICY_BYTES) })).await;
         call(&kms, "CreateAlias", json!({ "AliasName": "alias/key", "TargetKeyId": key["KeyMetadata"]["KeyId"] }))
             .await;
-        let (mut secret, policy) =
-            (expensive_requests::secret("secret"), policies::resource(limits::RESOURCE_POLICY_CHARS));
+        let mut secret = expensive_requests::secret("secret");
+        let policy = policies::resource(limits::RESOURCE_POLICY_CHARS);
         secret["KmsKeyId"] = "alias/key".into();
         call(&self.root, "CreateSecret", secret).await;
         call(&self.root, "PutResourcePolicy", json!({ "SecretId": "secret", "ResourcePolicy": policy })).await;

@@ -22,11 +22,13 @@ async fn worst_case_join_and_peer_requests_are_bounded() {
     if rerun_in_own_process() {
         return;
     }
-    let (node, mut meter) = (Node::start().await, Meter::default());
+    let node = Node::start().await;
+    let mut meter = Meter::default();
     let protos = [concat!(env!("CARGO_MANIFEST_DIR"), "/../../../proto")];
     let files = protox::compile(["conclave/raft/v1/raft.proto", "conclave/raft/v1/join.proto"], protos).unwrap();
     let read = |name| fs::read_to_string(node.cluster.dir().join("operator").join(name)).unwrap();
-    let (address, ca) = (node.cluster.node(1).unwrap().peer_addr, read("node-ca.pem"));
+    let address = node.cluster.node(1).unwrap().peer_addr;
+    let ca = read("node-ca.pem");
 
     let join = files.file.iter().flat_map(|file| &file.message_type).find(|message| message.name() == "JoinRequest");
     for step in join.unwrap().field.iter().filter(|field| field.oneof_index.is_some()) {

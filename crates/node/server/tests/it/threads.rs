@@ -19,7 +19,8 @@ async fn secrets_are_served_while_other_requests_block_their_threads() {
     let node = Node::start().await;
     let browser = Browser::sign_in(&node, &node.root_key()).await;
     let call = async |name: &str, body| Box::pin(node.root.call(name, &body)).await.unwrap().success().unwrap();
-    let (stall, before) = (Stall::begin(), turns());
+    let stall = Stall::begin();
+    let before = turns();
     let meanwhile = async {
         until_async("both requests to block", WAIT_TIMEOUT, async || Ok((turns() == before + 2).then_some(())))
             .await
@@ -48,7 +49,8 @@ async fn only_the_documented_operations_stay_on_the_raft_thread() {
     node.iam("CreateUser", &[("UserName", "user")]).await;
     let channel = node.channel_of("user").await;
     for operation in OPERATIONS.iter() {
-        let (before, name) = (turns(), operation.path.rsplit('/').next().unwrap());
+        let before = turns();
+        let name = operation.path.rsplit('/').next().unwrap();
         let code = grpc(&channel, operation.path, &[]).await;
         assert_eq!(turns() == before, documented.contains(&format!("`{name}`")), "{}: {code:?}", operation.path);
     }

@@ -15,7 +15,8 @@ pub(crate) async fn http(address: &str, line: &str, headers: &str, body: &str) -
     let request = format!(
         "{line} HTTP/1.1\r\nhost: {address}\r\n{headers}connection: close\r\ncontent-length: {length}\r\n\r\n{body}"
     );
-    let (mut stream, mut response) = (TcpStream::connect(address).await.unwrap(), Vec::new());
+    let mut stream = TcpStream::connect(address).await.unwrap();
+    let mut response = Vec::new();
     // A server that responds without reading the body resets the connection afterwards.
     let _reset = (stream.write_all(request.as_bytes()).await, stream.read_to_end(&mut response).await);
     let response = String::from_utf8(response).unwrap();

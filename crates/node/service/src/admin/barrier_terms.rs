@@ -215,14 +215,16 @@ impl TermMaintenance {
         if published.state.cluster().is_none() {
             return Ok(false);
         }
-        let (current, base) = (published.state.keyring().cloned(), BaseKeyring::of(&published));
+        let current = published.state.keyring().cloned();
+        let base = BaseKeyring::of(&published);
         // A compaction can take ten minutes, and holding this state would keep all of its secrets in memory that long.
         drop(published);
         let terms = self.with_keyring_editor({
             let current = current.clone();
             move |keyring_editor| keyring_editor.terms(current.as_deref())
         });
-        let (terms, members) = (terms.await?, pipeline.replicated.holdings().await);
+        let terms = terms.await?;
+        let members = pipeline.replicated.holdings().await;
         let now = pipeline.clock.settled();
         // The age of a term that was created under a wrong clock is unknown, which makes it due.
         let created = terms.created.filter(|created| *created <= now.plus_days(1));
@@ -445,7 +447,8 @@ fn resealed(state: &State, from: &Barrier, to: &Barrier, key: &SealedKey, sealed
 }
 
 async fn propose<R: Replicated>(pipeline: &Pipeline<R>, decided_at: u64, command: Command) -> Result<Applied, String> {
-    let (kind, id) = (command.kind(), ProposalId::new(decided_at, key_service::random()));
+    let kind = command.kind();
+    let id = ProposalId::new(decided_at, key_service::random());
     let proposal = Proposal { id, principal: Principal::System, decided_at, command };
     let receipt = pipeline.replicated.propose(proposal, Instant::now() + limits::REQUEST_DEADLINE).await;
     let receipt = receipt.map_err(|error| format!("{kind}: {error}"))?;

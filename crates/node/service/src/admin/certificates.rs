@@ -217,7 +217,9 @@ fn parse_set_authority(input: SetAuthorityInput, _: &Namespace) -> Result<SetAut
 
 impl Write for SetAuthority {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        let (role, authority, state) = (request.role, &request.authority, ctx.state());
+        let role = request.role;
+        let authority = &request.authority;
+        let state = ctx.state();
         let (certificate, key) = authority.to_pem();
         let known = state.authority(role);
         if known.is_some_and(|known| *known.certificate == *certificate) {
@@ -281,7 +283,8 @@ fn cross_sign(
     let opened = OpenedAuthority::open(ctx.state(), ctx.barrier, role);
     let certified = opened.and_then(|present| Ok(present.authority().certify(authority, now)?));
     certified.map_err(|error| {
-        let (error, role) = (&error as &dyn std::error::Error, role.name());
+        let error = &error as &dyn std::error::Error;
+        let role = role.name();
         tracing::error!(error, role, "failed to cross-sign the new CA");
         ErrorCode::InternalService.into()
     })
@@ -337,7 +340,8 @@ fn parse_set_client_authority(
 
 impl Write for SetClientAuthority {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        let (certificate, trusted) = (request.certificate.as_str(), request.trusted);
+        let certificate = request.certificate.as_str();
+        let trusted = request.trusted;
         let state = ctx.state();
         // A node's file can make any certificate a trust anchor, which must be removable too.
         if trusted || !client_cas::trusted(state).iter().any(|known| *known.certificate == *certificate) {

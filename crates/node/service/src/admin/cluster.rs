@@ -244,7 +244,8 @@ impl Administration for DescribeCluster {
             standby: standbys.contains_key(&id),
             lag_seconds: standbys.get(&id).copied().flatten().map(|lag| lag.as_secs()),
         };
-        let (cluster, held) = (replica.cluster(), replica.local_state().state.is_paused_after_restore());
+        let cluster = replica.cluster();
+        let held = replica.local_state().state.is_paused_after_restore();
         let nodes = nodes.into_iter().map(node).collect();
         Ok(ClusterStatus {
             cluster,
@@ -331,7 +332,8 @@ impl Administration for AddNode {
         service: &Service,
         _: &Principal,
     ) -> Result<VotersOutput, ApiError> {
-        let (id, replica) = (request.id, service.replica());
+        let id = request.id;
+        let replica = service.replica();
         let added = replica.add_node(id, request.member.clone()).await;
         let voters = added.map_err(|error| match (error, replica.members().get(&id)) {
             (MembershipError::IdTaken(_), Some(known)) => {

@@ -71,7 +71,8 @@ impl Administration for DescribeNodeLoad {
     const CONTACTS_PEERS: bool = false;
 
     async fn perform(span: Authorized<'_, Span>, service: &Service, _: &Principal) -> Result<NodeLoad, ApiError> {
-        let (samples, now) = (service.pipeline.extension::<Load>().0.lock(), service.pipeline.clock.now());
+        let samples = service.pipeline.extension::<Load>().0.lock();
+        let now = service.pipeline.clock.now();
         let recent: Vec<&LoadSample> = samples.iter().filter(|sample| now.since(sample.time) <= span.0).collect();
         let samples = recent.chunks(recent.len().div_ceil(MAX_RESPONSE_SAMPLES).max(1)).map(mean).collect();
         Ok(NodeLoad { node: service.replica().id(), samples })

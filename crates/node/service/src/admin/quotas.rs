@@ -79,7 +79,8 @@ use_case! {
 
 impl Read for ListQuotas {
     async fn act(_: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
-        let (recent, state) = (ctx.members.storage(), ctx.state().clone());
+        let recent = ctx.members.storage();
+        let state = ctx.state().clone();
         let storage = tasks::blocking(move || recent.advance(&state)).await.map_err(|_| ErrorCode::InternalService)?;
         let quotas = Quota::ALL.iter().map(|quota| QuotaValue::new(*quota, ctx.state().quota(*quota), &storage));
         Ok(ListQuotasOutput { quotas: quotas.collect() })
@@ -110,7 +111,8 @@ fn parse_set_quota(input: SetQuotaInput, _: &Namespace) -> Result<SetQuotaReques
 
 impl Write for SetQuota {
     fn plan(request: &Authorized<'_, Self::Request>, _: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        let (quota, value) = (request.quota, request.value);
+        let quota = request.quota;
+        let value = request.value;
         Ok(Plan::Propose(Command::SetQuota(state::SetQuota { quota, value })))
     }
 

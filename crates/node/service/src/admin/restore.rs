@@ -296,7 +296,8 @@ impl Administration for ResumeCluster {
         service: &Service,
         principal: &Principal,
     ) -> Result<HoldOutput, ApiError> {
-        let (replica, deadline) = (service.replica(), Instant::now() + KEYRING_CHANGE_TIMEOUT);
+        let replica = service.replica();
+        let deadline = Instant::now() + KEYRING_CHANGE_TIMEOUT;
         if let Some(at) = replica.split_brain_peer() {
             return Err(ApiError::new(ErrorCode::InvalidRequest, still_serves(&at)));
         }
@@ -357,7 +358,8 @@ async fn rotate(replica: &Replica, target: &SecretArn, deadline: Instant) -> Res
 
 /// Returns the command that starts a rotation of `target` or retries its unfinished one, and the rotation's version.
 fn rotation_command(state: &State, target: &SecretArn) -> Option<(VersionId, Command)> {
-    let (secret, target) = (state.secret_by_arn(target)?, target.clone());
+    let secret = state.secret_by_arn(target)?;
+    let target = target.clone();
     let job = state.rotation_job(secret.uid).filter(|job| secret.pending_rotation() == Some(&job.token));
     if let Some(job) = job.filter(|job| matches!(job.ended, None | Some((_, RotationResult::Failed)))) {
         let is_failed_rollback = job.task == RotationTask::RollBack && !job.is_in_progress();

@@ -358,7 +358,8 @@ impl Providers {
         &self,
         work: impl FnOnce(&dyn KeyCustody) -> Result<T, String> + Send + 'static,
     ) -> Result<T, ApiError> {
-        let (custody, turn) = (self.custody.clone(), self.turn.clone().lock_owned().await);
+        let custody = self.custody.clone();
+        let turn = self.turn.clone().lock_owned().await;
         let done = tasks::blocking(move || {
             let started = Instant::now();
             let done = work(&*custody);
@@ -469,7 +470,8 @@ impl Administration for ChangeKeyring {
         service: &Service,
         principal: &Principal,
     ) -> Result<ChangeKeyringOutput, ApiError> {
-        let (replica, deadline) = (service.replica(), Instant::now() + KEYRING_CHANGE_TIMEOUT);
+        let replica = service.replica();
+        let deadline = Instant::now() + KEYRING_CHANGE_TIMEOUT;
         let published = replica.read_barrier(deadline).await.map_err(crate::pipeline::no_quorum)?;
         let sessions_revoked = matches!(request.params.0, KeyringChange::RotateBarrier { revoke_sessions: true });
         if sessions_revoked {

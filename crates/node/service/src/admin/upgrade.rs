@@ -49,7 +49,9 @@ pub struct KnownLevels {
 
 impl From<UpgradeStatus> for UpgradeOutput {
     fn from(status: UpgradeStatus) -> Self {
-        let (level, held, rises_in) = (status.level.0, status.held, status.rises_in());
+        let level = status.level.0;
+        let held = status.held;
+        let rises_in = status.rises_in();
         let node = |(id, node): (NodeId, Result<consensus::NodeLevels, String>)| NodeLevels {
             id,
             result: node.map(|consensus::NodeLevels { version, report }| KnownLevels {

@@ -45,7 +45,9 @@ pub(super) struct Event {
 /// Serializes as many of a page's events as fit in a response. Also returns the position to resume from, if more
 /// remain.
 pub(super) fn fit_page(page: Page) -> (Vec<Event>, Option<RecordPosition>) {
-    let (mut events, mut bytes, mut last) = (Vec::new(), 0, None);
+    let mut events = Vec::new();
+    let mut bytes = 0;
+    let mut last = None;
     for located in page.records {
         let json = cloudtrail(&located);
         bytes += json.len();

@@ -73,7 +73,8 @@ pub(crate) struct Trail {
 
 impl Trail {
     fn of(ctx: &RequestContext<'_>) -> Self {
-        let (region, account) = (home_region(ctx), ctx.namespace.account);
+        let region = home_region(ctx);
+        let account = ctx.namespace.account;
         let log_group_arn = format!("arn:aws:logs:{region}:{account}:log-group:{LOG_GROUP}:*");
         Self { arn: arn(ctx), home_region: region, log_group_arn }
     }

@@ -180,12 +180,14 @@ impl Administration for ListTrailAnchors {
 }
 
 fn signed_anchors(replica: &Replica) -> Vec<String> {
-    let (published, cluster) = (replica.local_state(), replica.cluster());
+    let published = replica.local_state();
+    let cluster = replica.cluster();
     let lines = published.state.trail_anchors().flat_map(|trail| {
         let node = trail.node;
         trail.anchors.iter().map(move |anchor| {
             let hash: String = anchor.hash.iter().map(|byte| format!("{byte:02x}")).collect();
-            let (sequence, at) = (anchor.sequence, anchor.at.as_millis());
+            let sequence = anchor.sequence;
+            let at = anchor.at.as_millis();
             replica.sign_line(&format!("{ANCHOR} {cluster} {node} {sequence} {hash} {at}"))
         })
     });

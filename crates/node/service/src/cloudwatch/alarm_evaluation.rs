@@ -80,7 +80,8 @@ pub(super) async fn run(ticker: Ticker<Pipeline<Replica>>, rules: Arc<RuleCache>
             continue;
         }
         schedule.collect_finished();
-        let (published, now) = (pipeline.replicated.local_state(), pipeline.clock.settled());
+        let published = pipeline.replicated.local_state();
+        let now = pipeline.clock.settled();
         let evaluated = schedule.evaluated.clone();
         let Ok(regions) = tasks::blocking(move || survey(&published.state, &evaluated, now)).await else { continue };
         schedule.start(regions, &evaluator, &pipeline.supervisor.isolated());
@@ -112,7 +113,8 @@ impl Schedule {
 
 /// Returns the regions of open accounts that have alarms, and whether each is due.
 fn survey(state: &State, evaluated: &BTreeMap<Namespace, Evaluated>, now: Timestamp) -> BTreeMap<Namespace, bool> {
-    let (all, mut regions) = (state.monitoring(), BTreeMap::new());
+    let all = state.monitoring();
+    let mut regions = BTreeMap::new();
     let mut homes: Vec<&Namespace> = all.all_alarms().map(|alarm| &alarm.home).collect();
     homes.dedup();
     for home in homes.into_iter().filter(|home| state.is_open(home.account)) {
@@ -150,18 +152,23 @@ impl Evaluator {
         let published = pipeline.replicated.read_barrier(Instant::now() + limits::REQUEST_DEADLINE).await.ok()?;
         let version = version(published.state.monitoring(), &home);
         drop(published);
-        let (mut from, mut is_complete) = (Some(Arc::<str>::from("")), true);
+        let mut from = Some(Arc::<str>::from(""));
+        let mut is_complete = true;
         while let Some(name) = from {
-            let (node, rules, region) = (pipeline.clone(), self.rules.clone(), home.clone());
+            let node = pipeline.clone();
+            let rules = self.rules.clone();
+            let region = home.clone();
             // Each turn reads the current state, so that a slow region does not keep an old snapshot alive.
             let turn = self.workers.run(home.account, move || {
-                let (published, now) = (node.replicated.local_state(), node.clock.settled());
+                let published = node.replicated.local_state();
+                let now = node.clock.settled();
                 take_turn(published.state.monitoring(), &rules, (&region, &name), last, now)
             });
             let Turn { changes, next } = turn.await.ok()?;
             let committed =
                 join_all(changes.into_iter().map(|change| self.commit(&pipeline, home.account, change))).await;
-            (from, is_complete) = (next, is_complete && !committed.contains(&false));
+            from = next;
+            is_complete = is_complete && !committed.contains(&false);
         }
         is_complete.then_some(Evaluated { version, at })
     }
@@ -187,7 +194,8 @@ fn take_turn(
     now: Timestamp,
 ) -> Turn {
     let turn = Steps::new(TURN_STEPS);
-    let (graph, mut changes) = (AlarmGraph::new(all, home, rules, &turn), Vec::new());
+    let graph = AlarmGraph::new(all, home, rules, &turn);
+    let mut changes = Vec::new();
     for alarm in all.alarms_from(home, from).filter(|alarm| is_due(alarm, last, now, true)) {
         if turn.is_exhausted() || changes.len() >= TURN_CHANGES {
             return Turn { changes, next: Some(alarm.name.clone()) };

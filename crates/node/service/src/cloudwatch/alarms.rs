@@ -128,7 +128,8 @@ fn metric_alarm(input: PutMetricAlarmInput, home: &Namespace) -> Result<Resource
         constraints.one_of("evaluateLowSampleCountPercentile", few_samples, &[("evaluate", false), ("ignore", true)]);
     let unit = validate::unit(&mut constraints, "unit", input.unit.as_deref());
     let mut count = |path: &str, given: Option<i64>| constraints.number(path, given, 1..=i32::MAX.into());
-    let (period, periods) = (count("period", input.period), count("evaluationPeriods", input.evaluation_periods));
+    let period = count("period", input.period);
+    let periods = count("evaluationPeriods", input.evaluation_periods);
     let needed = count("datapointsToAlarm", input.datapoints_to_alarm);
     constraints.finish()?;
 
@@ -207,7 +208,8 @@ fn composite_alarm(
 }
 
 fn put(request: &ResourceRequest<AlarmSettings>, ctx: &RequestContext<'_>) -> Result<Option<Command>, ApiError> {
-    let (name, known) = (request.subject.name.clone(), request.subject.find_alarm(ctx));
+    let name = request.subject.name.clone();
+    let known = request.subject.find_alarm(ctx);
     if known.is_none() {
         may_tag(ctx, Action::TagAlarm, &request.tags, request)?;
     }
@@ -247,7 +249,8 @@ fn set_state(request: &ResourceRequest<NewState>, ctx: &RequestContext<'_>) -> R
 }
 
 fn named(names: Option<Vec<String>>, home: &Namespace) -> Result<Named, ApiError> {
-    let (mut constraints, names) = (Constraints::default(), names.unwrap_or_default());
+    let mut constraints = Constraints::default();
+    let names = names.unwrap_or_default();
     constraints.list_length("alarmNames", Some(names.len()), 0..=NAMES);
     constraints.each("alarmNames", &names, NAME, None);
     constraints.finish()?;

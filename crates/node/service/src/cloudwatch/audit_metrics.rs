@@ -25,7 +25,8 @@ const RECORDS_PER_REPORT: u64 = 1_000_000;
 /// Runs until the service is dropped.
 pub(super) async fn run(ticker: Ticker<Pipeline<Replica>>) {
     while let Some(pipeline) = ticker.after(COUNT_INTERVAL).await {
-        let (own, members) = (pipeline.replicated.id(), pipeline.replicated.members());
+        let own = pipeline.replicated.id();
+        let members = pipeline.replicated.members();
         let is_leader = pipeline.replicated.leading_term().is_some();
         for (node, end) in pipeline.recording.trail.last_sequences() {
             if node == own || is_leader && !members.contains_key(&node) {
@@ -38,14 +39,16 @@ pub(super) async fn run(ticker: Ticker<Pipeline<Replica>>) {
 /// Reports a node's records up to `end`, stopping at the first failure. The next call resumes from the position in the
 /// replicated state.
 pub(crate) async fn count(pipeline: &Pipeline<impl Replicated>, node: NodeId, end: u64) {
-    let (mut reported, mut budgets) = (0, FilterBudgets::default());
+    let mut reported = 0;
+    let mut budgets = FilterBudgets::default();
     loop {
         let published = pipeline.replicated.local_state();
         let after = published.state.monitoring().counted_through(node).max(reported);
         if !published.state.is_monitored() || after >= end {
             return;
         }
-        let (trail, regions) = (pipeline.recording.trail.clone(), pipeline.regions());
+        let trail = pipeline.recording.trail.clone();
+        let regions = pipeline.regions();
         let counted = tasks::blocking(move || {
             let report = tally(&trail, Tally::new(&published.state, &regions, &mut budgets), node, after);
             report.map(|report| (report, budgets))

@@ -24,7 +24,8 @@ const LOADING: &str = "The node is still loading the rules of this region's comp
 
 /// Rejects a rule for the alarm `name` that could never be evaluated or never be true.
 pub(super) fn check_rule(text: &str, name: &str, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
-    let (all, home) = (ctx.state().monitoring(), &ctx.namespace);
+    let all = ctx.state().monitoring();
+    let home = &ctx.namespace;
     let rule = Rule::parse(text, home).map_err(validation_error)?;
     if let Some(child) = rule.children().find(|child| all.alarm(home, child).is_none()) {
         return Err(validation_error(format!("The alarm {child} in the rule does not exist.")));
@@ -87,7 +88,8 @@ pub(super) fn changed_parents(
 
 /// Runs `job` with at most `limit` steps of the request's budget.
 fn walk<T>(ctx: &RequestContext<'_>, limit: u64, job: impl FnOnce(&RuleCache, &Steps) -> T) -> T {
-    let (granted, empty) = (limit.min(ctx.work.steps.left()), RuleCache::default());
+    let granted = limit.min(ctx.work.steps.left());
+    let empty = RuleCache::default();
     let steps = Steps::new(granted);
     let result = job(ctx.extension::<OnceLock<Monitor>>().get().map_or(&empty, |monitor| &monitor.rules), &steps);
     ctx.work.steps.take(granted - steps.left());

@@ -103,13 +103,15 @@ impl Route {
                 (Some(counter), Some(reason.as_str()), !is_permanent)
             }
         };
-        let (home, subscription) = (self.home.clone(), self.subscription.clone());
+        let home = self.home.clone();
+        let subscription = self.subscription.clone();
         let failure = reason.map(|reason| format!("subscription {subscription}: {reason}").into());
         Report { delivery: Delivery { home, notice, subscription, failure, will_retry }, counter }
     }
 
     fn log(&self, Failure { reason, detail, is_permanent }: &Failure) {
-        let (account, subscription) = (self.home.account, &*self.subscription);
+        let account = self.home.account;
+        let subscription = &*self.subscription;
         if *is_permanent {
             tracing::error!(%account, subscription, reason, detail, "message delivery failed; dropping the message");
         } else {
@@ -125,13 +127,15 @@ impl DeliveryWorkers {
         reports: mpsc::Sender<Report>,
         resumed_at: Timestamp,
     ) -> Self {
-        let (attempts, retries) = (FairPool::new(ATTEMPTS), FairPool::new(RETRIES));
+        let attempts = FairPool::new(ATTEMPTS);
+        let retries = FairPool::new(RETRIES);
         Self { pipeline, receivers, attempts, retries, workers: workers::for_leader(), reports, resumed_at }
     }
 
     /// Delivers a subscription's messages until none are pending.
     pub(super) async fn serve(self: Arc<Self>, route: Route) -> Route {
-        let (mut progress, mut pool) = (Progress::default(), &self.attempts);
+        let mut progress = Progress::default();
+        let mut pool = &self.attempts;
         loop {
             // Read the state after waiting, because the subscription may have been deleted in the meantime.
             let permit = pool.acquire(route.home.account).await;
@@ -181,7 +185,8 @@ impl DeliveryWorkers {
         notice: Arc<Notice>,
         now: Timestamp,
     ) -> Result<Outcome, Failure> {
-        let (account, receivers) = (topic.home.account, self.receivers.load());
+        let account = topic.home.account;
+        let receivers = self.receivers.load();
         let prepared = self.workers.run(account, move || {
             let wanted = wants(&subscription, &notice, &Steps::new(FILTER_STEPS));
             // An unwanted message does less harm than a lost alarm, so send it if the filter ran out of budget.

@@ -87,7 +87,8 @@ fn types(constraints: &mut Constraints, given: Option<Vec<String>>, default: &[b
 }
 
 fn alarms_query(input: DescribeAlarmsInput, home: &Namespace) -> Result<ResourceRequest<AlarmsQuery>, ApiError> {
-    let (mut constraints, names) = (Constraints::default(), input.alarm_names.unwrap_or_default());
+    let mut constraints = Constraints::default();
+    let names = input.alarm_names.unwrap_or_default();
     constraints.list_length("alarmNames", Some(names.len()), 0..=NAMES);
     constraints.each("alarmNames", &names, 0..=*NAME.end(), None);
     let is_of_family = input.children_of_alarm_name.is_some() || input.parents_of_alarm_name.is_some();
@@ -143,7 +144,9 @@ impl Read for DescribeAlarms {
             also_allowed(ctx, Action::DescribeAlarms, &Subject::alarm(&ctx.namespace, name))?;
             ctx.work.yield_if_needed().await?;
         }
-        let (all, steps, empty) = (ctx.state().monitoring(), &ctx.work.steps, RuleCache::default());
+        let all = ctx.state().monitoring();
+        let steps = &ctx.work.steps;
+        let empty = RuleCache::default();
         let rules = ctx.extension::<OnceLock<Monitor>>().get().map_or(&empty, |monitor| &monitor.rules);
         let parent = query.children_of.as_ref().and_then(|name| all.alarm(&ctx.namespace, name));
         let parent_rule = parent.map_or(Ok(None), |parent| rules.rule(parent, steps)).map_err(over_budget)?;
@@ -199,7 +202,8 @@ impl Read for DescribeAlarmsForMetric {
                 && query.period.is_none_or(|period| period == i64::from(watch.period_seconds))
                 && (query.unit.is_none() || query.unit == watch.unit)
         };
-        let (mut found, mut bytes) = (Vec::new(), 0);
+        let mut found = Vec::new();
+        let mut bytes = 0;
         for alarm in ctx.state().monitoring().alarms_from(&ctx.namespace, "") {
             if is_wanted(alarm) {
                 bytes += alarm_bytes(alarm);
@@ -261,7 +265,8 @@ impl Read for DescribeAlarmHistory {
         if !query.is_ascending {
             events.reverse();
         }
-        let (mut visible, mut decisions) = (Vec::new(), HashMap::new());
+        let mut visible = Vec::new();
+        let mut decisions = HashMap::new();
         for event in events {
             let is_shown = match decisions.entry((&event.alarm, event.is_composite)) {
                 Entry::Occupied(known) => *known.get(),

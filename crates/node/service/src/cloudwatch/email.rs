@@ -87,7 +87,8 @@ impl Mailer {
     }
 
     pub(super) fn compose(&self, to: Address, sender_name: &str, notice: &Notice) -> Result<Message, Failure> {
-        let (text, sender_name) = (&notice.text, sender_name.trim());
+        let text = &notice.text;
+        let sender_name = sender_name.trim();
         let automatic = HeaderValue::new(HeaderName::new_from_ascii_str("Auto-Submitted"), "auto-generated".to_owned());
         let message = Message::builder()
             .from(Mailbox::new((!sender_name.is_empty()).then(|| sender_name.to_owned()), self.from.clone()))
@@ -170,7 +171,8 @@ fn subject(text: &str) -> HeaderValue {
     if text.is_ascii() && !text.contains("=?") {
         return HeaderValue::new(name, text.to_owned());
     }
-    let (mut words, mut rest) = (Vec::new(), text);
+    let mut words = Vec::new();
+    let mut rest = text;
     while !rest.is_empty() {
         let (chunk, tail) = rest.split_at(rest.floor_char_boundary(ENCODED_WORD_BYTES));
         words.push(format!("=?utf-8?b?{}?=", STANDARD.encode(chunk)));
@@ -267,7 +269,8 @@ mod tests {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let mailer = mailer(listener.local_addr().unwrap().port(), "node1.example.com").unwrap();
             let server = async {
-                let (mut socket, mut commands) = (BufReader::new(listener.accept().await.unwrap().0), String::new());
+                let mut socket = BufReader::new(listener.accept().await.unwrap().0);
+                let mut commands = String::new();
                 for response in ["220 ready\r\n", "250 hello\r\n", "250 ok\r\n", reply] {
                     socket.write_all(response.as_bytes()).await.unwrap();
                     socket.read_line(&mut commands).await.unwrap();

@@ -27,7 +27,8 @@ const POINTS_PER_COMMAND: usize = 1_000;
 pub(super) async fn run(ticker: Ticker<Pipeline<Replica>>, sink_lag: impl Fn() -> u64) {
     let mut estimated = Timestamp::ZERO;
     while let Some(pipeline) = ticker.after(SAMPLE_INTERVAL).await {
-        let (published, now) = (pipeline.replicated.local_state(), pipeline.clock.settled());
+        let published = pipeline.replicated.local_state();
+        let now = pipeline.clock.settled();
         let cluster = published.state.cluster().filter(|_| published.state.is_monitored());
         // Cluster-wide metrics belong to the first account, in the default region.
         let Some((cluster, region)) = cluster.zip(pipeline.regions().first().cloned()) else { continue };
@@ -131,7 +132,8 @@ async fn put(pipeline: &Pipeline<Replica>, data: &[Datum]) {
 }
 
 async fn expire_old_data(pipeline: &Pipeline<Replica>) {
-    let (published, now) = (pipeline.replicated.local_state(), pipeline.clock.settled());
+    let published = pipeline.replicated.local_state();
+    let now = pipeline.clock.settled();
     // Expiry is irreversible and a single clock may be wrong, so use the time that the nodes agree on.
     if tasks::blocking(move || published.state.monitoring().needs_tidying(now)).await == Ok(true)
         && let Some(cutoff) = pipeline.agreed_cutoff()

@@ -111,9 +111,11 @@ pub(crate) struct EventsQuery {
 }
 
 fn events_query(input: FilterLogEventsInput, home: &Namespace) -> Result<ResourceRequest<EventsQuery>, ApiError> {
-    let (mut constraints, stream) = (Constraints::default(), stream_of(home));
+    let mut constraints = Constraints::default();
+    let stream = stream_of(home);
     let mut time = |path: &str, given| constraints.number(path, given, 0..=i64::MAX).map(i64::unsigned_abs);
-    let (from, until) = (time("startTime", input.start_time), time("endTime", input.end_time));
+    let from = time("startTime", input.start_time);
+    let until = time("endTime", input.end_time);
     let size = page_size(&mut constraints, "limit", input.limit, 10_000);
     constraints.finish()?;
     let opened = |token: String| {
@@ -141,7 +143,9 @@ impl Read for FilterLogEvents {
         ctx: &RequestContext<'_>,
     ) -> Result<Events, ApiError> {
         request.subject.check_log_group_exists()?;
-        let (query, now, began) = (&request.params, ctx.now.as_millis(), Instant::now());
+        let query = &request.params;
+        let now = ctx.now.as_millis();
+        let began = Instant::now();
         let earliest = now.saturating_sub(DAYS * 24 * 60 * 60 * 1_000).max(query.from);
         let from = query.after.map_or(earliest, |after| after.time.as_millis().max(earliest));
         let end = query.until.min(now.saturating_sub(ARRIVAL_MS));
@@ -186,8 +190,9 @@ impl Scan {
             let text = Text::from_record(located);
             if self.query.pattern.matches(&text, steps)? {
                 self.bytes += text.as_str().len();
-                let (id, at, message) =
-                    (located.event_id.clone(), located.position.time.as_millis(), text.as_str().to_owned());
+                let id = located.event_id.clone();
+                let at = located.position.time.as_millis();
+                let message = text.as_str().to_owned();
                 self.events.push(Event { stream: self.stream.clone(), id, at, message });
             }
             self.last = Some(located.position);

@@ -42,7 +42,8 @@ changes! {
     /// Deletes a metric filter but keeps its data points.
     DeleteMetricFilter(DeleteMetricFilterInput => ResourceRequest<Arc<str>>) -> () = named_filter, change = |request, ctx| {
         request.subject.check_log_group_exists()?;
-        let (home, name) = (ctx.namespace.clone(), request.params.clone());
+        let home = ctx.namespace.clone();
+        let name = request.params.clone();
         match ctx.state().monitoring().filter(&home, &name) {
             Some(_) => Ok(Some(Command::PutMetricFilter(state::PutMetricFilter { home, name, settings: None }))),
             None => Err(ApiError::new(ErrorCode::ResourceNotFound, "The specified metric filter does not exist.")),
@@ -54,11 +55,12 @@ fn new_filter(
     input: PutMetricFilterInput,
     home: &Namespace,
 ) -> Result<ResourceRequest<(Arc<str>, FilterSettings)>, ApiError> {
-    let (mut constraints, mut given) = (Constraints::default(), input.metric_transformations.unwrap_or_default());
+    let mut constraints = Constraints::default();
+    let mut given = input.metric_transformations.unwrap_or_default();
     let name = constraints.required("filterName", input.filter_name, FILTER_NAME).into();
     constraints.list_length("metricTransformations", Some(given.len()), 1..=1);
-    let (given, path) =
-        (given.pop().unwrap_or_default(), |member: &str| format!("metricTransformations.1.member.{member}"));
+    let given = given.pop().unwrap_or_default();
+    let path = |member: &str| format!("metricTransformations.1.member.{member}");
     let namespace = constraints.required(&path("metricNamespace"), given.metric_namespace, NAME);
     let metric_name = constraints.required(&path("metricName"), given.metric_name, NAME);
     let value = constraints.required(&path("metricValue"), given.metric_value, 1..=100);
@@ -157,7 +159,8 @@ pub(crate) struct FilterTest {
 no_resource!(FilterTest);
 
 fn filter_test(input: TestMetricFilterInput, _: &Namespace) -> Result<FilterTest, ApiError> {
-    let (mut constraints, texts) = (Constraints::default(), input.log_event_messages.unwrap_or_default());
+    let mut constraints = Constraints::default();
+    let texts = input.log_event_messages.unwrap_or_default();
     constraints.list_length("logEventMessages", Some(texts.len()), 1..=TESTED_TEXTS);
     constraints.finish()?;
     Ok(FilterTest { pattern: pattern(&input.filter_pattern.unwrap_or_default())?, texts: texts.into() })
@@ -165,7 +168,8 @@ fn filter_test(input: TestMetricFilterInput, _: &Namespace) -> Result<FilterTest
 
 impl Read for TestMetricFilter {
     async fn act(trial: Authorized<'_, FilterTest>, ctx: &RequestContext<'_>) -> Result<Matches, ApiError> {
-        let (pattern, texts) = (trial.pattern.clone(), trial.texts.clone());
+        let pattern = trial.pattern.clone();
+        let texts = trial.texts.clone();
         let tested = offload(ctx, move |steps| {
             let mut found = Vec::new();
             for (number, text) in (1..).zip(texts.iter()) {

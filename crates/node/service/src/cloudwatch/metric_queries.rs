@@ -125,7 +125,8 @@ struct Query {
 }
 
 fn data_query(input: GetMetricDataInput, _: &Namespace) -> Result<DataQuery, ApiError> {
-    let (mut constraints, given) = (Constraints::default(), input.metric_data_queries.unwrap_or_default());
+    let mut constraints = Constraints::default();
+    let given = input.metric_data_queries.unwrap_or_default();
     constraints.list_length("metricDataQueries", Some(given.len()), 1..=QUERIES);
     let is_ascending = constraints.one_of("scanBy", input.scan_by.as_deref(), &ORDERS).unwrap_or_default();
     let size = constraints.number("maxDatapoints", input.max_datapoints, 1..=i32::MAX.into());
@@ -134,7 +135,8 @@ fn data_query(input: GetMetricDataInput, _: &Namespace) -> Result<DataQuery, Api
     if range.0 > range.1 {
         return Err(validation_error("The parameter EndTime must be greater than StartTime."));
     }
-    let (mut queries, mut ids) = (Vec::new(), BTreeSet::new());
+    let mut queries = Vec::new();
+    let mut ids = BTreeSet::new();
     for (index, given) in given.into_iter().enumerate() {
         let is_returned = given.return_data != Some(false);
         let query = query(given, index + 1)?;
@@ -161,10 +163,12 @@ fn query(given: MetricDataQueryInput, number: usize) -> Result<Query, ApiError> 
     let (None, Some(stat)) = (given.expression, given.metric_stat) else {
         return Err(validation_error("Expression is not supported. Specify a MetricStat for each query."));
     };
-    let (mut constraints, path) = (Constraints::default(), format!("metricDataQueries.{number}.member"));
+    let mut constraints = Constraints::default();
+    let path = format!("metricDataQueries.{number}.member");
     let id = constraints.required(&format!("{path}.id"), given.id, NAME);
     let label = constraints.text(&format!("{path}.label"), given.label, 0..=1_024);
-    let (named, path) = (stat.metric.unwrap_or_default(), format!("{path}.metricStat."));
+    let named = stat.metric.unwrap_or_default();
+    let path = format!("{path}.metricStat.");
     let metric = validate::metric(
         &mut constraints,
         &format!("{path}metric."),
@@ -195,7 +199,9 @@ impl DataQuery {
     }
 
     fn results(&self, snapshot: &Snapshot, steps: &Steps) -> Result<Results, OverBudget> {
-        let (mut results, mut remaining, (first, mut skipped)) = (Vec::new(), self.size, self.from);
+        let mut results = Vec::new();
+        let mut remaining = self.size;
+        let (first, mut skipped) = self.from;
         for (index, query) in self.queries.iter().enumerate().skip(first) {
             let found = query.wanted.find(self.range, query.statistic.is_percentile(), snapshot, steps)?;
             let units: Vec<&str> = found.iter().map(|(series, _)| &*series.unit).collect();
@@ -259,13 +265,15 @@ fn statistics_query(input: GetMetricStatisticsInput, _: &Namespace) -> Result<St
     let mut constraints = Constraints::default();
     let metric = validate::metric(&mut constraints, "", (input.namespace, input.metric_name), input.dimensions);
     let unit = validate::unit(&mut constraints, "unit", input.unit.as_deref());
-    let (named, extended) = (input.statistics.unwrap_or_default(), input.extended_statistics.unwrap_or_default());
+    let named = input.statistics.unwrap_or_default();
+    let extended = input.extended_statistics.unwrap_or_default();
     constraints.list_length("statistics", Some(named.len()), 0..=5);
     constraints.list_length("extendedStatistics", Some(extended.len()), 0..=10);
     let named: Vec<_> =
         named.iter().filter_map(|word| constraints.one_of("statistics", Some(word), &Statistic::NAMED)).collect();
     constraints.finish()?;
-    let (range, period_seconds) = (range(input.start_time, input.end_time)?, period(input.period)?);
+    let range = range(input.start_time, input.end_time)?;
+    let period_seconds = period(input.period)?;
     if range.0 >= range.1 {
         return Err(invalid("The parameter StartTime must be less than the parameter EndTime."));
     }
@@ -290,7 +298,8 @@ impl StatisticsQuery {
         for (series, found) in self.wanted.find(self.range, !self.percentiles.is_empty(), snapshot, steps)? {
             for point in &found {
                 steps.take(STATISTIC_STEPS * (self.named.len() + self.percentiles.len()) as u64);
-                let (mut named, mut percentiles) = (Vec::new(), BTreeMap::new());
+                let mut named = Vec::new();
+                let mut percentiles = BTreeMap::new();
                 for statistic in &self.named {
                     named.extend(statistic.of(point, steps)?.map(|value| (*statistic, value)));
                 }
@@ -322,7 +331,8 @@ pub(crate) struct ListQuery {
 }
 
 fn list_query(input: ListMetricsInput, _: &Namespace) -> Result<ListQuery, ApiError> {
-    let (mut constraints, given) = (Constraints::default(), input.dimensions.unwrap_or_default());
+    let mut constraints = Constraints::default();
+    let given = input.dimensions.unwrap_or_default();
     constraints.list_length("dimensions", Some(given.len()), 0..=DIMENSIONS);
     let recent = constraints.one_of("recentlyActive", input.recently_active.as_deref(), &[("PT3H", 3 * HOUR_SECONDS)]);
     let query = ListQuery {

@@ -134,7 +134,8 @@ impl Service {
         let Monitoring { mut receivers, destinations, prices, skips_counting, ports } = settings;
         receivers.reach = self.reach(destinations, ports);
         let receivers = Arc::new(Live::new(receivers));
-        let (rules, workers) = (Arc::<RuleCache>::default(), workers::for_requests());
+        let rules = Arc::<RuleCache>::default();
+        let workers = workers::for_requests();
         self.pipeline.extension::<OnceLock<Monitor>>().get_or_init(|| Monitor {
             receivers: receivers.clone(),
             prices: Live::new(prices),

@@ -54,7 +54,8 @@ fn parse(input: PublishInput, home: &Namespace) -> Result<ResourceRequest<Notice
 }
 
 fn attribute(given: MessageAttributeInput) -> Option<MessageAttribute> {
-    let (name, typed) = (given.name.filter(|name| (1..=256).contains(&name.len()))?, given.value?);
+    let name = given.name.filter(|name| (1..=256).contains(&name.len()))?;
+    let typed = given.value?;
     let data_type = typed.data_type?;
     let value = match data_type.split('.').next()? {
         "String" => typed.string_value?,
@@ -67,8 +68,10 @@ fn attribute(given: MessageAttributeInput) -> Option<MessageAttribute> {
 
 impl Write for Publish {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Published>, ApiError> {
-        let (topic, text) = (request.subject.existing_topic(ctx)?, request.params.clone());
-        let (home, decided_on) = (topic.home.clone(), topic.changed_at);
+        let topic = request.subject.existing_topic(ctx)?;
+        let text = request.params.clone();
+        let home = topic.home.clone();
+        let decided_on = topic.changed_at;
         Ok(Plan::Propose(Command::Publish(state::Publish { home, topic: topic.name.clone(), decided_on, text })))
     }
 

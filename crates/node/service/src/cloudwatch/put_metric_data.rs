@@ -82,7 +82,8 @@ fn datum(
     namespace: &str,
     home: &Namespace,
 ) -> Result<Option<(Datum, Option<Timestamp>)>, ApiError> {
-    let (mut constraints, path) = (Constraints::default(), format!("metricData.{number}.member."));
+    let mut constraints = Constraints::default();
+    let path = format!("metricData.{number}.member.");
     let names = (Some(namespace.to_owned()), given.metric_name.take());
     let metric = validate::metric(&mut constraints, &path, names, given.dimensions.take()).sorted();
     let unit = validate::unit(&mut constraints, &format!("{path}unit"), given.unit.as_deref());
@@ -98,7 +99,8 @@ fn datum(
         None | Some(60) => false,
         Some(_) => return Err(invalid(format!("The parameter {member}.StorageResolution must be 1 or 60."))),
     };
-    let (at, unit) = (given.timestamp, unit.unwrap_or_else(|| NO_UNIT.into()));
+    let at = given.timestamp;
+    let unit = unit.unwrap_or_else(|| NO_UNIT.into());
     let datum = |point| (Datum { home: home.clone(), metric, unit, kind: SeriesKind::Custom, is_fine, point }, at);
     Ok(point(given, &member)?.map(datum))
 }
@@ -124,7 +126,9 @@ fn point(given: MetricDatumInput, member: &str) -> Result<Option<Point>, ApiErro
     }
     let mut all: Option<Point> = None;
     for (value, count) in values.into_iter().zip(counts) {
-        let (sum, value, count) = (number(value * count, member)?, number(value, member)?, number(count, member)?);
+        let sum = number(value * count, member)?;
+        let value = number(value, member)?;
+        let count = number(count, member)?;
         let one = Point { count, sum, min: value, max: value, ..Point::default() };
         match &mut all {
             _ if count < Decimal::ZERO => {
@@ -142,8 +146,10 @@ fn from_statistic_set(set: &StatisticSetInput, member: &str) -> Result<Point, Ap
     let part = |given: Option<f64>, name: &str| {
         number(given.ok_or_else(|| missing(format_args!("{member}.StatisticValues.{name}")))?, member)
     };
-    let (count, sum) = (part(set.sample_count, "SampleCount")?, part(set.sum, "Sum")?);
-    let (min, max) = (part(set.minimum, "Minimum")?, part(set.maximum, "Maximum")?);
+    let count = part(set.sample_count, "SampleCount")?;
+    let sum = part(set.sum, "Sum")?;
+    let min = part(set.minimum, "Minimum")?;
+    let max = part(set.maximum, "Maximum")?;
     if count <= Decimal::ZERO || min > max {
         let rule = "a SampleCount greater than 0, and a Minimum no greater than its Maximum";
         return Err(invalid(format!("The parameter {member}.StatisticValues must have {rule}.")));

@@ -157,7 +157,8 @@ impl Receivers {
 
     fn document(&self, topic: &Topic, subscription: &Subscription, notice: &Notice, now: Timestamp) -> PostRequest {
         let body = if subscription.is_raw { notice.text.message.to_string() } else { envelope(topic, notice) };
-        let (signer, timestamp) = (self.signer.as_ref(), (now.as_millis() / 1_000).to_string());
+        let signer = self.signer.as_ref();
+        let timestamp = (now.as_millis() / 1_000).to_string();
         let texts = [
             ("x-amz-sns-message-type", Some("Notification".to_owned())),
             ("x-amz-sns-message-id", Some(notice.text.id.to_string())),
@@ -179,7 +180,8 @@ impl Receivers {
     }
 
     async fn post(&self, url: &str, document: PostRequest) -> Result<(), Failure> {
-        let (trust, route) = (Trust::of(self.authorities.as_deref()), self.route().await);
+        let trust = Trust::of(self.authorities.as_deref());
+        let route = self.route().await;
         net::post(url, trust, document, SEND_TIMEOUT, route).await.map_err(|error| Failure::of_post(&error))
     }
 

@@ -154,7 +154,8 @@ mod tests {
             (&endless, "did not send an SMTP reply"),
         ] {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-            let (host, port) = ("127.0.0.1".to_owned(), listener.local_addr().unwrap().port());
+            let host = "127.0.0.1".to_owned();
+            let port = listener.local_addr().unwrap().port();
             let relay = Relay { host, port, tls: MailTls::StartTls, authorities: None, ehlo_name: ClientId::default() };
             let server = async {
                 let mut socket = listener.accept().await.unwrap().0;

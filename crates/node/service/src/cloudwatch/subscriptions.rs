@@ -77,8 +77,8 @@ impl<R: Replicated> Pipeline<R> {
         input: SubscribeInput,
     ) -> Result<ServiceResponse<Subscribed>, ApiError> {
         self.preauthenticate(Some((&api::OPERATIONS[SubscribeInput::OPERATION], Action::Subscribe)), caller).await?;
-        let (protocol, endpoint) =
-            (input.protocol.as_deref().unwrap_or_default(), input.endpoint.as_deref().unwrap_or_default());
+        let protocol = input.protocol.as_deref().unwrap_or_default();
+        let endpoint = input.endpoint.as_deref().unwrap_or_default();
         let is_allowed = match (self.extension::<OnceLock<Monitor>>().get(), Endpoint::parse(protocol, endpoint)) {
             (Some(monitor), Ok(endpoint)) => monitor.receivers.load().allows(&endpoint).await,
             _ => false,
@@ -126,9 +126,12 @@ impl<const IS_ALLOWED: bool> UseCase for Subscribe<IS_ALLOWED> {
 
     fn parse(input: SubscribeInput, home: &Namespace) -> Result<NewSubscription, ApiError> {
         let topic = Subject::topic_by_arn(home, "TopicArn", input.topic_arn)?;
-        let (protocol, endpoint) = (input.protocol.unwrap_or_default(), input.endpoint.unwrap_or_default());
+        let protocol = input.protocol.unwrap_or_default();
+        let endpoint = input.endpoint.unwrap_or_default();
         Endpoint::parse(&protocol, &endpoint).map_err(invalid)?;
-        let (id, protocol, endpoint) = (new_id().into(), protocol.into(), endpoint.into());
+        let id = new_id().into();
+        let protocol = protocol.into();
+        let endpoint = endpoint.into();
         let mut subscription =
             Subscription { id, protocol, endpoint, is_raw: false, filter_policy: None, filters_body: false };
         let attributes = input.attributes.unwrap_or_default();
@@ -141,7 +144,8 @@ impl<const IS_ALLOWED: bool> UseCase for Subscribe<IS_ALLOWED> {
 
 impl<const IS_ALLOWED: bool> Write for Subscribe<IS_ALLOWED> {
     fn plan(request: &Authorized<'_, NewSubscription>, ctx: &RequestContext<'_>) -> Result<Plan<Subscribed>, ApiError> {
-        let (topic, new) = (request.topic.existing_topic(ctx)?, &request.subscription);
+        let topic = request.topic.existing_topic(ctx)?;
+        let new = &request.subscription;
         if !IS_ALLOWED {
             let remedy = if new.protocol.starts_with("email") { ALLOW_DOMAIN } else { ALLOW_HOST };
             return Err(invalid(format!("{NOT_ALLOWED} {remedy}")));
@@ -243,7 +247,8 @@ fn new_attribute(
     home: &Namespace,
 ) -> Result<ResourceRequest<NewAttribute>, ApiError> {
     let ResourceRequest { subject, params: id, .. } = subscription(input.subscription_arn, home)?;
-    let (name, value) = (input.attribute_name.unwrap_or_default(), input.attribute_value.unwrap_or_default());
+    let name = input.attribute_name.unwrap_or_default();
+    let value = input.attribute_value.unwrap_or_default();
     Ok(subject.with(NewAttribute { id, name, value }))
 }
 

@@ -101,7 +101,8 @@ fn retag_alarm(request: &ResourceRequest<()>, ctx: &RequestContext<'_>) -> Resul
 }
 
 fn retag_topic(request: &ResourceRequest<()>, ctx: &RequestContext<'_>) -> Result<Option<Command>, ApiError> {
-    let (tags, topic) = (tags_after(request, ctx)?, request.subject.existing_topic(ctx)?);
+    let tags = tags_after(request, ctx)?;
+    let topic = request.subject.existing_topic(ctx)?;
     Ok(Some(Command::PutTopic(topic.with(Some(TopicSettings { tags, ..topic.settings.clone() })))))
 }
 

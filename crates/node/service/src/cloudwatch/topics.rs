@@ -119,13 +119,15 @@ fn check_neutral(name: &str, value: &str) -> Result<(), ApiError> {
 fn new_topic(input: CreateTopicInput, home: &Namespace) -> Result<ResourceRequest<Settings>, ApiError> {
     let name = input.name.filter(|name| is_topic_name(name)).ok_or_else(|| invalid("Invalid parameter: Topic Name"))?;
     check_neutral("DataProtectionPolicy", &input.data_protection_policy.unwrap_or_default())?;
-    let (topic, mut settings) = (Subject::topic(home, &name), Settings::default());
+    let topic = Subject::topic(home, &name);
+    let mut settings = Settings::default();
     input.attributes.iter().flatten().try_for_each(|(name, value)| settings.set(name, value, &topic, home))?;
     Ok(ResourceRequest { tags: validate::tags(input.tags)?, ..topic.with(settings) })
 }
 
 fn new_attribute(input: SetTopicAttributesInput, home: &Namespace) -> Result<ResourceRequest<Settings>, ApiError> {
-    let (topic, mut settings) = (Subject::topic_by_arn(home, "TopicArn", input.topic_arn)?, Settings::default());
+    let topic = Subject::topic_by_arn(home, "TopicArn", input.topic_arn)?;
+    let mut settings = Settings::default();
     settings.set(
         &input.attribute_name.unwrap_or_default(),
         &input.attribute_value.unwrap_or_default(),
@@ -161,7 +163,8 @@ impl Write for CreateTopic {
         let Some(known) = request.subject.find_topic(ctx) else {
             let tagged = TopicSettings { tags: request.tags.clone(), ..TopicSettings::default() };
             let settings = Some(changed_settings(request, &tagged, ctx)?);
-            let (home, name) = (ctx.namespace.clone(), request.subject.name.clone());
+            let home = ctx.namespace.clone();
+            let name = request.subject.name.clone();
             return Ok(Plan::Propose(Command::PutTopic(PutTopic { home, name, decided_on: 0, settings })));
         };
         if changed_settings(request, &known.settings, ctx)? != known.settings {

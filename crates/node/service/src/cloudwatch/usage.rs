@@ -61,13 +61,16 @@ fn sees_all_accounts(query: &UsageQuery, ctx: &RequestContext<'_>) -> Result<boo
 
 impl Read for GetUsageReport {
     async fn act(query: Authorized<'_, UsageQuery>, ctx: &RequestContext<'_>) -> Result<UsageReport, ApiError> {
-        let (state, now, account) = (ctx.state().clone(), ctx.now, ctx.namespace.account);
+        let state = ctx.state().clone();
+        let now = ctx.now;
+        let account = ctx.namespace.account;
         if !state.is_monitored() {
             let text = "Usage is not counted until the upgrade is finalized. Run `conclave cluster upgrade finalize`.";
             return Err(ApiError::new(ErrorCode::InvalidRequest, text));
         }
         let kept = Month::of(now).minus(limits::USAGE_MONTHS)..=Month::of(now);
-        let (month, by) = (query.month.unwrap_or(*kept.end()), query.by.clone());
+        let month = query.month.unwrap_or(*kept.end());
+        let by = query.by.clone();
         if !kept.contains(&month) {
             return Err(validation_error(format!(
                 "Usage is available only for the months from {} to {}.",

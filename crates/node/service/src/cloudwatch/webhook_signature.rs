@@ -57,7 +57,8 @@ fn may_claim_other_origin(text: &str, topic: &Topic, may_be_envelope: bool) -> b
         let start = text.bytes().find(u8::is_ascii_graphic);
         return matches!(start, Some(b'{' | b'/' | b'#')) && text.contains('{');
     };
-    let (topic_arn, account) = (topic.arn(), topic.home.account.to_string());
+    let topic_arn = topic.arn();
+    let account = topic.home.account.to_string();
     let own_alarms = Alarm::arn_of(&topic.home, "");
     fields.iter().any(|(key, value)| match (key.to_uppercase().as_str(), value.as_str()) {
         ("TOPICARN", claimed) => claimed != Some(&topic_arn),
@@ -123,7 +124,8 @@ mod tests {
 
     #[test]
     fn spoofed_origin_gets_no_body_signature() {
-        let (envelope, alarm) = (json!({ "TopicArn": FOREIGN }).to_string(), alarm_of("000000000001").to_string());
+        let envelope = json!({ "TopicArn": FOREIGN }).to_string();
+        let alarm = alarm_of("000000000001").to_string();
         for body in [
             json!({ "TopicArn": OWN, "Message": alarm }).to_string(),
             format!(r#"{{"TopicArn":"{FOREIGN}","TopicArn":"{OWN}"}}"#),

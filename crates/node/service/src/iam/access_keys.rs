@@ -55,7 +55,8 @@ impl Write for CreateAccessKey {
 
     fn output(done: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
         if let Ok(owner) = owner(&request.entity, ctx) {
-            let (id, secret) = (request.id.clone(), [].into());
+            let id = request.id.clone();
+            let secret = [].into();
             note(Self::ACTION, &IdentityChange::CreateAccessKey { owner, id, secret }, ctx);
         }
         let access_key = AccessKeyMetadata {

@@ -17,7 +17,8 @@ use_case! {
 
 impl Read for GetAccountSummary {
     async fn act(_: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
-        let (account, state) = (ctx.namespace.account, ctx.state());
+        let account = ctx.namespace.account;
+        let state = ctx.state();
         let count = |kind| state.identity_count(account, kind);
         let root_has_keys = state.access_keys_of(&Owner::Root(account)).next().is_some();
         let counts = [

@@ -159,7 +159,8 @@ impl Read for ListEntitiesForPolicy {
         let (holders, marker) = page_from(ctx, &listing, &params.page, |after| {
             // Group IDs sort before user IDs, which sort before role IDs.
             let after = after.and_then(|key| UniqueId::parse(key.get(1..)?));
-            let (state, account) = (ctx.state(), ctx.namespace.account);
+            let state = ctx.state();
+            let account = ctx.namespace.account;
             let ids: Box<dyn Iterator<Item = UniqueId>> = match params.usage {
                 None => Box::new(state.identities_using_policy(policy, account, after)),
                 Some(Usage::Permissions) => Box::new(state.attached_to(policy, account, after)),

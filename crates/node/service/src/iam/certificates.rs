@@ -72,7 +72,8 @@ impl Write for BindCertificate {
     fn output(done: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
         let holder = holder(&request.entity, request, ctx).ok()?;
         note(Self::ACTION, &binding(request, holder.clone()), ctx);
-        let (certificate_uri, create_date) = (request.uri.clone(), applied(&done)?.at);
+        let certificate_uri = request.uri.clone();
+        let create_date = applied(&done)?.at;
         let binding = CertificateBinding { certificate_uri, principal_arn: arn(&holder, ctx)?, create_date };
         Some(BindCertificateOutput { binding })
     }

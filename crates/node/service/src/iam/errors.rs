@@ -106,7 +106,8 @@ fn exists(entity: &Entity) -> String {
 }
 
 fn no_more_certificates() -> String {
-    let (of_tenant, max) = (limits::TENANT_CERTIFICATE_BINDINGS, limits::CERTIFICATE_BINDINGS);
+    let of_tenant = limits::TENANT_CERTIFICATE_BINDINGS;
+    let max = limits::CERTIFICATE_BINDINGS;
     format!(
         "No more client certificates can be bound. The limit is {of_tenant} per tenant account, {} for all tenants \
          together and {max} for the cluster, not counting the first certificate of each account.",

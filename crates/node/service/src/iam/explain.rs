@@ -80,7 +80,8 @@ fn object<'v>(params: &'v ExplainedResource, ctx: &'v RequestContext<'_>) -> Obj
 
 /// Resolves an ARN in the caller's account to a principal. A role gets a synthetic session.
 fn principal(arn: &str, ctx: &RequestContext<'_>) -> Option<Principal> {
-    let (account, state) = (ctx.namespace.account, ctx.state());
+    let account = ctx.namespace.account;
+    let state = ctx.state();
     let root = Principal::Root(account);
     if root.arn() == arn {
         return Some(root);

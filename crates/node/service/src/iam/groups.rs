@@ -39,7 +39,8 @@ changes! {
     UpdateGroup(UpdateGroupInput => IdentityRequest<RenamedGroup>) -> () = update_group, change = |request, ctx| {
         let Entity::Group(name) = &request.entity else { return Err(no_such("group", "")) };
         let group = group(ctx, name)?;
-        let (name, path) = (request.name.clone(), request.path.clone());
+        let name = request.name.clone();
+        let path = request.path.clone();
         let future = Entity::NewGroup(path.clone().unwrap_or_else(|| group.path.clone()), name.clone().unwrap_or_else(|| group.name.clone()));
         authorize_rename(ctx, Action::UpdateGroup, &future, &[])?;
         Ok(IdentityChange::UpdateGroup { group: group.id, name, path })

@@ -129,7 +129,8 @@ impl Read for ListPolicies {
         let params: &ListPoliciesParams = &request;
         let scope = format!("{}{}{}{:?}", params.built_in, params.customer, params.only_attached, params.usage);
         let listing = Listing { action: Action::ListPolicies, of: &[&scope, &params.path_prefix] };
-        let (state, account) = (ctx.state(), ctx.namespace.account);
+        let state = ctx.state();
+        let account = ctx.namespace.account;
         let mut built_in: Vec<_> = state::BuiltInPolicy::ALL.iter().filter(|_| params.built_in).collect();
         built_in.sort_unstable_by_key(|policy| policy.name().to_ascii_lowercase());
         let built_in = built_in
@@ -203,7 +204,8 @@ fn versions(arn: &str, ctx: &RequestContext<'_>) -> Result<Vec<(u32, PolicyVersi
 
 fn new_version(request: &IdentityRequest<NewVersion>, ctx: &RequestContext<'_>) -> Result<IdentityChange, ApiError> {
     let policy = id_of(&request.entity, ctx)?;
-    let (document, set_default) = (request.document.clone(), request.set_default);
+    let document = request.document.clone();
+    let set_default = request.set_default;
     Ok(IdentityChange::CreatePolicyVersion { policy, document, set_default })
 }
 

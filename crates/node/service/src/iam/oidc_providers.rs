@@ -97,7 +97,8 @@ changes! {
     UpdateOpenIDConnectProviderSignIn(UpdateOpenIDConnectProviderSignInInput => IdentityRequest<Option<SsoParams>>)
         -> () = update_open_id_connect_provider_sign_in, change = |request, ctx| {
             let known = provider(&request.entity, ctx)?;
-            let (provider, params): (_, &Option<SsoParams>) = (known.facts.arn.clone(), request);
+            let provider = known.facts.arn.clone();
+            let params: &Option<SsoParams> = request;
             if params.is_some() {
                 check_issuer_allowed(known, ctx)?;
             }

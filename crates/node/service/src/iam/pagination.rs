@@ -58,7 +58,9 @@ pub(super) fn page_with_byte_limit<T, E: Iterator<Item = (String, T)>>(
     // Compare keys, because the last entry of the previous page may have been deleted since.
     let is_behind = |key: &String| after.as_ref().is_none_or(|after| key > after);
     let mut entries = entries(after.as_deref()).filter(|(key, _)| is_behind(key)).peekable();
-    let (mut listed, mut last, mut remaining) = (Vec::new(), None, limits::PAGE_BYTES);
+    let mut listed = Vec::new();
+    let mut last = None;
+    let mut remaining = limits::PAGE_BYTES;
     while listed.len() < page.limit
         && let Some((key, entry)) = entries.next_if(|(_, entry)| last.is_none() || size(entry) <= remaining)
     {

@@ -297,7 +297,8 @@ impl<R: Replicated> Pipeline<R> {
             .extension::<Hashing>()
             .run(Client::of(ctx), move || password::verify(typed.expose_secret(), hash.as_deref()))
             .await?;
-        let (user, decided_on) = (known.map(|known| known.user), known.map_or(0, |known| known.changed_at));
+        let user = known.map(|known| known.user);
+        let decided_on = known.map_or(0, |known| known.changed_at);
         let itself = ctx.as_principal(Principal::System, &ctx.namespace);
         let (outcome, _) =
             self.propose(&itself, Command::NotePassword(NotePassword { user, decided_on, is_right })).await?;

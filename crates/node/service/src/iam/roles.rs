@@ -108,7 +108,8 @@ impl Write for CreateRole {
 
 fn updated<T>(request: &IdentityRequest<UpdateRoleParams>, ctx: &RequestContext<'_>) -> Result<Plan<T>, ApiError> {
     let role = id_of(&request.entity, ctx)?;
-    let (description, max_session_secs) = (request.description.clone(), request.max_session_secs);
+    let description = request.description.clone();
+    let max_session_secs = request.max_session_secs;
     Ok(change(ctx, IdentityChange::UpdateRole { role, description, max_session_secs }))
 }
 

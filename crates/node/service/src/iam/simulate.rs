@@ -111,7 +111,8 @@ async fn read(
     kind: Kind,
     ctx: &RequestContext<'_>,
 ) -> Result<(Vec<Arc<Policy>>, Permit<AccountId>), ApiError> {
-    let (texts, mut policies) = (Vec::from_iter(texts), Vec::new());
+    let texts = Vec::from_iter(texts);
+    let mut policies = Vec::new();
     let SimulationMemory(pool) = ctx.extension();
     let memory = pool.try_acquire(ctx.namespace.account, texts.iter().map(|text| text.len()).sum());
     let memory = memory.map_err(|_| ApiError::new(ErrorCode::Throttling, TOO_MANY))?;
@@ -160,7 +161,8 @@ async fn simulate(
     let (numbers, _) = page(ctx, listing, &params.page, all())?;
     let first = numbers.first().copied().unwrap_or_default();
     let results = policy::simulate_pairs(&ctx.work.steps, &simulation, first..first + numbers.len());
-    let (mut evaluation_results, mut bytes) = (Vec::new(), 0);
+    let mut evaluation_results = Vec::new();
+    let mut bytes = 0;
     for result in results.map_err(|error| invalid(error.to_string()))? {
         let result = result?;
         let size = encoded_size(&result);
@@ -200,7 +202,8 @@ fn source((id, kind, policy): &Named) -> Source<'_> {
 
 /// Resolves the user, group or role whose policies are simulated.
 fn source_of(arn: &str, ctx: &RequestContext<'_>) -> Result<UniqueId, ApiError> {
-    let (account, state) = (ctx.namespace.account, ctx.state());
+    let account = ctx.namespace.account;
+    let state = ctx.state();
     let group = || {
         let name = arn.rsplit('/').next()?;
         let group = state.group_named(account, &types::GroupName::parse(name).ok()?)?;

@@ -43,7 +43,8 @@ fn canonical_policy_arn<'v>(arn: &'v str, ctx: &RequestContext<'_>) -> Cow<'v, s
 
 /// Returns the ARN of a user's or role's permissions boundary.
 fn boundary_of(entity: &Entity, ctx: &RequestContext<'_>) -> Option<String> {
-    let (state, account) = (ctx.state(), ctx.namespace.account);
+    let state = ctx.state();
+    let account = ctx.namespace.account;
     let boundary = match entity {
         Entity::User(name) => state.user_named(account, name)?.boundary,
         Entity::Role(name) => state.role_named(account, name)?.boundary,
@@ -54,7 +55,8 @@ fn boundary_of(entity: &Entity, ctx: &RequestContext<'_>) -> Option<String> {
 
 /// A nonexistent identity is authorized under the ARN that it would have at the path `/`.
 fn object<'v>(entity: &'v Entity, ctx: &'v RequestContext<'_>) -> Object<'v> {
-    let (state, account) = (ctx.state(), ctx.namespace.account);
+    let state = ctx.state();
+    let account = ctx.namespace.account;
     let user = |user: &'v state::User| named(user.arn(), &user.tags);
     match entity {
         Entity::User(name) => {

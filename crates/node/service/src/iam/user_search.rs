@@ -73,7 +73,8 @@ impl Read for SearchUsers {
 }
 
 fn summarize(user: &User, ctx: &RequestContext<'_>) -> UserSummary {
-    let (state, target) = (ctx.state(), crate::iam::validate::user_target(&user.name));
+    let state = ctx.state();
+    let target = crate::iam::validate::user_target(&user.name);
     let may = |action| also_allowed(ctx, action, &target).is_ok();
     let owner = Owner::User(user.id);
     let active_keys = || state.access_keys_of(&owner).filter(|key| key.active);

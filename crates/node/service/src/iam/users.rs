@@ -32,7 +32,8 @@ changes! {
     UpdateUser(UpdateUserInput => IdentityRequest<RenamedUser>) -> () = update_user, change = |request, ctx| {
         let Entity::User(name) = &request.entity else { return Err(no_such("user", "")) };
         let user = user(ctx, name)?;
-        let (name, path) = (request.name.clone(), request.path.clone());
+        let name = request.name.clone();
+        let path = request.path.clone();
         let future = Entity::NewUser(path.clone().unwrap_or_else(|| user.path.clone()), name.clone().unwrap_or_else(|| user.name.clone()));
         authorize_rename(ctx, Action::UpdateUser, &future, &user.tags)?;
         Ok(IdentityChange::UpdateUser { user: user.id, name, path })
@@ -48,7 +49,9 @@ impl Write for CreateUser {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
         may_tag(ctx, Action::TagUser, &request.tags, &**request)?;
         let boundary = request.boundary.as_ref().map(|arn| policy_ref(ctx, arn)).transpose()?;
-        let (id, name, path) = (request.id, request.name.clone(), request.path.clone());
+        let id = request.id;
+        let name = request.name.clone();
+        let path = request.path.clone();
         let new = NewUser { id, name, path, boundary, tags: request.tags.clone() };
         Ok(change(ctx, IdentityChange::CreateUser(new)))
     }

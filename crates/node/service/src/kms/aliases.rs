@@ -23,7 +23,9 @@ impl Write for CreateAlias {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
         let key = find(&request.key, ctx)?;
         authorize_alias_target(key, Self::ACTION, ctx)?;
-        let (namespace, name, key) = (ctx.namespace.clone(), request.name.clone(), key.id);
+        let namespace = ctx.namespace.clone();
+        let name = request.name.clone();
+        let key = key.id;
         Ok(Plan::Propose(Command::CreateAlias(state::CreateAlias { namespace, name, key })))
     }
 
@@ -47,7 +49,9 @@ impl Write for UpdateAlias {
         let key = find(&request.key, ctx)?;
         authorize_alias_target(key, Self::ACTION, ctx)?;
         of_alias(&request.name, ctx).map_or(Ok(()), |before| authorize_alias_target(before, Self::ACTION, ctx))?;
-        let (namespace, name, key) = (ctx.namespace.clone(), request.name.clone(), key.id);
+        let namespace = ctx.namespace.clone();
+        let name = request.name.clone();
+        let key = key.id;
         Ok(Plan::Propose(Command::UpdateAlias(state::UpdateAlias { namespace, name, key })))
     }
 
@@ -68,7 +72,8 @@ impl Write for DeleteAlias {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
         check_alias_exists(&request.name, Self::ACTION, ctx)?;
         of_alias(&request.name, ctx).map_or(Ok(()), |key| authorize_alias_target(key, Self::ACTION, ctx))?;
-        let (namespace, name) = (ctx.namespace.clone(), request.name.clone());
+        let namespace = ctx.namespace.clone();
+        let name = request.name.clone();
         Ok(Plan::Propose(Command::DeleteAlias(state::DeleteAlias { namespace, name })))
     }
 
@@ -173,7 +178,8 @@ fn refused(what: KeyRefusal, request: &AliasRequest, action: Action, ctx: &Reque
         return ApiError::new(ErrorCode::AlreadyExists, format!("An alias with the name {arn} already exists"));
     }
     if what == KeyRefusal::WrongUsage {
-        let (name, rule) = (&request.name, "The key usage of the current key and the new key must be the same.");
+        let name = &request.name;
+        let rule = "The key usage of the current key and the new key must be the same.";
         return ApiError::new(ErrorCode::Validation, format!("Alias {name} cannot be changed to that key. {rule}"));
     }
     super::refusal_of(what, &request.key, action, ctx)

@@ -79,7 +79,8 @@ impl Read for ListGrants {
         ];
         let open = |marker: &String| pagination::open_number(ctx, Listing::Grants, &of, marker);
         let after = request.page.marker.as_ref().map(open).transpose()?;
-        let (state, is_behind) = (ctx.state(), |grant: &&Arc<Grant>| after.is_none_or(|after| grant.uid > after));
+        let state = ctx.state();
+        let is_behind = |grant: &&Arc<Grant>| after.is_none_or(|after| grant.uid > after);
         let grants: Box<dyn Iterator<Item = &Arc<Grant>> + Send> = match (only, grantee) {
             _ if request.of_service => Box::new(iter::empty()),
             (Some(id), grantee) => {
@@ -198,7 +199,8 @@ pub(crate) fn retired_grant<'a>(request: &RetireGrantRequest, ctx: &'a RequestCo
 /// `InvalidArn`, which AWS also returns until a new principal has propagated.
 fn check_principal_exists(principal: &str, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
     let mut parts = principal.splitn(6, ':').skip(4);
-    let (account, name) = (parts.next().and_then(|account| account.parse().ok()), parts.next().unwrap_or_default());
+    let account = parts.next().and_then(|account| account.parse().ok());
+    let name = parts.next().unwrap_or_default();
     let is_identity = ["user/", "role/", "assumed-role/"].iter().any(|kind| name.starts_with(kind));
     if !is_identity || account != ctx.principal.account() || ctx.state().id_of_arn(principal).is_some() {
         return Ok(());
@@ -207,7 +209,8 @@ fn check_principal_exists(principal: &str, ctx: &RequestContext<'_>) -> Result<(
 }
 
 fn entry(grant: &Grant, ctx: &RequestContext<'_>) -> GrantListEntry {
-    let (settings, namespace) = (&grant.terms, &ctx.namespace);
+    let settings = &grant.terms;
+    let namespace = &ctx.namespace;
     let principal = |arn: &Arc<str>| ctx.state().render_grant_principal(grant, arn).to_owned();
     let issuer = grant.issuer.account().unwrap_or(namespace.account);
     let texts = |pairs: &BTreeMap<Arc<str>, Arc<str>>| {

@@ -60,7 +60,8 @@ impl Write for CreateKey {
                 (KeyKind::Signing { spec, public_key }, pair.seal(ctx.barrier, identity).map_err(library_failure)?)
             }
             (KeySpec::Signing(spec), None) => {
-                let (pair, slot) = (Signer::of(ctx).generate(spec, ctx), Arc::clone(&request.generated));
+                let pair = Signer::of(ctx).generate(spec, ctx);
+                let slot = Arc::clone(&request.generated);
                 return Ok(Plan::Compute(Box::pin(async move {
                     let pair = pair.await?;
                     slot.get_or_init(|| (key, pair));

@@ -105,7 +105,9 @@ impl KeyMaintenance {
     /// of keys.
     async fn turn(&mut self, pipeline: &Arc<Pipeline<Replica>>) -> Turn {
         let published = pipeline.replicated.local_state();
-        let (first, planner, planned_on) = (self.next_replica, pipeline.clone(), published.clone());
+        let first = self.next_replica;
+        let planner = pipeline.clone();
+        let planned_on = published.clone();
         let plan = move || plan(&planned_on.state, planner.clock.settled(), planner.vault(), planner.barrier(), first);
         let Ok(planned) = tasks::blocking(plan).await else { return Turn::Failed };
         self.take(planned, &published, pipeline.as_ref()).await
@@ -216,7 +218,8 @@ fn next_rewrap(state: &State, vault: &Vault) -> Option<Command> {
 fn step(state: &State, vault: &Vault, job: &RewrapJob, key: SymmetricKey<'_>) -> RewrapDataKeys {
     let to = KeyVersion { key: key.id, material: job.material };
     let mut step = RewrapDataKeys { to, cursor: job.cursor, next: None, secrets: 0, failed: 0, rewraps: Vec::new() };
-    let (mut tried, mut first_failure) = (0, None);
+    let mut tried = 0;
+    let mut first_failure = None;
     for (looked_at, secret) in state.secrets_from(job.cursor).enumerate() {
         let older = stale_wraps(state, secret, to);
         // A single secret may exceed the limit, because its versions in all regions are rewrapped together.
@@ -230,7 +233,8 @@ fn step(state: &State, vault: &Vault, job: &RewrapJob, key: SymmetricKey<'_>) ->
         for older in older {
             match vault.rewrap(state, &older.wrapped, key) {
                 Ok(wrapped_key) => {
-                    let (secret, from) = (older.secret, older.wrapped.by.material);
+                    let secret = older.secret;
+                    let from = older.wrapped.by.material;
                     step.rewraps.push(Rewrap { secret, part: older.part, from, wrapped_key });
                 }
                 Err(unopened) => {

@@ -156,7 +156,8 @@ pub(crate) fn limit(message: &'static str) -> ApiError {
 
 /// Returns the error for an attempt to change or directly use a service-managed key.
 fn service_key_denied(key: KeyId, action: Action, ctx: &RequestContext<'_>) -> ApiError {
-    let (principal, arn) = (&ctx.principal, key_arn(&ctx.namespace, key));
+    let principal = &ctx.principal;
+    let arn = key_arn(&ctx.namespace, key);
     let action = action.name();
     let message = format!(
         "User: {principal} is not authorized to perform: {action} on resource: {arn} because no resource-based policy \

@@ -277,7 +277,9 @@ mod tests {
 
     #[test]
     fn unresponsive_member_makes_status_unknown() {
-        let (free, holds, silent) = (Ok(holdings(101, 100)), Ok(holdings(50, 40)), Err("no answer".to_owned()));
+        let free = Ok(holdings(101, 100));
+        let holds = Ok(holdings(50, 40));
+        let silent = Err("no answer".to_owned());
         assert_eq!(status([free.clone(), free.clone()]).is_gone(), Some(true));
         assert_eq!(status([free.clone(), silent.clone()]).is_gone(), None);
         assert_eq!(status([holds, silent]).is_gone(), Some(false));

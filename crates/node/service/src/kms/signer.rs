@@ -69,7 +69,8 @@ impl Signer {
         spec: SigningSpec,
         ctx: &RequestContext<'_>,
     ) -> impl Future<Output = Result<SigningKey, ApiError>> + Send + use<> {
-        let (signer, turn) = (self.clone(), Turn::of(ctx));
+        let signer = self.clone();
+        let turn = Turn::of(ctx);
         let generate = move || SigningKey::generate(spec).map_err(library_failure);
         async move { if spec.is_rsa() { turn.run(&signer.generation, generate).await } else { generate() } }
     }
@@ -84,7 +85,9 @@ impl Signer {
         if is_fast(spec) {
             return self.sign_blocking(key, spec, message);
         }
-        let (signer, key, message) = (self.clone(), key.clone(), message.duplicate());
+        let signer = self.clone();
+        let key = key.clone();
+        let message = message.duplicate();
         Turn::of(ctx).run(&self.signing, move || signer.sign_blocking(&key, spec, &message)).await
     }
 
@@ -97,7 +100,8 @@ impl Signer {
         signature: &Plaintext,
         ctx: &RequestContext<'_>,
     ) -> Result<bool, ApiError> {
-        let (public_key, message) = (public_key.clone(), message.duplicate());
+        let public_key = public_key.clone();
+        let message = message.duplicate();
         let signature = Plaintext::copy_from(signature.expose_secret());
         let verify = move || {
             verify_signature(spec, &public_key, message.borrowed(), signature.expose_secret()).map_err(library_failure)

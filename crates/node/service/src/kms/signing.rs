@@ -88,7 +88,8 @@ fn key_pair_for<'a>(
     action: Action,
     ctx: &'a RequestContext<'_>,
 ) -> Result<KeyPair<'a>, ApiError> {
-    let (key, algorithm) = (usable(target, action, ctx)?, message.algorithm);
+    let key = usable(target, action, ctx)?;
+    let algorithm = message.algorithm;
     let KeyKind::Signing { spec, public_key } = &key.kind else {
         return Err(wrong_usage(key, action, &ctx.namespace));
     };

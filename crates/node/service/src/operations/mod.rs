@@ -120,7 +120,8 @@ impl UseCases for Service {
             return request.run(self, caller).await;
         }
         let Caller { arrived, response_timeout, .. } = *caller;
-        let (service, copy) = (self.clone(), Caller { arrived, response_timeout, ..caller.with_fresh_deadline() });
+        let service = self.clone();
+        let copy = Caller { arrived, response_timeout, ..caller.with_fresh_deadline() };
         Box::pin(self.offload(caller, Box::pin(async move { request.run(&service, &copy).await }))).await?
     }
 }

@@ -63,7 +63,9 @@ impl<'a> RequestContext<'a> {
     /// Returns this context as another principal would see it in `namespace`. Use it to evaluate decisions, never to
     /// act for that principal.
     pub(crate) fn as_principal(&self, principal: Principal, namespace: &Namespace) -> RequestContext<'_> {
-        let (published, namespace, work) = (self.published.clone(), namespace.clone(), self.work.clone());
+        let published = self.published.clone();
+        let namespace = namespace.clone();
+        let work = self.work.clone();
         RequestContext { published, principal, session: None, namespace, work, ..*self }
     }
 

@@ -135,7 +135,8 @@ impl EgressPolicy {
     pub(crate) async fn filter(&self, allow_loopback: bool) -> EgressFilter {
         #[cfg(test)]
         let allow_loopback = allow_loopback || self.is_loopback_remote;
-        let (rules, nodes) = (Self::to(self.destinations.clone()), self.nodes().await);
+        let rules = Self::to(self.destinations.clone());
+        let nodes = self.nodes().await;
         Arc::new(move |host, address| rules.allows(host, address, &nodes, allow_loopback))
     }
 

@@ -100,7 +100,8 @@ pub(crate) fn no_key(namespace: &Namespace, id: impl fmt::Display) -> ApiError {
 
 /// Returns the error for an operation on the wrong kind of key.
 pub(crate) fn wrong_usage(key: &EncryptionKey, action: Action, namespace: &Namespace) -> ApiError {
-    let (arn, usage) = (key_arn(namespace, key.id), key.kind.spec().usage());
+    let arn = key_arn(namespace, key.id);
+    let usage = key.kind.spec().usage();
     let operation = action.name().trim_start_matches("kms:");
     ApiError::new(ErrorCode::InvalidKeyUsage, format!("{arn} key usage is {usage} which is not valid for {operation}."))
 }

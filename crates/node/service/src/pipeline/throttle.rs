@@ -498,8 +498,10 @@ mod tests {
     #[test]
     fn contention_throttles_only_greedy_principals() {
         let throttle = contended();
-        let (greedy, modest) = (principal(1), principal(2));
-        let (mut to_greedy, mut to_modest) = (0, 0);
+        let greedy = principal(1);
+        let modest = principal(2);
+        let mut to_greedy = 0;
+        let mut to_modest = 0;
         for _ in 0..1_000 {
             to_greedy += admitted(&throttle, &greedy, 100);
             to_modest += admitted(&throttle, &modest, 1);
@@ -582,7 +584,8 @@ mod tests {
     fn guessing_is_throttled_without_locking_out_others() {
         let throttle = Throttle::new(ServiceLimits { requests: None, failures: rate(10, 5) });
         let known = || true;
-        let (here, there) = ([10, 0, 0, 1], [10, 0, 0, 2]);
+        let here = [10, 0, 0, 1];
+        let there = [10, 0, 0, 2];
         let at = |ms| throttle.begun + Duration::from_millis(ms);
         for _ in 0..5 {
             assert!(!throttled(throttle.enter(&caller(here, "AKIDVICTIM", at(0)), known, || true)));
@@ -665,7 +668,8 @@ mod tests {
     #[test]
     fn fair_share_holds_across_threads() {
         let throttle = contended();
-        let (greedy, modest) = (principal(1), principal(2));
+        let greedy = principal(1);
+        let modest = principal(2);
         std::thread::scope(|scope| {
             for _ in 0..4 {
                 scope.spawn(|| admitted(&throttle, &greedy, 20_000));

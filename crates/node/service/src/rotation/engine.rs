@@ -168,7 +168,8 @@ impl Leadership {
                 tokio::task::yield_now().await;
             }
             self.planner.set(secret.0, entry(pipeline, state, &rotations, secret, settings, now), now);
-            let (before, after) = (self.seen.job(secret), rotations.job(secret));
+            let before = self.seen.job(secret);
+            let after = rotations.job(secret);
             if !self.is_first_scan {
                 record_events(pipeline, state, before, after);
             }
@@ -278,7 +279,8 @@ fn record_events<R: Replicated>(
     let Some(secret) = state.secret(after.secret) else { return };
     let report = |kind: RotationEventKind, job: &RotationJob, reason| {
         pipeline.extension::<RotationState>().counters.count(kind);
-        let (secret, version) = (&secret.arn, &job.token);
+        let secret = &secret.arn;
+        let version = &job.token;
         pipeline.recording.rotation(&RotationEvent { kind, secret, version, number: after.secret.0, reason });
     };
     let is_same = before

@@ -111,7 +111,8 @@ impl<R: Replicated + 'static> Run<R> {
     async fn run_steps(&self) -> Result<(), Interrupted> {
         let mut published = self.current().await?;
         loop {
-            let (state, index) = (&published.state, published.applied_index);
+            let state = &published.state;
+            let index = published.applied_index;
             let job = state.rotation_job(self.secret).filter(|job| job.is_in_progress());
             let (Some(job), Some(secret)) = (job, state.secret(self.secret)) else { return Ok(()) };
             if self.settings.waits_until(job, self.pipeline.clock.settled()).is_some() {
@@ -123,7 +124,9 @@ impl<R: Replicated + 'static> Run<R> {
                 published = self.change(index, secret, &job.token, RotationChange::RollBack).await?;
                 continue;
             }
-            let (function, secret, job) = (function_of(&self.pipeline, state, secret), secret.clone(), job.clone());
+            let function = function_of(&self.pipeline, state, secret);
+            let secret = secret.clone();
+            let job = job.clone();
             let fence = Fence::before(&job, state);
             // A step may take an hour, and holding this state would keep all its secrets in memory.
             drop(published);

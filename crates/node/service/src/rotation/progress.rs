@@ -128,7 +128,8 @@ fn output(applied: Applied) -> Option<ResumedRotationOutput> {
 /// Returns the command that resumes an interrupted rotation, if there is one. A cancelled rotation needs no command
 /// unless it must be rolled back first, because the next RotateSecret resumes it.
 pub(super) fn resume_command(secret: &Secret, ctx: &RequestContext<'_>) -> Option<Command> {
-    let (token, rotation) = (secret.pending_rotation()?, secret.rotation.as_ref()?);
+    let token = secret.pending_rotation()?;
+    let rotation = secret.rotation.as_ref()?;
     let job = ctx.state().rotation_job(secret.uid);
     let is_in_progress = job.is_some_and(|job| job.is_in_progress());
     let how = Some(resumption(secret, ctx)).filter(|_| !is_in_progress)?;

@@ -59,7 +59,8 @@ impl StartRateLimiter {
             true => (self.behind + passed).min(Self::SPEEDUP_INTERVAL * (Self::MAX_SPEEDUP - 1)),
             false => self.behind.saturating_sub(passed),
         };
-        let (interval, count) = (self.interval(), u32::try_from(count).unwrap_or(Self::BURST));
+        let interval = self.interval();
+        let count = u32::try_from(count).unwrap_or(Self::BURST);
         // Resumed rotations may exceed the allowance, but must not delay others any further.
         self.next = (self.next.max(now) + interval * count).min(now + interval * Self::BURST);
     }

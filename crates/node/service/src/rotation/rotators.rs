@@ -175,7 +175,8 @@ fn parse_delete_rotator(input: DeleteRotatorInput, _: &Namespace) -> Result<Dele
 
 impl Write for DeleteRotator {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        let (namespace, name) = (namespace_of(request.account, ctx)?, request.name.clone());
+        let namespace = namespace_of(request.account, ctx)?;
+        let name = request.name.clone();
         Ok(Plan::Propose(Command::DeleteRotator(state::DeleteRotator { namespace, name })))
     }
 

@@ -76,7 +76,9 @@ impl Read for ListAllowedPrincipals {
     ) -> Result<Principals, ApiError> {
         // The response quotes the secret's policy.
         also_allowed(ctx, Action::GetResourcePolicy, &question.of)?;
-        let (state, account, secret) = (ctx.state(), ctx.namespace.account, ctx.secret(&question.of.secret)?);
+        let state = ctx.state();
+        let account = ctx.namespace.account;
+        let secret = ctx.secret(&question.of.secret)?;
         let stored = || state.displayed_resource_policy(secret).map(|text| text.to_string());
         let text = question.draft.clone().or_else(stored).filter(|text| !text.trim().is_empty());
         let written = text
@@ -181,7 +183,8 @@ fn parse_own_access_query(
     input: ExplainOwnAccessInput,
     home: &Namespace,
 ) -> Result<AnyCaller<(SecretQuery, Vec<Action>)>, ApiError> {
-    let (mut constraints, names) = (Constraints::default(), input.action_names.unwrap_or_default());
+    let mut constraints = Constraints::default();
+    let names = input.action_names.unwrap_or_default();
     constraints.list_length("actionNames", Some(names.len()), 0..=OWN_ACTIONS);
     constraints.finish()?;
     let parse =

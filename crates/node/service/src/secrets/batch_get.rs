@@ -56,7 +56,8 @@ impl Read for BatchGetSecretValue {
             }
         }
 
-        let (mut secret_values, mut errors) = (Vec::new(), Vec::new());
+        let mut secret_values = Vec::new();
+        let mut errors = Vec::new();
         for (secret_id, ctx, secret) in found {
             // Each secret needs a key policy evaluation and a decryption.
             ctx.work.yield_if_needed().await?;

@@ -29,7 +29,8 @@ impl Write for DeleteSecret {
         let regions = ctx.state().replication(secret);
         if !regions.is_empty() {
             let regions: Vec<_> = regions.iter().map(|status| status.region.as_str()).collect();
-            let (given, regions) = (&request.secret.given, regions.join(", "));
+            let given = &request.secret.given;
+            let regions = regions.join(", ");
             let message = format!("You can't delete secret {given} that still has replica regions [{regions}]");
             return Err(ApiError::new(ErrorCode::InvalidParameter, message));
         }

@@ -59,7 +59,8 @@ pub(crate) fn decrypt_backup_value(
     ctx: &RequestContext<'_>,
 ) -> Result<SecretValue, ApiError> {
     let no_value = || ApiError::new(ErrorCode::InvalidRequest, "The secret had no value at that time.");
-    let (secret, version) = (saved.secret(), saved.current().ok_or_else(no_value)?);
+    let secret = saved.secret();
+    let version = saved.current().ok_or_else(no_value)?;
     let sealed = version.value.as_ref().ok_or_else(no_value)?;
     if ctx.state().encryption_key(&sealed.key).is_none() {
         return Err(ApiError::new(ErrorCode::DecryptionFailure, KEY_DESTROYED));
@@ -141,7 +142,8 @@ pub(super) fn rewrap_version(
     key: SymmetricKey<'_>,
     ctx: &RequestContext<'_>,
 ) -> Option<VersionWrap> {
-    let (state, value) = (ctx.state(), version.value.as_ref()?);
+    let state = ctx.state();
+    let value = version.value.as_ref()?;
     let from = value.wrapped_by();
     let arn = state.sealed_under(secret, version);
     let wrapped = WrappedDataKey { arn, version: &version.id, by: from, wrapped_key: value.ciphertexts.wrapped_key() };

@@ -227,7 +227,8 @@ impl SearchTerms {
     /// Returns whether every search term is a case-insensitive prefix of one of `words`. An empty set of terms matches
     /// nothing.
     fn match_words(&self, words: &[&str]) -> bool {
-        let (mut found, mut missing) = (MatchedTerms::default(), self.0.len());
+        let mut found = MatchedTerms::default();
+        let mut missing = self.0.len();
         for position in words.iter().filter_map(|word| self.prefix_index(word)) {
             let Some(bits) = found.get_mut(position / 64) else { continue };
             let bit = 1 << (position % 64);
@@ -499,7 +500,8 @@ mod tests {
             assert!(!runtime.block_on(Filters::new(&filters).match_secret(&secret, None, &work)).unwrap());
             limits::REQUEST_STEPS - work.steps.left()
         };
-        let (one, ten) = (steps(&["a"]), steps(&["a"; 10]));
+        let one = steps(&["a"]);
+        let ten = steps(&["a"; 10]);
         assert_eq!((ten - one) / 9 + STEPS_PER_BYTE * (words.len() as u64 + 1), one);
     }
 
@@ -508,7 +510,8 @@ mod tests {
     #[test]
     fn cost_does_not_grow_with_search_terms() {
         let many_words = |chars: usize| "zz ".repeat(chars / 3);
-        let (key, value) = (many_words(limits::TAG_KEY_CHARS), many_words(limits::TAG_VALUE_CHARS));
+        let key = many_words(limits::TAG_KEY_CHARS);
+        let value = many_words(limits::TAG_VALUE_CHARS);
         let secret = secret(
             "s",
             Some(&many_words(limits::DESCRIPTION_CHARS)),

@@ -39,7 +39,8 @@ impl Read for DescribeSecretHistory {
     const SHOWS_ACCESS_DATES: bool = true;
 
     async fn act(request: Authorized<'_, SecretQuery>, ctx: &RequestContext<'_>) -> Result<History, ApiError> {
-        let (state, secret) = (ctx.state(), ctx.secret(&request.secret)?);
+        let state = ctx.state();
+        let secret = ctx.secret(&request.secret)?;
         let versions =
             secret.versions.iter().rev().filter(|entry| entry.version.value.is_some()).map(|entry| NumberedVersion {
                 number: entry.version.part + 1,

@@ -257,8 +257,10 @@ mod tests {
     fn version_token_is_bound_to_its_secret() {
         let barrier = Barrier::ephemeral(ClusterId([1; 16]));
         let root = Principal::Root("123456789012".parse().unwrap());
-        let (home, name) = (namespace("us-east-1"), SecretName::parse("s").unwrap());
-        let (own, again) = (SecretArn::new(&home, &name, "AAAAAA"), SecretArn::new(&home, &name, "BBBBBB"));
+        let home = namespace("us-east-1");
+        let name = SecretName::parse("s").unwrap();
+        let own = SecretArn::new(&home, &name, "AAAAAA");
+        let again = SecretArn::new(&home, &name, "BBBBBB");
         let listing = VersionListing { principal: &root, arn: &own, include_deprecated: false };
         let token = listing.seal(&barrier, 7);
         assert_eq!(listing.open(&barrier, &token), Ok(7));
@@ -280,7 +282,8 @@ mod tests {
     fn tampered_token_is_rejected() {
         let barrier = Barrier::ephemeral(ClusterId([1; 16]));
         let root = Principal::Root("123456789012".parse().unwrap());
-        let (home, own) = (namespace("us-east-1"), request(|_| {}));
+        let home = namespace("us-east-1");
+        let own = request(|_| {});
         let listing = Listing { lister: Lister::ListSecrets, principal: &root, namespace: &home, request: &own };
         let token = listing.seal(&barrier, &Position::Created(SecretUid(42)));
         for at in 0..token.len() {
@@ -297,7 +300,8 @@ mod tests {
     fn longest_token_fits_length_limit() {
         let barrier = Barrier::ephemeral(ClusterId([1; 16]));
         let root = Principal::Root("123456789012".parse().unwrap());
-        let (home, own) = (namespace("us-east-1"), request(|_| {}));
+        let home = namespace("us-east-1");
+        let own = request(|_| {});
         let listing = Listing { lister: Lister::ListSecrets, principal: &root, namespace: &home, request: &own };
         let longest = Position::Name(SecretName::parse(&"n".repeat(512)).unwrap());
         assert!(listing.seal(&barrier, &longest).len() <= limits::NEXT_TOKEN_CHARS);

@@ -88,7 +88,8 @@ impl Write for RemoveRegionsFromReplication {
 
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
         let primary = ctx.live_primary(&request.secret)?;
-        let (target, regions) = (primary.arn.clone(), request.regions.clone());
+        let target = primary.arn.clone();
+        let regions = request.regions.clone();
         let known = ctx.state().replication(primary);
         // A replica can be removed from a region that the cluster no longer serves.
         let is_known = |region| ctx.regions().contains(region) || known.iter().any(|there| there.region == *region);

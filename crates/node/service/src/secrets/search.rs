@@ -140,10 +140,12 @@ pub(super) fn parse(input: SearchSecretsInput, _: &Namespace) -> Result<Search, 
     let words = constraints.text("words", input.words, 0..=1_024).unwrap_or_default();
     let mut text = |path, given| constraints.text(path, given, 0..=512).filter(|text: &String| !text.is_empty());
     let prefix = text("namePrefix", input.name_prefix);
-    let (tag, key) = (text("tag", input.tag), text("kmsKeyId", input.kms_key_id));
+    let tag = text("tag", input.tag);
+    let key = text("kmsKeyId", input.kms_key_id);
     let words: Vec<String> = words.split_whitespace().map(str::to_owned).collect();
     constraints.list_length("words", Some(words.len()), 0..=WORDS);
-    let (mut tags, mut names) = (input.tag_filters.unwrap_or_default(), input.names.unwrap_or_default());
+    let mut tags = input.tag_filters.unwrap_or_default();
+    let mut names = input.names.unwrap_or_default();
     for (path, list, max) in [("tagFilters", &tags, TAGS), ("names", &names, NAMES)] {
         constraints.list_length(path, Some(list.len()), 0..=max);
         constraints.each(path, list, 1..=512, None);
@@ -454,7 +456,8 @@ fn count_folders<'a>(names: impl Iterator<Item = &'a SecretName>, prefix: &str) 
 /// Returns the first few folders under `prefix`, that is, the distinct name prefixes up to the next slash. Each folder
 /// takes one lookup, regardless of its size.
 fn folders(index: &NamespaceIndex, prefix: &str) -> Vec<String> {
-    let (mut found, mut steps) = (Vec::new(), 0);
+    let mut found = Vec::new();
+    let mut steps = 0;
     let Some((mut from, until)) = name_bounds(Some(prefix)) else { return found };
     while found.len() < FOLDERS && steps < 100 * FOLDERS {
         let Some((name, _)) = index.by_name.range((from, until.clone())).next() else { break };

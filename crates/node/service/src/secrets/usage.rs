@@ -83,7 +83,8 @@ pub(super) fn summary(secret: &Secret, state: &State) -> SecretUsage {
 /// reveals neither their kind nor their number.
 pub(super) fn describe_dependents(secret: &Secret, ctx: &RequestContext<'_>) -> Vec<String> {
     let mut all = dependents(secret, ctx.state());
-    let (mut described, mut has_hidden) = (Vec::new(), false);
+    let mut described = Vec::new();
+    let mut has_hidden = false;
     for dependent in all.by_ref().take(NAMED_DEPENDENTS) {
         match dependent.describe(ctx) {
             Some(text) if described.contains(&text) => {}

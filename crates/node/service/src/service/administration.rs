@@ -106,7 +106,8 @@ impl Service {
         if U::REQUIRES_AUDIT {
             record.check_recordable()?;
         }
-        let (principal, applied_index) = (ctx.principal.clone(), ctx.index());
+        let principal = ctx.principal.clone();
+        let applied_index = ctx.index();
         // A compaction may take twenty minutes. Holding this snapshot would pin all of its secrets in memory.
         drop(ctx);
         let output = if has_quorum || !U::CONTACTS_PEERS {
@@ -143,7 +144,8 @@ impl Service {
         without_quorum: bool,
         record: &mut OpenRecord<'_>,
     ) -> Result<Admitted<'a>, ApiError> {
-        let (pipeline, replica) = (&self.pipeline, self.replica());
+        let pipeline = &self.pipeline;
+        let replica = self.replica();
         if replica.members().is_empty() {
             return Err(not_in_cluster(replica.id()));
         }

@@ -50,7 +50,8 @@ impl Service {
 
     /// Verifies the credential, so that nobody can use up another account's share. This grants nothing.
     fn client_of(&self, caller: &Caller) -> Client {
-        let (published, now) = (self.replica().local_state(), self.pipeline.clock.latest());
+        let published = self.replica().local_state();
+        let now = self.pipeline.clock.latest();
         let authenticated = self.pipeline.authenticator.authenticate(&caller.credential, &published.state, now);
         let account = authenticated.ok().and_then(|authenticated| authenticated.principal.account());
         account.map_or(Client::Unauthenticated(caller.peer.map(Source::from)), Client::Account)
@@ -88,7 +89,8 @@ impl Offload {
         if IN_TURN.try_with(|()| ()).is_ok() {
             return Ok(work.await);
         }
-        let (client, wakeup) = (client(), Arc::<Wakeup>::default());
+        let client = client();
+        let wakeup = Arc::<Wakeup>::default();
         let mut thread =
             self.0.acquire(client).await.map_err(|_| ApiError::new(ErrorCode::ServiceUnavailable, BUSY))?;
         loop {
@@ -110,7 +112,8 @@ impl Offload {
 /// Polls `work` until it finishes, waits for something, or has used up its turn.
 fn take_turn<T>(work: &mut BoxFuture<'static, T>, wakeup: &Arc<Wakeup>) -> Poll<T> {
     let _span = tracing::debug_span!("turn").entered();
-    let (started, waker) = (Instant::now(), Waker::from(wakeup.clone()));
+    let started = Instant::now();
+    let waker = Waker::from(wakeup.clone());
     loop {
         let poll = work.poll_unpin(&mut Context::from_waker(&waker));
         if poll.is_ready() || started.elapsed() >= TURN || wakeup.0.notified().now_or_never().is_none() {
@@ -143,13 +146,15 @@ mod tests {
         account: u64,
         work: impl Future<Output = T> + Send + 'static,
     ) -> BoxFuture<'static, Result<T, ErrorCode>> {
-        let (offload, client) = (offload.clone(), move || Client::Account(AccountId::from_number(account).unwrap()));
+        let offload = offload.clone();
+        let client = move || Client::Account(AccountId::from_number(account).unwrap());
         Box::pin(async move { offload.run(client, Box::pin(work)).await.map_err(|error| error.code) })
     }
 
     #[tokio::test]
     async fn work_that_never_yields_delays_only_its_own_account() {
-        let (offload, (release, released)) = (Offload::new(2, 1), mpsc::channel());
+        let offload = Offload::new(2, 1);
+        let (release, released) = mpsc::channel();
         let mut stuck = run(&offload, 1, async move { released.recv().unwrap() });
         let mut queued = run(&offload, 1, async {});
         assert_eq!(((&mut stuck).now_or_never(), (&mut queued).now_or_never()), (None, None));
@@ -162,7 +167,8 @@ mod tests {
     #[tokio::test]
     async fn waiting_and_yielding_free_the_thread() {
         let offload = Offload::new(1, 8);
-        let ((stop, mut stopped), (wake, woken)) = (oneshot::channel(), oneshot::channel());
+        let (stop, mut stopped) = oneshot::channel();
+        let (wake, woken) = oneshot::channel();
         let busy = async move {
             while stopped.try_recv().is_err() {
                 tokio::task::yield_now().await;

@@ -62,13 +62,15 @@ impl<R: Replicated> Pipeline<R> {
         if own.state().level() < SINCE {
             return Err(self.reject_anonymous(caller.peer, ApiError::new(ErrorCode::InvalidRequest, NOT_FINAL)));
         }
-        let (account, user) = (input.account.unwrap_or_default(), input.user_name.unwrap_or_default());
+        let account = input.account.unwrap_or_default();
+        let user = input.user_name.unwrap_or_default();
         let secrets = [input.password, input.token_code, input.new_password]
             .map(|secret| secret.unwrap_or_else(|| Plaintext::new(Vec::new())));
         let (claims, origin) = self.by_password(&own, (&account, &user), secrets, record).await?;
 
         let claims = Claims { secret: generate_secret_access_key(), expires: own.now.plus(lifetime), ..claims };
-        let (origin, lineage) = (origin.with_sign_out_list(own.state())?, own.state().lineage());
+        let origin = origin.with_sign_out_list(own.state())?;
+        let lineage = own.state().lineage();
         let (token, _) = seal_with_origin(self.barrier(), lineage, &claims, &origin);
         admit(&own, Session::open(self.barrier(), lineage, &token).ok_or(ErrorCode::InternalService)?, record)?;
         let applied_index = claims.begun_on;

@@ -56,7 +56,8 @@ impl Service {
     /// # Errors
     /// Authentication errors.
     pub fn permissions(&self, caller: Caller) -> Result<Permissions, ApiError> {
-        let (published, now) = (self.pipeline.replicated.local_state(), self.pipeline.clock.latest());
+        let published = self.pipeline.replicated.local_state();
+        let now = self.pipeline.clock.latest();
         let Authenticated { principal, session } =
             self.pipeline.authenticator.authenticate(&caller.credential, &published.state, now)?;
         let session = session.filter(|session| session.console.is_some()).ok_or(ErrorCode::UnrecognizedClient)?;
@@ -158,14 +159,17 @@ impl Permissions {
     fn context(&self, session: &Arc<Session>) -> RequestContext<'_> {
         let namespace = Namespace { account: session.account, region: self.caller.region.clone() };
         let mut ctx = self.service.pipeline.system_view(&self.caller, self.published.clone(), namespace);
-        (ctx.principal, ctx.session, ctx.work) = (self.principal.clone(), Some(session.clone()), self.work.clone());
+        ctx.principal = self.principal.clone();
+        ctx.session = Some(session.clone());
+        ctx.work = self.work.clone();
         ctx
     }
 
     /// Builds the session from a ticket that never leaves this function.
     fn hypothetical_mfa_session(&self) -> Option<Arc<Session>> {
         let Principal::User(_) = self.principal else { return None };
-        let (pipeline, state) = (&self.service.pipeline, &self.published.state);
+        let pipeline = &self.service.pipeline;
+        let state = &self.published.state;
         let now = pipeline.clock.latest();
         let claims = Claims { mfa: Some(now), ..Claims::decode(&self.session.encode())? };
         let ticket = claims.ticket(pipeline.barrier(), state, Purpose::Cookie, self.session.console?).ok()?;

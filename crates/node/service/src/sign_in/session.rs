@@ -139,7 +139,8 @@ impl Service {
     pub async fn visitor(&self, caller: &Caller, times: SessionTimeouts) -> Result<Visitor, ApiError> {
         let pipeline = &self.pipeline;
         Box::pin(pipeline.preauthenticate(None, caller)).await?;
-        let (replica, until) = (self.replica(), deadline(caller).min(Instant::now() + CATCH_UP_TIMEOUT));
+        let replica = self.replica();
+        let until = deadline(caller).min(Instant::now() + CATCH_UP_TIMEOUT);
         let current = if replica.has_quorum() { Box::pin(replica.read_barrier(until)).await.ok() } else { None };
         let published = current.unwrap_or_else(|| replica.local_state());
         let now = pipeline.clock.latest();
@@ -290,7 +291,8 @@ impl<R: Replicated> Pipeline<R> {
         let Some(Authenticated { principal, session: Some(link) }) = authenticated else {
             return Err(self.reject_anonymous(own.caller.peer, unauthenticated_error(USED_LINK)));
         };
-        (record.principal, record.session) = (Some(principal.clone()), Some(link.clone()));
+        record.principal = Some(principal.clone());
+        record.session = Some(link.clone());
         if !self.consume_ticket(own, &link, own.now.plus(LINK_LIFETIME)).await? {
             return Err(unauthenticated_error(USED_LINK));
         }

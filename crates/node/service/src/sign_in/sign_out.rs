@@ -126,8 +126,10 @@ pub(super) fn quota_holder(kind: &str, subject: &Federation) -> UniqueId {
 
 /// Returns the revocation of the session's subject, if it can be stored, and its scope for the audit record.
 fn subject_revocation(own: &RequestContext<'_>, session: &Session) -> Option<(ChangeIdentity, String)> {
-    let (Federation { provider, subject, .. }, state) = (session.subject()?.clone(), own.state());
-    let (account, not_after) = (state.oidc_provider(&provider)?.account, own.clock.cutoff().for_deletion());
+    let Federation { provider, subject, .. } = session.subject()?.clone();
+    let state = own.state();
+    let account = state.oidc_provider(&provider)?.account;
+    let not_after = own.clock.cutoff().for_deletion();
     let fits = state.revoked_subject_count(account, not_after) < SIGNED_OUT_SUBJECTS
         && limits::REVOKED_SUBJECT_CHARS.contains(&subject.chars().count());
     let command = ChangeIdentity {

@@ -90,7 +90,8 @@ pub(crate) struct IssuedSession {
 /// # Errors
 /// Those of [`issue_session`]; LimitExceeded if the role chain is too long.
 pub(crate) fn issue_to_caller(ctx: &RequestContext<'_>, params: SessionParams) -> Result<IssuedSession, ApiError> {
-    let (inherited, &RequestContext { barrier, now, clock, .. }) = (Inherited::from_caller(ctx, &params.holder)?, ctx);
+    let inherited = Inherited::from_caller(ctx, &params.holder)?;
+    let &RequestContext { barrier, now, clock, .. } = ctx;
     issue_session(IssueContext { barrier, index: ctx.index(), state: ctx.state(), now, clock, inherited }, params)
 }
 

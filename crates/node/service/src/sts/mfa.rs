@@ -33,7 +33,8 @@ pub(crate) fn base32(seed: &Plaintext) -> Plaintext {
     const ALPHABET: &[u8; 32] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
     // Allocate the exact size, so that no reallocation leaves a copy of the seed behind.
     let mut text = Vec::with_capacity((seed.len() * 8).div_ceil(5));
-    let (mut bits, mut held) = (0_u32, 0_u32);
+    let mut bits = 0_u32;
+    let mut held = 0_u32;
     for byte in seed.expose_secret() {
         bits = bits << 8 | u32::from(*byte);
         held += 8;
@@ -201,7 +202,8 @@ mod tests {
 
     #[test]
     fn seed_length_matches_aws() {
-        let (one, other) = (generate_seed(), generate_seed());
+        let one = generate_seed();
+        let other = generate_seed();
         let text = base32(&one);
         assert_eq!(text.len(), 64);
         assert!(text.expose_secret().iter().all(|byte| matches!(byte, b'A'..=b'Z' | b'2'..=b'7')));

@@ -231,7 +231,8 @@ pub(crate) fn assumed_role_user(role: &Role, session: &SessionName) -> AssumedRo
 
 /// Returns the new session's tags and transitive keys, including those inherited from the caller's session.
 fn tags(request: &AssumeRoleRequest, ctx: &RequestContext<'_>) -> Result<(Vec<Tag>, Vec<Arc<str>>), ApiError> {
-    let (mut tags, mut transitive) = (request.tags.clone(), request.transitive.clone());
+    let mut tags = request.tags.clone();
+    let mut transitive = request.transitive.clone();
     for key in ctx.session.iter().flat_map(|session| &session.transitive) {
         if tags.iter().any(|tag| tag.key.eq_ignore_ascii_case(key)) {
             return Err(ApiError::new(ErrorCode::InvalidParameter, TRANSITIVE_TAG_CONFLICT));

@@ -57,7 +57,8 @@ impl Stores {
         let claim = Claim::check(data_dir, cluster, node)?;
         let mut found = Inspection::new(data_dir, node, barrier, claim.last_boot(), options)?;
         recovery_files::remove_leftovers(data_dir);
-        let (loss, membership) = (found.loss(), found.membership());
+        let loss = found.loss();
+        let membership = found.membership();
         let has_source = membership.as_ref().is_some_and(|it| it.voter_ids().any(|voter| voter != node));
         if loss.is_some() && !(has_source && found.vote().is_some()) {
             return Err(StartError::DataLost(found.describe()));
@@ -66,7 +67,8 @@ impl Stores {
         if let Some(loss) = loss {
             dir.set_loss(Some(dir.loss().map_or(loss, |earlier| earlier.merge(loss))))?;
         }
-        let (loaded, damage) = (found.loaded.take(), std::mem::take(&mut found.damage));
+        let loaded = found.loaded.take();
+        let damage = std::mem::take(&mut found.damage);
         let (log, state) = found.repair()?;
         let outcome =
             if loss.is_some() { "the node fetches the lost data from the leader" } else { "nothing was lost" };
@@ -117,8 +119,11 @@ impl Inspection {
         last_boot: Option<u64>,
         options: LogOptions,
     ) -> Result<Self, StartError> {
-        let (log_dir, state_dir, cluster) = (data_dir.join(LOG), data_dir.join(STATE), barrier.cluster());
-        let (record, mut damage) = (EndRecord::read(&log_dir)?, Vec::new());
+        let log_dir = data_dir.join(LOG);
+        let state_dir = data_dir.join(STATE);
+        let cluster = barrier.cluster();
+        let record = EndRecord::read(&log_dir)?;
+        let mut damage = Vec::new();
         if record.is_none() && EndRecord::path(&log_dir).metadata().is_ok_and(|file| file.len() > 0) {
             damage.push((Component::Metadata, "the record of the log's end was damaged".to_owned()));
         }

@@ -65,7 +65,9 @@ pub(crate) fn chain_from(chain: pb::TrailChain) -> TrailChain {
         after: Timestamp::from_millis(chain.fault_after_ms),
         what: chain.fault,
     });
-    let (first, last, anchors) = (chain.first, chain.last, chain.anchors);
+    let first = chain.first;
+    let last = chain.last;
+    let anchors = chain.anchors;
     TrailChain { node: NodeId(chain.node), first, last, anchors, fault }
 }
 

@@ -136,7 +136,8 @@ impl ElectionBackoff {
     pub(crate) fn min_pace(&mut self, elections: &Elections) -> u32 {
         let metrics = elections.raft.metrics();
         let metrics = metrics.borrow_watched();
-        let (term, now) = (metrics.current_term, RaftInstant::now());
+        let term = metrics.current_term;
+        let now = RaftInstant::now();
         let is_new = self.term.replace(term).is_some_and(|before| before != term);
         if metrics.last_applied.is_some_and(|applied| applied.leader_id.term == term) {
             self.is_undecided = false;
@@ -155,10 +156,12 @@ impl ElectionBackoff {
 /// Makes at most one early attempt per expired lease, so that it never cancels a slower election of openraft's own. Runs
 /// until the replica is dropped.
 pub(crate) async fn run(mut ticker: Ticker<Elections>) {
-    let (mut at_start, mut handled) = (None, None);
+    let mut at_start = None;
+    let mut handled = None;
     let mut pause = Duration::ZERO;
     while let Some(this) = ticker.tick(stretch(pause)).await {
-        let (lease, contact) = (this.timing.election_max, this.last_contact().await);
+        let lease = this.timing.election_max;
+        let contact = this.last_contact().await;
         let has_never_heard = *at_start.get_or_insert(contact) == contact;
         pause = match contact.filter(|_| contact != handled) {
             None => lease,

@@ -69,7 +69,8 @@ struct Round {
 impl Round {
     /// Returns `true` if no later epoch was found.
     async fn run(&self) -> bool {
-        let (mut surveys, mut found) = (FuturesUnordered::new(), None);
+        let mut surveys = FuturesUnordered::new();
+        let mut found = None;
         for (id, address) in &self.addresses {
             surveys.push(self.ask(*id, address));
         }
@@ -181,7 +182,8 @@ impl EpochCheck {
         }
         // The survey runs in its own task, because it can outlast the request that triggered it.
         if let Ok(surveying) = check.surveying.clone().try_lock_owned() {
-            let (wakeups, round) = (check.uptime.wakeups(), self.epoch_round());
+            let wakeups = check.uptime.wakeups();
+            let round = self.epoch_round();
             tasks::spawn(async move {
                 if round.run().await {
                     round.lease.renew(wakeups);
@@ -205,7 +207,9 @@ impl EpochCheck {
     }
 
     fn epoch_round(&self) -> Round {
-        let (published, eviction, lease) = (self.publisher.current(), self.eviction.clone(), self.lease.clone());
+        let published = self.publisher.current();
+        let eviction = self.eviction.clone();
+        let lease = self.lease.clone();
         let members = self.view.members();
         // Read after the members, so that the index is at least as new as they are.
         let index = self.view.server.borrow_watched().membership_config.log_id().as_ref().map_or(0, |id| id.index);
@@ -213,7 +217,8 @@ impl EpochCheck {
         let others = members.into_iter().filter(|(id, _)| can_compare && *id != self.id);
         let addresses = others.map(|(id, member)| (id, self.dial_address(id, &member.peer_address).to_owned()));
         let addresses = addresses.collect();
-        let (surveyor, activity) = (self.surveyor(&published.state), self.publisher.activity.clone());
+        let surveyor = self.surveyor(&published.state);
+        let activity = self.publisher.activity.clone();
         Round {
             eviction,
             lease,

@@ -186,7 +186,8 @@ fn needed_pace(current: u32, heartbeat: Duration, round_trip: Duration) -> u32 {
         let pace = (round_trip * 2).as_micros().div_ceil(heartbeat.as_micros().max(1));
         u32::try_from(pace).unwrap_or(u32::MAX).max(1)
     };
-    let (needed, with_some_more) = (pace(round_trip), pace(round_trip * 5 / 4));
+    let needed = pace(round_trip);
+    let with_some_more = pace(round_trip * 5 / 4);
     if needed > current { needed } else { current.min(with_some_more) }
 }
 

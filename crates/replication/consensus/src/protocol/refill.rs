@@ -129,7 +129,8 @@ impl Refiller {
 
     async fn finish_refill(&self) -> io::Result<()> {
         // An entry can be applied before it is durable on this node.
-        let (log, (done, durable)) = (self.log.clone(), oneshot::channel());
+        let log = self.log.clone();
+        let (done, durable) = oneshot::channel();
         let flush = tasks::blocking(move || log.append(Vec::new(), Box::new(move |result| drop(done.send(result)))));
         flush.await.map_err(io::Error::other)?;
         durable.await.map_err(io::Error::other)??;

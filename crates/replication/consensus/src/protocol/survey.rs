@@ -106,7 +106,8 @@ impl Surveyor {
 
     /// Issues a short-lived certificate for `node`. Returns `None` if `state` has no usable node CA.
     pub fn with_temporary_certificate(barrier: Arc<Barrier>, node: NodeId, state: &State) -> Option<Self> {
-        let (cluster, hosts) = (barrier.cluster(), ["localhost".to_owned()]);
+        let cluster = barrier.cluster();
+        let hosts = ["localhost".to_owned()];
         let authority = OpenedAuthority::open(state, &barrier, AuthorityRole::Node).ok()?;
         let issued =
             authority.issue_node(cluster, node, &hosts, TEMPORARY_CERTIFICATE_LIFETIME, SystemTime::now()).ok()?;
@@ -137,7 +138,8 @@ impl Surveyor {
     }
 
     pub(crate) async fn ask(&self, expected: NodeId, address: &str, check_quorum: bool) -> Finding {
-        let (handshake, request) = (self.handshake(expected), pb::SurveyRequest { check_quorum, drill: self.is_drill });
+        let handshake = self.handshake(expected);
+        let request = pb::SurveyRequest { check_quorum, drill: self.is_drill };
         let call = async { Ok(self.client(address, handshake.clone())?.survey(request).await?.into_inner()) };
         let response = tokio::time::timeout(SURVEY_TIMEOUT, call).await;
         let response = response.unwrap_or_else(|_| Err(Status::deadline_exceeded("timed out")));
@@ -160,7 +162,8 @@ impl Surveyor {
     }
 
     fn handshake(&self, expected: NodeId) -> Arc<SurveyHandshake> {
-        let (barrier, calling) = (self.barrier.clone(), self.dialer.node());
+        let barrier = self.barrier.clone();
+        let calling = self.dialer.node();
         Arc::new(SurveyHandshake { barrier, calling, expected, greeting: Mutex::default() })
     }
 

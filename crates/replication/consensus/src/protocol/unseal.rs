@@ -72,7 +72,8 @@ async fn request_terms_from(
     let tls = dialer.config_for(peer).map_err(|error| error.to_string())?;
     let channel =
         net::connect::peer_channel(address, tls, Arc::new(SealedHandshake)).map_err(|error| error.to_string())?;
-    let (key, binding) = (TransferKey::generate(), binding(dialer.node(), peer));
+    let key = TransferKey::generate();
+    let binding = binding(dialer.node(), peer);
     let signature =
         dialer.sign(&message_to_sign(cluster, &binding, key.public())).map_err(|error| error.to_string())?;
     let request = pb::GiveTermsRequest { public_key: key.public().to_vec().into(), signature: signature.into() };

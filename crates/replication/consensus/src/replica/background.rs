@@ -31,7 +31,8 @@ pub(super) fn spawn_loops(
     led_term: Option<u64>,
 ) {
     let handles = &core.handles;
-    let (view, eviction) = (handles.view.clone(), handles.eviction.clone());
+    let view = handles.view.clone();
+    let eviction = handles.eviction.clone();
     let has_stopped = move || view.has_stopped();
     let is_evicted = move || eviction.current().is_some();
     let running = handles.supervisor.critical().until(has_stopped.clone());

@@ -45,7 +45,8 @@ impl Replica {
     pub async fn probe_member(&self, id: NodeId) -> Result<MemberProbe, PeerError> {
         if id == self.id() {
             let status = PeerStatus { status: self.status(), version: self.version().to_owned(), sealed: false };
-            let (report, clock) = (self.inner.reporter.health_report.encode(), Some(ClockReading::default()));
+            let report = self.inner.reporter.health_report.encode();
+            let clock = Some(ClockReading::default());
             return Ok(MemberProbe { status, report, clock });
         }
         let cause = Arc::new(OnceLock::new());

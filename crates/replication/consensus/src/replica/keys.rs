@@ -60,7 +60,8 @@ impl Replica {
         lifetime: Duration,
         now: SystemTime,
     ) -> Result<CertificateAndKey, AuthorityError> {
-        let (inner, published) = (&self.inner, self.inner.handles.publisher.current());
+        let inner = &self.inner;
+        let published = self.inner.handles.publisher.current();
         let authority = OpenedAuthority::open(&published.state, &inner.handles.barrier, role)?;
         match role {
             AuthorityRole::Node => authority.issue_node(inner.handles.cluster, inner.handles.id, hosts, lifetime, now),

@@ -78,15 +78,17 @@ impl Replica {
     }
 
     pub fn roster(&self) -> Roster {
-        let (members, voters, removed) =
-            (self.inner.handles.view.members(), self.inner.handles.view.voters(), self.inner.handles.view.removed());
+        let members = self.inner.handles.view.members();
+        let voters = self.inner.handles.view.voters();
+        let removed = self.inner.handles.view.removed();
         let highest_id = members.keys().chain(&removed).max().map_or(0, |id| id.0);
         Roster { members, voters, highest_id }
     }
 
     /// Calls `report` for each change that is committed from now on while this node is a member.
     pub fn observe_membership(&self, report: impl Fn(MembershipEvent) + Send + 'static) {
-        let (id, mut server) = (self.id(), self.inner.handles.view.server.clone());
+        let id = self.id();
+        let mut server = self.inner.handles.view.server.clone();
         let mut before = server.borrow_watched().committed_membership_config.clone();
         self.supervisor().critical().spawn("membership events", async move {
             while server.changed().await.is_ok() {

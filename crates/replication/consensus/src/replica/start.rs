@@ -54,8 +54,11 @@ impl Replica {
     /// Opens the log and state, applies the entries known to be committed, and starts Raft.
     pub async fn start(config: ReplicaConfig, tuning: Tuning) -> Result<Self, StartError> {
         let opened = tasks::blocking({
-            let (data_dir, cluster, node, barrier, levels) =
-                (config.data_dir.clone(), config.cluster, config.node, config.barrier.clone(), config.levels);
+            let data_dir = config.data_dir.clone();
+            let cluster = config.cluster;
+            let node = config.node;
+            let barrier = config.barrier.clone();
+            let levels = config.levels;
             move || Stores::open(&data_dir, cluster, node, barrier, levels, tuning.log)
         });
         let stores = opened.await.map_err(io::Error::other)??;
@@ -85,7 +88,9 @@ impl Replica {
         let boots = BootRecords::new(config.node, dir.clone(), publisher.clone());
         let boots = boots.ok_or_else(|| io::Error::other("this start was not recorded in the boot counter"))?;
         let silence = config.timing.election_max;
-        let (barrier, current, clock) = (config.barrier.clone(), publisher.clone(), config.clock.clone());
+        let barrier = config.barrier.clone();
+        let current = publisher.clone();
+        let clock = config.clock.clone();
         let peers = Peers::new(config.node, config.dialer, config.dial, barrier, current, silence, boots, clock);
         let peers = Arc::new(peers);
         let raft =
@@ -99,7 +104,8 @@ impl Replica {
         let probation_file = ProbationFile::new(&config.data_dir);
         let lived_until = publisher.current().state.time();
         let last_command = tasks::blocking({
-            let (log, codec) = (log.clone(), codec.clone());
+            let log = log.clone();
+            let codec = codec.clone();
             move || activity::last_command_time(&*log, &codec)
         });
         publisher
@@ -110,7 +116,8 @@ impl Replica {
         }
         let (rounds, waiting) = ReadIndexRounds::channel();
         let (proposals, queued) = ProposalQueue::channel();
-        let (incoming, view) = (config.data_dir.join("incoming"), RaftView::new(&raft));
+        let incoming = config.data_dir.join("incoming");
+        let view = RaftView::new(&raft);
         peers.view.get_or_init(|| view.clone());
         let end_recorder = EndRecorder::new(config.data_dir.join(LOG), membership.as_ref());
         let calls = PeerCalls::new(peers.clone(), view.clone());

@@ -17,7 +17,8 @@ fn apply(state: &mut State, index: u64, command: Command) {
 
 #[test]
 fn certificates_verify_under_current_and_previous_ca() {
-    let (barrier, now) = (Barrier::ephemeral(CLUSTER), SystemTime::now());
+    let barrier = Barrier::ephemeral(CLUSTER);
+    let now = SystemTime::now();
     let mut state = State::default();
     apply(&mut state, 1, Command::Bootstrap(bootstrap()));
     let role = AuthorityRole::Node;

@@ -99,7 +99,8 @@ async fn old_ca_is_dropped_after_all_renew() {
 
     for id in 1..=3 {
         let issued = cluster.node(id).issue_certificate(ROLE, &[], DAY, SystemTime::now()).unwrap();
-        let (own, new) = (cluster.dialers[&id].own_key().unwrap(), key_digest(&issued.certificate).unwrap());
+        let own = cluster.dialers[&id].own_key().unwrap();
+        let new = key_digest(&issued.certificate).unwrap();
         report(&cluster, id, 1, vec![own, new]).await;
         cluster.dialers[&id].renew(&issued.certificate, &issued.key).unwrap();
         // Re-establish all of the node's connections.

@@ -67,7 +67,8 @@ impl BufferedLog {
         tasks::spawn(async move {
             loop {
                 writer.changed.notified().await;
-                let (batch, committed) = (writer.unsynced_changes(), writer.committed());
+                let batch = writer.unsynced_changes();
+                let committed = writer.committed();
                 tokio::time::sleep(disk.latency()).await;
                 drop(disk.available.lock().await);
                 committed.into_iter().for_each(|id| writer.durable.save_committed(id));
@@ -115,7 +116,8 @@ impl BufferedLog {
 
 /// Returns what a node finds when it opens `log`.
 pub(super) fn copy_log(log: &dyn LogStore) -> MemoryLog {
-    let (copy, LogState { vote, purged, last, .. }) = (MemoryLog::new(), log.state());
+    let copy = MemoryLog::new();
+    let LogState { vote, purged, last, .. } = log.state();
     let after = |id: Option<LogId>| id.map_or(0, |id| id.index + 1);
     purged.into_iter().for_each(|id| copy.purge(id).unwrap());
     vote.into_iter().for_each(|vote| copy.save_vote(vote, must_succeed()));

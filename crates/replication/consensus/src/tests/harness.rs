@@ -144,13 +144,16 @@ impl Node {
         retention: Retention,
         disk: Arc<Disk>,
     ) -> Result<Self, StartError> {
-        let (id, tls, speed) = (config.node.0, Arc::new(config.dialer.server().unwrap()), disk.clone());
+        let id = config.node.0;
+        let tls = Arc::new(config.dialer.server().unwrap());
+        let speed = disk.clone();
         let host = Host::new(format!("node {id}"), move || speed.latency());
         let started = host.clone().spawn(async move {
             let log = BufferedLog::start(stores.log, disk);
             let replica = Box::pin(Replica::start_on(Stores { log: log.clone(), ..stores }, config, retention)).await;
             let replica = replica.inspect_err(|_| host.crash())?;
-            let (service, stop) = (replica.peer_service(), CancellationToken::new());
+            let service = replica.peer_service();
+            let stop = CancellationToken::new();
             let app = service.clone().into_routes().into_axum_router();
             let socket = ListenSocket::Memory(MemoryListener::bind(&node_address(id)));
             let limits = ListenerLimits { drain_timeout: Duration::from_millis(20), ..ListenerLimits::peer() };
@@ -233,7 +236,8 @@ impl Cluster {
     }
 
     fn new(dir: TempDir, machines: u64, tuning: Tuning) -> Self {
-        let (authority, ids) = (CertificateAuthority::create("node CA", SystemTime::now()).unwrap(), || 1..=machines);
+        let authority = CertificateAuthority::create("node CA", SystemTime::now()).unwrap();
+        let ids = || 1..=machines;
         Self {
             dir,
             dialers: ids().map(|id| (id, dialer(&authority, id, SystemTime::now()))).collect(),
@@ -339,7 +343,8 @@ impl Cluster {
     }
 
     async fn run_node(&self, id: u64) -> Result<Node, StartError> {
-        let (memory, clock) = (self.memory.get(&id), self.clocks[&id].clone());
+        let memory = self.memory.get(&id);
+        let clock = self.clocks[&id].clone();
         let config = ReplicaConfig {
             dial: self.network.addresses_for(id),
             timing: self.timing,

@@ -24,7 +24,9 @@ async fn redeem(replica: &Replica, replaces: Option<u64>) {
 
 /// Returns the commands that create and redeem a token.
 pub(super) fn token_commands(id: u64, replaces: Option<u64>, standby: bool) -> [Command; 2] {
-    let (secret_hash, hosts, replaces) = ([7; 32], vec![format!("node-{id}.invalid").into()], replaces.map(NodeId));
+    let secret_hash = [7; 32];
+    let hosts = vec![format!("node-{id}.invalid").into()];
+    let replaces = replaces.map(NodeId);
     let create = Command::CreateJoin(CreateJoin {
         node: NodeId(id),
         secret_hash,
@@ -110,7 +112,8 @@ async fn leader_is_replaced() {
 async fn abandoned_joint_change_is_completed() {
     let mut cluster = Cluster::start_with_short_timeouts().await;
     let (leader, followers) = cluster.leader_and_followers().await;
-    let (replica, old) = (cluster.node(leader), followers[0]);
+    let replica = cluster.node(leader);
+    let old = followers[0];
     cluster.start_node(4).await;
     let disk = cluster.hold_disk(4).await;
     redeem(&replica, Some(old)).await;
@@ -118,7 +121,8 @@ async fn abandoned_joint_change_is_completed() {
 
     // Start the swap as the leader would, and abandon it between its two entries.
     let turn = replica.inner.changes.changing.lock().await;
-    let (from, to) = (JoinStage::CatchingUp, JoinStage::Promoting);
+    let from = JoinStage::CatchingUp;
+    let to = JoinStage::Promoting;
     let stall = cluster.hold_disk(followers[1]).await;
     let voters = BTreeSet::from([NodeId(leader), NodeId(followers[1]), NEW]);
     tokio::select! {
@@ -145,7 +149,9 @@ async fn learner_without_a_token_stays_a_learner() {
     replica.inner.changes.add_learner(NEW, &member(4), newcomer).await.unwrap();
 
     // Give the leader's task a join to work on. Its node does not exist.
-    let (node, secret_hash, hosts) = (NodeId(5), [7; 32], vec!["127.0.0.1".into()]);
+    let node = NodeId(5);
+    let secret_hash = [7; 32];
+    let hosts = vec!["127.0.0.1".into()];
     run(
         &replica,
         Command::CreateJoin(CreateJoin {

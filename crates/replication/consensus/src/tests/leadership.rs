@@ -101,7 +101,8 @@ async fn leader_is_confirmed_by_either_follower_after_restarts() {
 async fn deposed_leader_serves_no_stale_read() {
     let cluster = stable_cluster().await;
     let old = cluster.node(1);
-    let (leadership, old_vote) = (old.inner.reads.leadership().await.unwrap(), vote_of(&old));
+    let leadership = old.inner.reads.leadership().await.unwrap();
+    let old_vote = vote_of(&old);
     confirm_by_votes(&old).await;
 
     // Elect a successor behind the leader's back.
@@ -176,7 +177,8 @@ async fn delayed_acknowledgements_do_not_confirm_leader() {
 #[tokio::test(start_paused = true)]
 async fn fenced_node_confirms_nothing() {
     let cluster = stable_cluster().await;
-    let (leader, follower) = (cluster.node(1), cluster.node(2));
+    let leader = cluster.node(1);
+    let follower = cluster.node(2);
     cluster.isolate(3, true);
     confirm_by_votes(&leader).await;
     let vote = follower.inner.reads.confirming_vote().unwrap();

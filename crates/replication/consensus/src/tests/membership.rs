@@ -40,13 +40,17 @@ struct Load {
 
 impl Load {
     fn start(replicas: impl IntoIterator<Item = Replica>) -> Self {
-        let (stop, done) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
+        let stop = Arc::new(AtomicBool::new(false));
+        let done = Arc::new(AtomicU64::new(0));
         let mut workers = JoinSet::new();
         for replica in replicas {
             for worker in 0..4 {
-                let (replica, stop, done) = (replica.clone(), stop.clone(), done.clone());
+                let replica = replica.clone();
+                let stop = stop.clone();
+                let done = done.clone();
                 workers.spawn(async move {
-                    let (mut failures, mut number) = (Vec::new(), 0);
+                    let mut failures = Vec::new();
+                    let mut number = 0;
                     while !stop.load(Ordering::Relaxed) {
                         let name = format!("through-{}-{worker}-{number}", replica.id());
                         let deadline = || Instant::now() + Duration::from_secs(10);
@@ -136,7 +140,8 @@ async fn leadership_never_goes_to_ineligible_node() {
 async fn removed_node_neither_serves_nor_disrupts() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let (leader, followers) = cluster.leader_and_followers().await;
-    let (gone, other) = (followers[0], followers[1]);
+    let gone = followers[0];
+    let other = followers[1];
     let removed = cluster.node(gone);
     let mut remaining = [leader, other];
     remaining.sort_unstable();
@@ -459,7 +464,8 @@ async fn leader_with_failed_audit_trail_transfers_leadership() {
     for id in [leader, followers[1]] {
         cluster.node(id).register_trail(Arc::new(FullTrail));
     }
-    let (former, next) = (cluster.node(leader), cluster.node(followers[0]));
+    let former = cluster.node(leader);
+    let next = cluster.node(followers[0]);
     until("another leader", || next.status().role == Role::Leader).await;
     let back = next.transfer_leader(Some(NodeId(leader))).await;
     assert_eq!(back, not_ready(leader, "its audit trail is not accepting records"));

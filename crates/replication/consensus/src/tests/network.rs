@@ -37,7 +37,8 @@ impl Network {
     pub(super) fn new(nodes: u64) -> Self {
         let pairs = (1..=nodes).flat_map(|from| (1..=nodes).map(move |to| (from, to)));
         let start = |(from, to)| {
-            let (link, mut listener) = (watch::Sender::default(), MemoryListener::bind(&link_address(from, to)));
+            let link = watch::Sender::default();
+            let mut listener = MemoryListener::bind(&link_address(from, to));
             let condition = link.subscribe();
             tokio::spawn(async move {
                 while let Ok(near) = listener.accept().await {
@@ -78,7 +79,8 @@ async fn relay(near: DuplexStream, to: u64, link: watch::Receiver<Link>) {
         // Connecting takes time even if it fails.
         transit(&mut link.clone(), arrival(&link), |link| link.holds_requests).await?;
         let far = connect(&node_address(link.borrow().redirect.unwrap_or(to)))?;
-        let ((from_near, to_near), (from_far, to_far)) = (split(near), split(far));
+        let (from_near, to_near) = split(near);
+        let (from_far, to_far) = split(far);
         tokio::try_join!(
             forward(from_near, to_far, &link, |link| link.holds_requests),
             forward(from_far, to_near, &link, |link| link.holds_responses),

@@ -48,7 +48,8 @@ fn allow(cluster: &Cluster, responder: u64, transfers: u64) {
 async fn peer_unseal_is_opt_in_and_rate_limited() {
     let mut cluster = Cluster::start().await;
     let (_, followers) = cluster.leader_and_followers().await;
-    let (requester, responder) = (followers[0], followers[1]);
+    let requester = followers[0];
+    let responder = followers[1];
     cluster.stop_node(requester).await;
 
     let rejected = request_unseal(&cluster, requester, responder).await.unwrap_err();

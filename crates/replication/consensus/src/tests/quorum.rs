@@ -13,7 +13,8 @@ use crate::{NoQuorum, ProposeError, Replica, Role, TransferError};
 async fn isolated_leader_steps_down_and_rejoins_quietly() {
     let cluster = Cluster::start_with_short_timeouts().await;
     let (leader, followers) = cluster.leader_and_followers().await;
-    let (old, other) = (cluster.node(leader), cluster.node(followers[0]));
+    let old = cluster.node(leader);
+    let other = cluster.node(followers[0]);
     until("all have a quorum", || cluster.all().iter().all(|node| node.has_quorum() && node.status().quorum)).await;
 
     cluster.isolate(leader, true);
@@ -62,7 +63,8 @@ async fn leader_is_elected_when_quorum_returns() {
 async fn lost_transfer_response_means_unknown_outcome() {
     let cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let (leader, followers) = cluster.leader_and_followers().await;
-    let (target, next) = (followers[0], followers[1]);
+    let target = followers[0];
+    let next = followers[1];
     // The transfer target is missing an entry, so the leader waits for it.
     let disk = cluster.hold_disk(next).await;
     cluster.write(leader, "not-on-all").await;

@@ -88,9 +88,11 @@ async fn acked_writes_survive_leader_partition() {
     let stop = Arc::new(AtomicBool::new(false));
     let mut writers = JoinSet::new();
     for node in 1..=3 {
-        let (cluster, stop) = (cluster.clone(), stop.clone());
+        let cluster = cluster.clone();
+        let stop = stop.clone();
         writers.spawn(async move {
-            let (mut acknowledged, mut number) = (Vec::new(), 0);
+            let mut acknowledged = Vec::new();
+            let mut number = 0;
             while !stop.load(Ordering::Relaxed) {
                 let name = format!("writer-{node}-{number}");
                 let proposed = cluster.node(node).propose(create(&name), Instant::now() + Duration::from_secs(2)).await;
@@ -132,7 +134,8 @@ async fn node_behind_purged_log_gets_snapshot() {
     let retention = Retention { retained_entries: 5, ..Retention::default() };
     let mut cluster = Cluster::start_with(Timing::default(), Tuning { retention, ..Tuning::default() }).await;
     let (leader, followers) = cluster.leader_and_followers().await;
-    let (behind, other) = (followers[0], followers[1]);
+    let behind = followers[0];
+    let other = followers[1];
     cluster.converge().await;
     let last = cluster.node(behind).status().last_log;
     Box::pin(cluster.stop_node(behind)).await;

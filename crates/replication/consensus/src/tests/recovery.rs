@@ -76,7 +76,8 @@ async fn stopped_cluster() -> Cluster {
 
 /// Proposes on an old node until it is superseded, and asserts that it acknowledges nothing.
 async fn assert_fenced(cluster: &Cluster, id: u64, epoch: u64) {
-    let (node, deadline) = (cluster.node(id), soon());
+    let node = cluster.node(id);
+    let deadline = soon();
     while !matches!(node.eviction_reason(), Some(EvictionReason::Superseded(next)) if next.epoch == epoch) {
         let result = node.propose(create("lost"), Instant::now() + FAST.heartbeat).await;
         assert!(result.is_err() && Instant::now() < deadline, "node {id}: {result:?}");

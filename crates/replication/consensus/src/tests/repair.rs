@@ -73,7 +73,8 @@ async fn follower_does_not_record_its_log_end_for_every_write() {
 async fn node_that_lost_a_write_does_not_elect_a_lagging_peer() {
     let mut cluster = Box::pin(cluster_with_a_write()).await;
     let (leader, followers) = cluster.leader_and_followers().await;
-    let (damaged, lagging) = (followers[0], followers[1]);
+    let damaged = followers[0];
+    let lagging = followers[1];
     Box::pin(cluster.stop_node(lagging)).await;
     cluster.write(leader, "acknowledged").await;
     Box::pin(cluster.stop_node(leader)).await;
@@ -169,7 +170,8 @@ async fn one_intact_node_refills_two_damaged_ones() {
 #[tokio::test(start_paused = true)]
 async fn scrub_repairs_from_memory() {
     let mut cluster = Box::pin(cluster_with_a_write()).await;
-    let (dir, node) = (cluster.data_dir(2), cluster.node(2));
+    let dir = cluster.data_dir(2);
+    let node = cluster.node(2);
     fs::write(dir.join("node"), "damaged").unwrap();
     fs::remove_file(first_segment(&cluster, 2)).unwrap();
     // This fails if the background pass is already compacting.
@@ -186,7 +188,8 @@ async fn scrub_repairs_from_memory() {
 #[tokio::test(start_paused = true)]
 async fn failed_checkpoint_is_reported_and_retried() {
     let cluster = Box::pin(cluster_with_a_write()).await;
-    let (obstacle, node) = (cluster.data_dir(2).join("state/marker.tmp"), cluster.node(2));
+    let obstacle = cluster.data_dir(2).join("state/marker.tmp");
+    let node = cluster.node(2);
     fs::create_dir(&obstacle).unwrap();
     assert!(matches!(node.checkpoint().await, Err(CheckpointError::Failed(_))));
     assert!(node.checkpoint_failure().is_some());

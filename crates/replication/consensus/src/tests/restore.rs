@@ -55,8 +55,8 @@ fn restore_first_node(cluster: &Cluster, state: State, prior: &PriorMembership, 
 async fn restored_cluster_fences_previous_epoch() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     cluster.write(1, "kept").await;
-    let (state, prior) =
-        (cluster.node(1).read_barrier(soon()).await.unwrap().state.clone(), prior_membership(&cluster.node(1)));
+    let state = cluster.node(1).read_barrier(soon()).await.unwrap().state.clone();
+    let prior = prior_membership(&cluster.node(1));
     let dir = scratch::directory();
     restore_first_node(&cluster, state, &prior, dir.path());
 
@@ -111,8 +111,8 @@ async fn restored_cluster_fences_previous_epoch() {
 async fn live_cluster_survives_restored_copy_and_restarts() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     cluster.write(1, "kept").await;
-    let (state, prior) =
-        (cluster.node(1).read_barrier(soon()).await.unwrap().state.clone(), prior_membership(&cluster.node(1)));
+    let state = cluster.node(1).read_barrier(soon()).await.unwrap().state.clone();
+    let prior = prior_membership(&cluster.node(1));
     let dir = scratch::directory();
     restore_first_node(&cluster, state, &prior, dir.path());
     // The write must be dated after the restore.
@@ -153,7 +153,8 @@ async fn live_cluster_survives_restored_copy_and_restarts() {
 #[tokio::test(start_paused = true)]
 async fn restarts_alone_do_not_outrank_a_restored_cluster_in_use() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
-    let (state, dir) = (cluster.node(1).read_barrier(soon()).await.unwrap().state.clone(), scratch::directory());
+    let state = cluster.node(1).read_barrier(soon()).await.unwrap().state.clone();
+    let dir = scratch::directory();
     restore_first_node(&cluster, state, &prior_membership(&cluster.node(1)), dir.path());
     for _ in 0..2 {
         for id in 1..=3 {
@@ -212,7 +213,8 @@ async fn meet(later: Later, original: Original) -> Verdict {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     // The original cluster's uptime exceeds the later epoch's age.
     tokio::time::sleep(Duration::from_secs(10)).await;
-    let (clock, dir) = (Arc::new(TestClock::default()), scratch::directory());
+    let clock = Arc::new(TestClock::default());
+    let dir = scratch::directory();
     clock.set_ahead_ms(if original == Original::Woke { HOUR_MS } else { 0 });
     let state = cluster.node(1).read_barrier(soon()).await.unwrap().state.clone();
     let prior = prior_membership(&cluster.node(1));

@@ -66,7 +66,8 @@ impl Cluster {
 async fn copy_from_before_last_start_is_rejected() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let (leader, followers) = cluster.leader_and_followers().await;
-    let (id, saved) = (followers[0], scratch::directory());
+    let id = followers[0];
+    let saved = scratch::directory();
     cluster.write(leader, "in-the-copy").await;
     cluster.wait_registered(id).await;
     cluster.stop_node(id).await;
@@ -119,7 +120,8 @@ async fn copy_from_before_last_start_is_rejected() {
 async fn truncated_log_is_rejected_without_harming_leader() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let (leader, followers) = cluster.leader_and_followers().await;
-    let (id, saved) = (followers[0], scratch::directory());
+    let id = followers[0];
+    let saved = scratch::directory();
     for node in 1..=3 {
         cluster.wait_registered(node).await;
     }
@@ -162,7 +164,9 @@ async fn truncated_log_is_rejected_without_harming_leader() {
 async fn older_copy_and_lagging_node_elect_no_leader() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let (leader, followers) = cluster.leader_and_followers().await;
-    let (id, lags, saved) = (followers[0], followers[1], scratch::directory());
+    let id = followers[0];
+    let lags = followers[1];
+    let saved = scratch::directory();
     cluster.wait_registered(id).await;
     cluster.stop_node(id).await;
     copy(&cluster.data_dir(id), saved.path());
@@ -220,7 +224,9 @@ async fn single_peer_cannot_evict_a_node() {
 async fn node_survives_leader_that_lost_acked_writes() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let (leader, followers) = cluster.leader_and_followers().await;
-    let (id, lags, saved) = (followers[0], followers[1], scratch::directory());
+    let id = followers[0];
+    let lags = followers[1];
+    let saved = scratch::directory();
     for node in 1..=3 {
         cluster.wait_registered(node).await;
     }
@@ -310,7 +316,8 @@ async fn boots_advance_while_running_and_clear_on_removal() {
 async fn only_contradictory_boot_reports_are_rejected() {
     let cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let (leader, followers) = cluster.leader_and_followers().await;
-    let (id, voter) = (followers[0], followers[1]);
+    let id = followers[0];
+    let voter = followers[1];
     let boot = cluster.wait_registered(id).await;
     let data = cluster.node(id).inner.handles.data;
     let mut as_node = client(&cluster, id, voter);

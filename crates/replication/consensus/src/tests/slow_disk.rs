@@ -15,7 +15,8 @@ use super::harness::CLUSTER;
 use crate::base::raft::log_store::Log;
 
 fn open(options: LogOptions) -> (TempDir, Arc<SegmentLog>, Log) {
-    let (directory, options) = (scratch::directory(), LogOptions { segment_bytes: 64 << 10, ..options });
+    let directory = scratch::directory();
+    let options = LogOptions { segment_bytes: 64 << 10, ..options };
     let store = Arc::new(SegmentLog::open_with(&directory.path().join("log"), CLUSTER, NodeId(1), options).unwrap());
     let log = Log::new(store.clone(), LogCodec::new(Arc::new(Barrier::ephemeral(CLUSTER))));
     (directory, store, log)

@@ -122,7 +122,8 @@ async fn unsupported_level_stops_node_with_error() {
 #[tokio::test(start_paused = true)]
 async fn hourly_digest_mismatch_blocks_upgrade() {
     let cluster = upgraded().await;
-    let (nodes, today) = (cluster.all(), cluster.write(1, "today").await.index);
+    let nodes = cluster.all();
+    let today = cluster.write(1, "today").await.index;
     (1..=3).for_each(|id| cluster.set_days_ahead(id, 1));
     cluster.write(1, "tomorrow").await;
     let digest = |node: &Replica| node.status().digest.filter(|digest| digest.index > today);

@@ -331,7 +331,8 @@ impl State {
     }
 
     fn configure(&mut self, alarm: &mut Alarm, settings: AlarmSettings) {
-        (alarm.settings, alarm.configured) = (settings, self.time);
+        alarm.settings = settings;
+        alarm.configured = self.time;
         self.record_configuration_event(alarm, "updated", "Update");
     }
 

@@ -44,7 +44,8 @@ impl ActionOutcome<'_> {
             }
             Self::Failed(reason) => (format!("Failed to execute action {arn}: {reason}"), "Failed", ""),
         };
-        let (at, id) = (at.as_millis(), message_id.map(|id| format!(r#","messageId":"{id}""#)).unwrap_or_default());
+        let at = at.as_millis();
+        let id = message_id.map(|id| format!(r#","messageId":"{id}""#)).unwrap_or_default();
         let data = format!(
             r#"{{"actionState":"{state}","stateUpdateTimestamp":{at},"notificationResource":"{arn}"{id}{retrying}}}"#
         );
@@ -91,7 +92,8 @@ impl State {
             undelivered += notice.waiting.len() as u64;
         }
         if undelivered > 0 && self.level() >= OUTCOMES_SINCE {
-            let (namespace, name) = ("Conclave/Security".into(), "UndeliveredMessages".into());
+            let namespace = "Conclave/Security".into();
+            let name = "UndeliveredMessages".into();
             let datum = Datum {
                 home: home.clone(),
                 metric: Metric { namespace, name, dimensions: Vec::new() },

@@ -40,10 +40,12 @@ impl Point {
 
     /// Merges `other` into this point. The distribution is dropped if it would exceed `max_values` distinct values.
     pub fn add_with_limit(&mut self, other: &Self, max_values: usize) {
-        let (min, max) = (self.min.min(other.min), self.max.max(other.max));
+        let min = self.min.min(other.min);
+        let max = self.max.max(other.max);
         let both = (min != max).then(|| self.distribution().zip(other.distribution())).flatten();
         let values = both.map(|(ours, theirs)| merged(ours, theirs)).filter(|values| values.len() <= max_values);
-        let (count, sum) = (self.count.plus(other.count), self.sum.plus(other.sum));
+        let count = self.count.plus(other.count);
+        let sum = self.sum.plus(other.sum);
         *self = Self { at: self.at, count, sum, min, max, values: values.unwrap_or_default() };
     }
 

@@ -83,7 +83,8 @@ impl State {
             topic.settings.subscriptions.clear();
             self.monitoring.topics.put(topic);
         }
-        (self.monitoring.notices, self.monitoring.meters) = (Table::default(), Table::default());
+        self.monitoring.notices = Table::default();
+        self.monitoring.meters = Table::default();
     }
 
     /// Removes up to `at_most` of an account's records and returns the number removed. The account's usage totals are

@@ -118,7 +118,8 @@ impl Monitoring {
         let (mut count, mut bytes) = sizes().fold((1, text.bytes()), |(count, bytes), size| (count + 1, bytes + size));
         let evicted = sizes().take_while(|size| {
             let is_full = count > limits::NOTIFICATIONS_PER_REGION || bytes > limits::NOTIFICATION_BYTES_PER_REGION;
-            (count, bytes) = (count - 1, bytes - size);
+            count -= 1;
+            bytes -= size;
             is_full
         });
         evicted.count()
@@ -140,7 +141,9 @@ impl State {
         let waiting: Vec<_> = topic.settings.subscriptions.iter().map(|subscription| subscription.id.clone()).collect();
         // A drill would never empty its queue.
         if !waiting.is_empty() && !self.is_drill() {
-            let (uid, home, topic) = (self.allocate_uid(), topic.home.clone(), topic.name.clone());
+            let uid = self.allocate_uid();
+            let home = topic.home.clone();
+            let topic = topic.name.clone();
             self.monitoring.notices.put(Notice { uid, home, topic, text, at: self.time, waiting });
         }
     }

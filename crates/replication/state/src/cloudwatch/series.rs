@@ -157,7 +157,8 @@ impl Monitoring {
         home: &Namespace,
         metric: &Metric,
     ) -> impl Iterator<Item = &'a Arc<Series>> + use<'a> {
-        let (behind, home) = (self.series.range((home.clone(), metric.clone(), "".into())..), home.clone());
+        let behind = self.series.range((home.clone(), metric.clone(), "".into())..);
+        let home = home.clone();
         behind.map(|(_, series)| series).take_while(move |series| series.home == home)
     }
 
@@ -276,8 +277,8 @@ impl State {
         let is_full = footprints[1].weight >= limit.weight;
         for datum in data.into_iter().filter(|datum| datum.home.account == account) {
             let is_custom = datum.kind == SeriesKind::Custom;
-            let (footprint, known) =
-                (&mut footprints[usize::from(is_custom)], self.monitoring.series.get(&datum.key()));
+            let footprint = &mut footprints[usize::from(is_custom)];
+            let known = self.monitoring.series.get(&datum.key());
             if is_custom && (is_full || known.is_none() && footprint.series >= limit.series) {
                 continue;
             }

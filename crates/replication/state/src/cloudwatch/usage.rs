@@ -206,7 +206,8 @@ impl State {
         name: Arc<str>,
         amounts: UsageAmounts,
     ) {
-        let (account, region) = (home.account, &home.region);
+        let account = home.account;
+        let region = &home.region;
         let mut usage = match self.monitoring.usage.remove(&(month, account, group.clone())) {
             Some(usage) => Arc::unwrap_or_clone(usage),
             None if matches!(group, UsageGroup::Tag(_)) && self.monitoring.is_tag_key_limit_reached(month, account) => {

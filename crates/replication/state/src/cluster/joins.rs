@@ -283,7 +283,8 @@ impl State {
             Some(known) => ensure_same_addresses(node, known, &member),
             None => {
                 self.ensure_addresses_free(&member, now)?;
-                let (member, redeemed) = (Some(member), Some(now));
+                let member = Some(member);
+                let redeemed = Some(now);
                 let join = Join { member, redeemed, ..join.entering(JoinStage::Starting, now) };
                 self.joins.put(join);
                 Ok(Applied::Noted)

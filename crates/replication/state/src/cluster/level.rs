@@ -89,7 +89,8 @@ impl Levels {
 impl fmt::Display for Levels {
     /// Writes `versions 1-3`, or `version 1`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (first, newest) = (Level::FIRST, self.newest);
+        let first = Level::FIRST;
+        let newest = self.newest;
         if first == newest { write!(f, "version {newest}") } else { write!(f, "versions {first}-{newest}") }
     }
 }
@@ -115,7 +116,8 @@ impl UnknownLevel {
     /// Formats the message for a binary of release `own`, whose newest level is [`Level::NEWEST`].
     fn message(self, own: &Release) -> String {
         let Self { level, known } = self;
-        let (first, this) = (own.introducing(level), own.introducing(known.newest));
+        let first = own.introducing(level);
+        let this = own.introducing(known.newest);
         format!(
             "this data has cluster version {level}: conclave {first} or later can read it, but this binary is \
              {this}. Nothing was changed"

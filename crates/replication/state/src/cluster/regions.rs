@@ -97,7 +97,9 @@ impl State {
             return Err(ApiError::new(ErrorCode::InvalidRequest, message));
         }
         let settings = self.settings_mut();
-        (settings.regions, settings.regions_are_set, settings.regions_narrowed_at) = (Arc::new(regions), true, index);
+        settings.regions = Arc::new(regions);
+        settings.regions_are_set = true;
+        settings.regions_narrowed_at = index;
         Ok(())
     }
 

@@ -117,7 +117,9 @@ impl State {
         self.set_regions(index, regions)?;
         let legacy_read_only = self.legacy_read_only();
         let settings = self.settings_mut();
-        (settings.revision, settings.values, settings.secrets) = (revision.saturating_add(1), values, secrets);
+        settings.revision = revision.saturating_add(1);
+        settings.values = values;
+        settings.secrets = secrets;
         settings.reductions = reductions;
         settings.set_hosts(hosts);
         if self.legacy_read_only() != legacy_read_only {

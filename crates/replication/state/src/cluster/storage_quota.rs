@@ -118,7 +118,8 @@ impl StoredBytes {
         reserves: &ReserveUsage,
         encoded_len: EncodedLen,
     ) -> Result<(), ApiError> {
-        let (class, mut state) = (class(&envelope.proposal), self.state.clone());
+        let class = class(&envelope.proposal);
+        let mut state = self.state.clone();
         if class == Class::Exempt || state.apply(self.state.last_index() + 1, envelope).is_err() {
             return Ok(());
         }

@@ -47,7 +47,8 @@ impl State {
 
     /// Rebuilds the state from its records, which also rebuilds the indexes by date and checks the invariants.
     fn rewound(&self, present: Present) -> Result<Self, UnexpectedRecord> {
-        let (mut source, mut builder) = (self.clone(), StateBuilder::default());
+        let mut source = self.clone();
+        let mut builder = StateBuilder::default();
         source.monitoring.remove_points_after(present.0);
         for (key, mut record) in source.records() {
             if !matches!(&record, Record::Usage(usage) if usage.month > Month::of(present.0)) {

@@ -234,7 +234,8 @@ impl State {
             // The proposer retries with a new access key ID.
             return Err(Refusal::Conflict);
         }
-        let (uid, created) = (self.allocate_uid(), self.time);
+        let uid = self.allocate_uid();
+        let created = self.time;
         let account = Account { uid, id, name, created, state: AccountState::Open, changed_at: index };
         self.accounts.put(account);
         let access_key = AccessKey {
@@ -247,7 +248,8 @@ impl State {
             changed_at: index,
         };
         self.put_access_key(access_key);
-        let (uid, holder) = (self.allocate_uid(), Holder::Root(id));
+        let uid = self.allocate_uid();
+        let holder = Holder::Root(id);
         self.put_binding(Binding { uid, name: certificate, holder, pinned_ca: None, created, changed_at: index });
         Ok(Applied::AccountChanged)
     }

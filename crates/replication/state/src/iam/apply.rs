@@ -271,7 +271,8 @@ impl State {
 
     fn delete_policy(&mut self, id: &UniqueId) -> ChangeResult {
         let policy = self.managed_policy(id).ok_or(Refusal::Conflict)?;
-        let (reference, account) = (PolicyRef::Customer(*id), policy.account);
+        let reference = PolicyRef::Customer(*id);
+        let account = policy.account;
         if self.attachment_count(reference, account) > 0 {
             return Err(IdentityRefusal::PolicyIsAttached.into());
         }
@@ -451,7 +452,8 @@ impl State {
         if self.access_keys_of(&owner).count() >= limits::ACCESS_KEYS_PER_USER {
             return Err(IdentityRefusal::AccessKeyQuota.into());
         }
-        let (uid, created) = (self.allocate_uid(), self.time);
+        let uid = self.allocate_uid();
+        let created = self.time;
         self.put_access_key(AccessKey { uid, id, secret, owner, active: true, created, changed_at: index });
         Ok(())
     }
@@ -493,7 +495,8 @@ impl State {
         if !fits {
             return Err(IdentityRefusal::WrongKind.into());
         }
-        let (uid, created) = (self.allocate_uid(), self.time);
+        let uid = self.allocate_uid();
+        let created = self.time;
         self.put_binding(Binding { uid, name, holder, pinned_ca, created, changed_at: index });
         Ok(())
     }

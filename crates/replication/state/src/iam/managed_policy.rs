@@ -73,7 +73,8 @@ impl ManagedPolicy {
     /// Creates an incomplete policy, which is not valid until it has a version.
     pub fn without_versions(uid: u64, account: AccountId, id: UniqueId, path: IamPath, name: PolicyName) -> Self {
         let arn = format!("arn:aws:iam::{account}:policy{path}{name}").into();
-        let (created, updated) = (Timestamp::ZERO, Timestamp::ZERO);
+        let created = Timestamp::ZERO;
+        let updated = Timestamp::ZERO;
         Self {
             uid,
             account,

@@ -144,7 +144,8 @@ mod tests {
 
     #[test]
     fn shares_entries_by_text_and_principals() {
-        let (cache, parsed) = (Cache::new(BYTES), Cell::new(0));
+        let cache = Cache::new(BYTES);
+        let parsed = Cell::new(0);
         let one = get(&cache, &source("Get"), &parsed);
         assert!(Arc::ptr_eq(&one, &get(&cache, &source("Get"), &parsed)));
         assert_eq!(parsed.get(), 1);
@@ -156,7 +157,8 @@ mod tests {
 
     #[test]
     fn evicts_over_capacity_and_reparses() {
-        let (cache, parsed) = (Cache::new(BYTES), Cell::new(0));
+        let cache = Cache::new(BYTES);
+        let parsed = Cell::new(0);
         let names: Vec<_> = (0..20).map(|number| source(&format!("Get{number:02}"))).collect();
         let first = Arc::downgrade(&get(&cache, &names[0], &parsed));
         assert!(first.upgrade().is_some());
@@ -175,7 +177,8 @@ mod tests {
 
     #[test]
     fn oversized_policy_is_returned_uncached() {
-        let (cache, parsed) = (Cache::new(1), Cell::new(0));
+        let cache = Cache::new(1);
+        let parsed = Cell::new(0);
         assert_eq!(get(&cache, &source("Get"), &parsed).statements().len(), 1);
         assert!(cache.entries.lock().policies.is_empty());
     }

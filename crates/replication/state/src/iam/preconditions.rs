@@ -194,8 +194,10 @@ impl State {
     }
 
     fn identity_unchanged_since(&self, id: &UniqueId, account: AccountId, index: u64) -> bool {
-        let (user, group) = (self.user(id), self.group(id));
-        let (role, policy) = (self.role(id), self.managed_policy(id));
+        let user = self.user(id);
+        let group = self.group(id);
+        let role = self.role(id);
+        let policy = self.managed_policy(id);
         (user.map(|user| (user.account, user.changed_at)))
             .or_else(|| group.map(|group| (group.account, group.changed_at)))
             .or_else(|| role.map(|role| (role.account, role.changed_at)))

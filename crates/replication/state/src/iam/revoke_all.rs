@@ -113,7 +113,8 @@ impl State {
     }
 
     fn deactivate_mfa_devices(&mut self) -> Vec<RevokedCredential> {
-        let (devices, changed_at) = (self.identities.mfa_devices.clone(), self.last_index());
+        let devices = self.identities.mfa_devices.clone();
+        let changed_at = self.last_index();
         let deactivate = |device: &Arc<MfaDevice>| {
             let owner = self.user(&device.enabled?.user).map(|user| user.arn());
             self.identities.put_mfa_device(MfaDevice { enabled: None, changed_at, ..device.as_ref().clone() });
@@ -133,7 +134,8 @@ impl State {
 
     /// Removes all client IDs. Each provider then accepts no tokens, but keeps the rest of its configuration.
     fn remove_client_ids(&mut self) -> Vec<RevokedCredential> {
-        let (providers, changed_at) = (self.identities.oidc_providers.clone(), self.last_index());
+        let providers = self.identities.oidc_providers.clone();
+        let changed_at = self.last_index();
         let mut revoked = Vec::new();
         for provider in providers.values() {
             let mut next = OidcProvider { changed_at, ..provider.as_ref().clone() };

@@ -206,7 +206,8 @@ impl State {
             return Ok(Applied::Noted);
         };
         let (uid, created) = known.map_or_else(|| (self.allocate_uid(), self.time), |known| (known.uid, known.created));
-        let (failures, locked_until) = (0, Timestamp::ZERO);
+        let failures = 0;
+        let locked_until = Timestamp::ZERO;
         self.sign_ins.profiles.put(LoginProfile {
             uid,
             account,
@@ -239,7 +240,8 @@ impl State {
             return Err(self.errors().too_many_sign_outs().into());
         }
         self.sign_ins.ended.retain(|ended| ended.is_needed(earliest));
-        let (uid, EndSession { account, id, until, holder, role, .. }) = (self.allocate_uid(), command);
+        let uid = self.allocate_uid();
+        let EndSession { account, id, until, holder, role, .. } = command;
         self.sign_ins.ended.put(EndedSession { uid, account, id, until, holder, role });
         Ok(Applied::Noted)
     }
@@ -247,7 +249,10 @@ impl State {
     fn is_sign_out_list_full(&self, new: &EndSession, earliest: Timestamp) -> bool {
         // After a long suspension, `earliest` can lag for months. Entries that only await it do not use up a share.
         let now = if self.level() >= TRACKS_ANCESTORS { self.stamped } else { earliest };
-        let (mut retained, mut of_account, mut of_role, mut of_holder) = (0, 0, 0, 0);
+        let mut retained = 0;
+        let mut of_account = 0;
+        let mut of_role = 0;
+        let mut of_holder = 0;
         for ended in self.sign_ins.ended.values().filter(|ended| ended.account == new.account) {
             retained += usize::from(ended.is_needed(earliest));
             if ended.is_needed(now) {

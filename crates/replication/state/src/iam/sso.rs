@@ -172,7 +172,8 @@ impl State {
 
     /// Removes the single sign-on settings of all providers, outside the log. Returns the providers as they were.
     pub(crate) fn disable_all_sso(&mut self) -> Vec<Arc<OidcProvider>> {
-        let (providers, changed_at) = (self.identities.oidc_providers.values(), self.last_index());
+        let providers = self.identities.oidc_providers.values();
+        let changed_at = self.last_index();
         let enabled: Vec<_> = providers.filter(|provider| provider.sso.is_some()).cloned().collect();
         for provider in &enabled {
             self.identities.put_oidc_provider(OidcProvider { sso: None, changed_at, ..provider.as_ref().clone() });
@@ -201,7 +202,8 @@ impl State {
         }
         self.sign_ins.subjects.retain(is_retained);
         let known = self.sign_ins.subjects.get(&(provider.clone(), subject.clone())).map(|known| known.uid);
-        let (uid, until) = (known.unwrap_or_else(|| self.allocate_uid()), self.time.plus(REVOCATION_LIFETIME));
+        let uid = known.unwrap_or_else(|| self.allocate_uid());
+        let until = self.time.plus(REVOCATION_LIFETIME);
         self.sign_ins.subjects.put(RevokedSubject { uid, account, provider, subject, revoked_at: index, until });
         Ok(())
     }
@@ -232,7 +234,8 @@ impl State {
             return Err(ApiError::new(ErrorCode::LimitExceeded, TOO_MANY_APPROVALS).into());
         }
         self.sign_ins.devices.retain(|approval| approval.until >= now);
-        let (uid, until) = (self.allocate_uid(), now.plus(limits::SSO_STEP_LIFETIME));
+        let uid = self.allocate_uid();
+        let until = now.plus(limits::SSO_STEP_LIFETIME);
         self.sign_ins.devices.put(DeviceApproval { uid, account, code_hash, grant: Some(grant), until });
         Ok(Applied::Noted)
     }
@@ -258,7 +261,8 @@ impl State {
             self.sign_ins.subjects.retain(|revoked| !revoked.is_account_wide());
         }
         if to < SINCE {
-            (self.sign_ins.subjects, self.sign_ins.devices) = (Table::default(), Table::default());
+            self.sign_ins.subjects = Table::default();
+            self.sign_ins.devices = Table::default();
         }
     }
 

@@ -409,7 +409,8 @@ impl State {
         let arns = [Some(&terms.grantee), terms.retiring.as_ref()].into_iter().flatten();
         let own = arns.filter(|arn| keeps_principals && !is_cross_account(arn, scope.0));
         let principals = own.filter_map(|arn| Some((arn.clone(), self.id_of_arn(arn)?))).collect();
-        let (uid, created) = (self.allocate_uid(), self.time);
+        let uid = self.allocate_uid();
+        let created = self.time;
         let grant = Grant { uid, id, key, terms, issuer: issuer.clone(), created, principals };
         self.keys.grants.put(grant, &scope);
         Ok(Applied::Granted { key, grant: id })

@@ -173,12 +173,15 @@ impl<'s> Search<'s, '_> {
 
     /// Searches one group.
     fn of(&self, group: Group<'_>) -> Option<&'s Arc<Grant>> {
-        let (group, needed) = (group.of(self.grantee), self.wanted.operations());
-        let (mut operations, mut first) = (needed, self.first);
+        let group = group.of(self.grantee);
+        let needed = self.wanted.operations();
+        let mut operations = needed;
+        let mut first = self.first;
         while let Some((_, found, uid)) = self.seek(group, operations, first) {
             if found != operations {
                 // This is the first entry with a different operation mask. Its UID may be below `self.first`.
-                (operations, first) = (found, self.first);
+                operations = found;
+                first = self.first;
             }
             if found & needed != needed {
                 operations = found.checked_add(1)?;

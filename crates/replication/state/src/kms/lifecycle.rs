@@ -74,8 +74,8 @@ impl State {
         check_change_allowed(&key, &change)?;
         let mut next = key.as_ref().clone();
         let mut applied = Applied::KeyChanged { key: id };
-        let (narrows, is_tagged) =
-            (may_revoke_access(&change), matches!(change, KeyChange::Tag(_) | KeyChange::Untag(_)));
+        let narrows = may_revoke_access(&change);
+        let is_tagged = matches!(change, KeyChange::Tag(_) | KeyChange::Untag(_));
         match change {
             KeyChange::Description(description) => next.description = description,
             KeyChange::Enable => next.state = KeyState::Enabled,

@@ -173,7 +173,8 @@ impl State {
         let replica = self.replicas.by_uid.get(&replica).filter(|replica| replica.status == ReplicaStatus::InSync);
         let replica = replica.ok_or(Refusal::Conflict)?;
         let mut next = self.secrets.get(&replica.primary).ok_or(Refusal::Conflict)?.as_ref().clone();
-        let (mut count, region) = (0, replica.region.clone());
+        let mut count = 0;
+        let region = replica.region.clone();
         for ReplicaWrap { part, from, wrapped_key } in wraps {
             let Some(entry) = next.versions.find_by_part(part) else { continue };
             let Some(value) = entry.version.value.as_ref().filter(|value| value.wrapped_by() == from) else { continue };

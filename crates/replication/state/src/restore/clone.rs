@@ -31,7 +31,8 @@ impl State {
         self.forget_trusted_proxies();
         self.trails = Table::default();
         self.last_restore = None;
-        (self.backup_schedule, self.backup_progress) = (None, None);
+        self.backup_schedule = None;
+        self.backup_progress = None;
         self
     }
 

@@ -214,7 +214,8 @@ impl State {
         let last_index = last_index.max(from_index).max(self.last_index());
         let index = (last_index | (INDEXES_PER_EPOCH - 1)).saturating_add(1 + lineage.index_offset());
         self.proposals = Proposals { forgotten_through: index, ..Proposals::default() };
-        (self.boots, self.certificates) = (Table::default(), Table::default());
+        self.boots = Table::default();
+        self.certificates = Table::default();
         // A token may have been revoked or used after the state was saved.
         self.joins = Table::default();
         self.changes = ChangeHistory::default();
@@ -226,7 +227,8 @@ impl State {
             let token_revocation = self.token_revocation();
             Arc::new(Keyring { revision, sealed, terms, at: self.time, index, retired_at, token_revocation })
         });
-        let (parent, parent_index) = (self.lineage(), from_index);
+        let parent = self.lineage();
+        let parent_index = from_index;
         let ancestors = self.ancestry().take(MAX_ANCESTORS).collect();
         let former = if self.allows(Effect::Fencing) { former } else { Vec::new() };
         let restore = LastRestore {

@@ -60,7 +60,8 @@ pub struct RevocationCounts {
 impl State {
     /// Counts what has been revoked since `earlier`.
     pub fn revocations_since(&self, earlier: &Self) -> RevocationCounts {
-        let (now, then) = (&self.identities, &earlier.identities);
+        let now = &self.identities;
+        let then = &earlier.identities;
         let is_closed = |id: &&AccountId| earlier.is_open(**id) && !self.is_open(**id);
         let is_active = |key: &AccessKey| now.access_keys.get(&key.id).is_some_and(|now| now.active);
         let lets_nobody_in = |key: &&Arc<AccessKey>| key.active && !is_active(key);
@@ -187,7 +188,8 @@ impl<'a> RestoreMerge<'a> {
     }
 
     fn counters(&self) -> (RecordKey, Record) {
-        let (newest, earlier) = (self.newest, self.earlier);
+        let newest = self.newest;
+        let earlier = self.earlier;
         let counters = Counters {
             time: newest.time.max(earlier.time),
             next_uid: newest.next_uid.max(earlier.next_uid),

@@ -157,7 +157,9 @@ impl State {
             return;
         }
         let Secret { uid, namespace, name, arn, .. } = secret;
-        let (namespace, name, arn) = (namespace.clone(), name.clone(), arn.clone());
+        let namespace = namespace.clone();
+        let name = name.clone();
+        let arn = arn.clone();
         let gone = GoneSecret { uid: *uid, namespace, name, arn, removed: self.time, index };
         self.changes.add_tombstone(gone, limits::SECRET_TOMBSTONES);
     }

@@ -71,7 +71,8 @@ impl DateOrder {
 
     /// Starts updating the order to `state`. Takes one step for each secret that differs, in any account.
     pub fn update_to<'a>(&'a self, state: &'a State) -> DateOrdering<'a> {
-        let (secrets, replicas) = (&state.secrets, &state.replicas.shown);
+        let secrets = &state.secrets;
+        let replicas = &state.replicas.shown;
         let changes = self.secrets.diff(secrets).chain(self.replicas.diff(replicas)).map(move |item| match item {
             DiffItem::Add(_, new) => (None, Some(new)),
             DiffItem::Update { old: (_, old), new: (_, new) } => (Some(old), Some(new)),
@@ -117,7 +118,8 @@ impl DateOrdering<'_> {
         let position = |secret: Option<&Arc<Secret>>| {
             secret.filter(|secret| secret.namespace == *namespace).map(|secret| date.position_of(secret))
         };
-        let (before, after) = (position(before), position(after));
+        let before = position(before);
+        let after = position(after);
         if before != after {
             before.iter().for_each(|before| _ = positions.remove(before));
             after.into_iter().for_each(|after| _ = positions.insert(after));

@@ -19,7 +19,8 @@ use crate::secrets::secret::Secret;
 /// ResourceNotFound if the target version does not exist; InvalidParameter for any other invalid move.
 pub(crate) fn labels_after_update(secret: &Secret, update: &UpdateSecretVersionStage) -> Result<Labels, ApiError> {
     let label = &update.label;
-    let (to, from) = (update.move_to.as_ref(), update.remove_from.as_ref());
+    let to = update.move_to.as_ref();
+    let from = update.remove_from.as_ref();
     if let Some(missing) = to.filter(|id| secret.version(id).is_none()) {
         return Err(no_such_version(missing));
     }

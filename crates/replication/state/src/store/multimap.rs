@@ -64,7 +64,8 @@ impl<K: Ord + Clone, V: Ord + Clone> MultiMap<K, V> {
 
 /// Merges two sorted iterators. An item that is in both is yielded once.
 pub(crate) fn merged<T: Ord>(one: impl Iterator<Item = T>, other: impl Iterator<Item = T>) -> impl Iterator<Item = T> {
-    let (mut one, mut other) = (one.peekable(), other.peekable());
+    let mut one = one.peekable();
+    let mut other = other.peekable();
     iter::from_fn(move || {
         let order = match (one.peek(), other.peek()) {
             (Some(first), Some(second)) => first.cmp(second),

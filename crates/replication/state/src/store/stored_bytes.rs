@@ -223,7 +223,8 @@ fn secret_with_versions(secret: &Secret) -> usize {
 /// Returns the sizes of the versions that are only in `new` and only in `old`, without reading the shared ones.
 fn changed_versions(old: &Secret, new: &Secret) -> (usize, usize) {
     let mut olds = old.versions.iter().map(|entry| &entry.version).peekable();
-    let (mut added, mut removed) = (0, 0);
+    let mut added = 0;
+    let mut removed = 0;
     for version in new.versions.iter().map(|entry| &entry.version) {
         while let Some(gone) = olds.next_if(|old| !Arc::ptr_eq(old, version) && old.part <= version.part) {
             removed += version_size(gone);

@@ -49,7 +49,8 @@ fn key_changes_affect_access_but_rewraps_do_not() {
     }
     let before = node.state.clone();
     let to = KeyVersion { key: id, material: 2 };
-    let (cursor, next) = (SecretUid(0), Some(SecretUid(5)));
+    let cursor = SecretUid(0);
+    let next = Some(SecretUid(5));
     let step = RewrapDataKeys { to, cursor, next, secrets: 1, failed: 0, rewraps: Vec::new() };
     node.run(Command::RewrapDataKeys(step)).unwrap();
     node.change_key(id, KeyChange::Enable).unwrap();

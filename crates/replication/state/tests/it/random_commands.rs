@@ -219,7 +219,8 @@ fn step() -> impl Strategy<Value = Step> {
         2 => (secret(), prop::collection::vec(select(&TAG_KEYS[..]), 0..3))
             .prop_map(|(secret, keys)| Step::Untag { secret, keys }),
         1 => (select(Quota::ALL), 0..3_usize).prop_map(|(quota, more)| {
-            let (default, highest) = (quota.default_value(), *quota.bounds().end());
+            let default = quota.default_value();
+            let highest = *quota.bounds().end();
             Step::Quota { quota, value: [default, highest, highest + 1][more] }
         }),
         3 => (secret(), prop::option::weighted(0.7, select(&VALUES[..])))
@@ -420,7 +421,8 @@ impl World {
     }
 
     fn stage(&mut self, secret: (&str, &str), label: &str, to: Option<u8>, from: From) {
-        let (target, label) = (self.target(secret), StagingLabel::parse(label).unwrap());
+        let target = self.target(secret);
+        let label = StagingLabel::parse(label).unwrap();
         let remove_from = match from {
             From::Nothing => None,
             From::Holder => {
@@ -490,7 +492,8 @@ impl World {
     fn envelope(&self, command: Command) -> Envelope {
         let mut proposal = [0xAA; 16];
         proposal[..8].copy_from_slice(&(self.index + 1).wrapping_mul(0x9E37_79B9_7F4A_7C15).to_le_bytes());
-        let (id, principal) = (ProposalId(proposal), Principal::Root(account()));
+        let id = ProposalId(proposal);
+        let principal = Principal::Root(account());
         let proposal = Proposal { id, principal, decided_at: self.index.saturating_sub(self.lag), command };
         Envelope { proposal, stamped: self.now }
     }
@@ -625,7 +628,8 @@ impl World {
             assert!(configures || old.rotation == new.rotation);
             return;
         };
-        let (was_on, is_on) = ((was.enabled, &was.function, &was.rules), (is.enabled, &is.function, &is.rules));
+        let was_on = (was.enabled, &was.function, &was.rules);
+        let is_on = (is.enabled, &is.function, &is.rules);
         assert!(configures || was_on == is_on, "a configuration has changed");
         if was.last_rotated != is.last_rotated {
             assert!(
@@ -662,8 +666,8 @@ impl World {
                         ..(*entry.version).clone()
                     };
                     if entry.version.value.is_some() {
-                        let (was, is) =
-                            (before.sealed_under(old, &entry.version), self.one.sealed_under(new, &stored.version));
+                        let was = before.sealed_under(old, &entry.version);
+                        let is = self.one.sealed_under(new, &stored.version);
                         assert_eq!(was, is, "a value can no longer be decrypted");
                     }
                     assert_eq!(*stored.version, expected, "a version has changed");
@@ -691,7 +695,8 @@ impl World {
                 if self.one.is_replica(secret) {
                     continue;
                 }
-                let (old, new) = (before.resource_policy(secret), self.one.resource_policy(secret));
+                let old = before.resource_policy(secret);
+                let new = self.one.resource_policy(secret);
                 let requested = requested.filter(|(target, _)| **target == secret.arn && fresh && outcome.is_ok());
                 assert_eq!(new, requested.map_or(old, |(_, text)| text));
                 if old != new {

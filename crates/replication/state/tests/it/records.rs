@@ -144,7 +144,8 @@ fn inconsistent_record_is_rejected() {
             _ => {}
         })
     };
-    let (a, b) = (uid("a"), uid("b"));
+    let a = uid("a");
+    let b = uid("b");
     let arn_of_b = state.secret(SecretUid(b.id)).unwrap().arn.clone();
     let name_of_a = state.secret(SecretUid(a.id)).unwrap().name.clone();
     assert!(changed(a, &|_| {}).is_ok());
@@ -252,7 +253,8 @@ fn new_secrets_share_region_and_unset_details() {
     let mut node = Node::new();
     node.create("a", "1", Some("v")).unwrap();
     node.create("b", "1", Some("v")).unwrap();
-    let (a, b) = (node.secret("a"), node.secret("b"));
+    let a = node.secret("a");
+    let b = node.secret("b");
     assert_eq!(a.namespace.region.as_str().as_ptr(), b.namespace.region.as_str().as_ptr());
     assert!(Arc::ptr_eq(&a.details, &b.details));
 }

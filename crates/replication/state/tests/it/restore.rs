@@ -141,7 +141,8 @@ fn purges_and_rotations_wait_for_resume() {
 /// Returns a saved state, and the same node after it has later revoked keys, removed users and deleted a secret.
 fn backup_and_later_node() -> (State, Node) {
     let mut node = Node::new();
-    let (destroyed, rotated) = (node.create_key(2), node.create_key(ROTATED));
+    let destroyed = node.create_key(2);
+    let rotated = node.create_key(ROTATED);
     let user = node.create_user("alice");
     let own = |number: u32| IdentityChange::CreateAccessKey {
         owner: Owner::User(user),
@@ -162,7 +163,11 @@ fn backup_and_later_node() -> (State, Node) {
     node.put("a", "2", "new", "AWSCURRENT").unwrap();
     node.change_key(rotated, rotate(2, RotationKind::OnDemand)).unwrap();
     let to = KeyVersion { key: rotated, material: 2 };
-    let (cursor, next, secrets, failed, rewraps) = (SecretUid(0), None, 3, 0, Vec::new());
+    let cursor = SecretUid(0);
+    let next = None;
+    let secrets = 3;
+    let failed = 0;
+    let rewraps = Vec::new();
     node.run(Command::RewrapDataKeys(RewrapDataKeys { to, cursor, next, secrets, failed, rewraps })).unwrap();
     set_policy(&mut node, "a", "new");
     node.delete("b", DeleteMode::Force).unwrap();
@@ -225,8 +230,10 @@ fn disabled_keys_and_revoked_grants_count_as_revocations() {
 
 /// Starts a rotation and makes it fail.
 fn fail_to_rotate(node: &mut Node, secret: &str, version: &str) {
-    let (target, token) = (node.secret(secret).arn.clone(), token(version));
-    let (function, immediately) = (Some(FUNCTION.into()), false);
+    let target = node.secret(secret).arn.clone();
+    let token = token(version);
+    let function = Some(FUNCTION.into());
+    let immediately = false;
     let rules = Some(RotationRules { schedule: RotationSchedule::AfterDays(30), duration: None });
     let rotation = RotateSecret { target: target.clone(), token: token.clone(), function, rules, immediately };
     node.run(Command::RotateSecret(rotation)).unwrap();
@@ -243,7 +250,8 @@ fn rotation_history_is_restored_with_secrets() {
         fail_to_rotate(&mut node, secret, "2");
         fail_to_rotate(&mut node, secret, "3");
     }
-    let (saved, deleted) = (node.state.clone(), node.secret("deleted").uid);
+    let saved = node.state.clone();
+    let deleted = node.secret("deleted").uid;
     fail_to_rotate(&mut node, "kept", "4");
     node.delete("deleted", DeleteMode::Force).unwrap();
     node.create("later", "1", Some("new")).unwrap();

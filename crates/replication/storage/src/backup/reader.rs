@@ -69,7 +69,8 @@ impl<R: Read> BackupReader<R> {
     /// [`BackupError::NotIncremental`] if this is a full backup, and [`BackupError::NeedsFull`] if `full` is not the
     /// backup that the header refers to.
     pub fn with_full(self, full: Self) -> Result<Self, BackupError> {
-        let (own, other) = (&self.header, &full.header);
+        let own = &self.header;
+        let other = &full.header;
         let since = own.since.ok_or(BackupError::NotIncremental)?;
         let is_same_epoch = (own.cluster, own.cluster_epoch) == (other.cluster, other.cluster_epoch);
         if !is_same_epoch || since != other.index || other.since.is_some() {
@@ -100,9 +101,11 @@ impl<R: Read> BackupReader<R> {
     }
 
     fn read_trailer(&mut self) -> Result<(), BackupError> {
-        let (before, mut declared) = (self.tally.bytes, [0; 8]);
+        let before = self.tally.bytes;
+        let mut declared = [0; 8];
         read(&mut self.source, &mut self.tally, &mut declared)?;
-        let (expected, mut found) = (self.tally.sum().sha256, [0; 32]);
+        let expected = self.tally.sum().sha256;
+        let mut found = [0; 32];
         // The hash does not cover itself.
         read(&mut self.source, &mut self.tally.clone(), &mut found)?;
         if u64::from_be_bytes(declared) != before || found != expected {
@@ -183,7 +186,8 @@ impl<R: Read> BackupReader<R> {
     /// Reads the backup and builds the state from it.
     pub fn load_state(self, barrier: &Arc<Barrier>) -> Result<ReceivedSnapshot, BackupError> {
         let is_full = self.header.since.is_none();
-        let (mut builder, mut built) = (StateBuilder::default(), Ok(()));
+        let mut builder = StateBuilder::default();
+        let mut built = Ok(());
         let checked = self.visit(barrier, |key, record| {
             built = builder.push(key, record);
             if built.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
@@ -222,7 +226,8 @@ impl<R: Read> BackupReader<R> {
     /// [`BackupError::KeyringMismatch`] or [`BackupError::Retired`].
     pub fn rewrapped(self, keyring: Keyring) -> Result<Rewrapped<R>, BackupError> {
         self.header.ensure_compatible_keyring(&keyring)?;
-        let (header, mut tally) = (BackupHeader { keyring, ..self.header.clone() }, RunningChecksum::default());
+        let header = BackupHeader { keyring, ..self.header.clone() };
+        let mut tally = RunningChecksum::default();
         let preamble = tally.preamble(&header, &self.proof);
         Ok(Rewrapped { reader: self, preamble: Some(preamble), tally, has_ended: false })
     }

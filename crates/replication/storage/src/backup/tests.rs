@@ -32,14 +32,17 @@ impl Cluster {
     }
 
     fn writer(&self) -> BackupWriter {
-        let (keyring, history) = (self.keyring.clone(), &self.history);
+        let keyring = self.keyring.clone();
+        let history = &self.history;
         BackupWriter::begin(&self.unsealed.barrier, keyring, history.head(), &history.state, None, AT).unwrap()
     }
 
     /// Applies the given number of additional commands and takes an incremental backup.
     fn increment(&mut self, since: &FullBackup, commands: usize) -> Vec<u8> {
         self.history.run(commands);
-        let (keyring, head, state) = (self.keyring.clone(), self.history.head(), &self.history.state);
+        let keyring = self.keyring.clone();
+        let head = self.history.head();
+        let state = &self.history.state;
         BackupWriter::begin(&self.unsealed.barrier, keyring, head, state, Some(since), AT).unwrap().flatten().collect()
     }
 
@@ -91,7 +94,8 @@ fn both<'a>(increment: &'a [u8], full: &'a [u8]) -> Result<BackupReader<&'a [u8]
 #[test]
 fn incremental_plus_full_backup_restores_state() {
     let mut cluster = Cluster::new(600);
-    let (full, since) = (cluster.backup(), cluster.as_full());
+    let full = cluster.backup();
+    let since = cluster.as_full();
     let barrier = cluster.opened(&full);
     assert!(cluster.increment(&since, 1).len() < full.len() / 10);
     for commands in [0, 10, 300, 600] {
@@ -107,8 +111,10 @@ fn incremental_plus_full_backup_restores_state() {
 #[test]
 fn incremental_backup_requires_its_full_backup() {
     let mut cluster = Cluster::new(100);
-    let (full, since) = (cluster.backup(), cluster.as_full());
-    let (increment, barrier) = (cluster.increment(&since, 20), cluster.opened(&full));
+    let full = cluster.backup();
+    let since = cluster.as_full();
+    let increment = cluster.increment(&since, 20);
+    let barrier = cluster.opened(&full);
     let needs_full = |error| matches!(error, BackupError::NeedsFull(index) if index == since.index);
     assert!(needs_full(BackupReader::begin(&increment[..]).unwrap().load_state(&barrier).unwrap_err()));
     assert!(needs_full(both(&increment, &cluster.backup()).unwrap_err()));
@@ -176,7 +182,8 @@ fn forged_header_is_rejected() {
     check(&with_new_trailer(content), &barrier).unwrap();
 
     let reader = BackupReader::begin(content).unwrap();
-    let (preamble, header) = (reader.preamble(), reader.header().clone());
+    let preamble = reader.preamble();
+    let header = reader.header().clone();
     assert!(content.starts_with(&preamble));
     let later = BackupHeader { at: AT.next(), ..header.clone() };
     let other = BackupHeader { cluster_epoch: ClusterEpoch { epoch: 2, ..header.cluster_epoch }, ..header };
@@ -191,7 +198,8 @@ fn forged_header_is_rejected() {
 #[test]
 fn chunks_from_another_backup_are_rejected() {
     let cluster = Cluster::new(50);
-    let (one, other) = (cluster.backup(), cluster.backup());
+    let one = cluster.backup();
+    let other = cluster.backup();
     let preamble = BackupReader::begin(&one[..]).unwrap().preamble().len();
     let mixed = with_new_trailer(&[&one[..preamble], &other[preamble..other.len() - BACKUP_TRAILER_BYTES]].concat());
     finish(&mixed).unwrap();

@@ -43,14 +43,17 @@ impl BackupWriter {
         let cluster = barrier.cluster();
         let sealing = barrier.up_to(keyring.newest_term()).ok().filter(|_| keyring.cluster() == cluster);
         let sealing = Arc::new(sealing.ok_or(BackupError::KeyringMismatch)?);
-        let (cluster_epoch, level, index) = (ClusterEpoch::of(state, cluster), state.level(), head.last.index);
+        let cluster_epoch = ClusterEpoch::of(state, cluster);
+        let level = state.level();
+        let index = head.last.index;
         let entries: Entries = match since {
             Some(full) => Box::new(full.changes_until(state).into_iter()),
             None => entries_of(state),
         };
         let header =
             BackupHeader { cluster, cluster_epoch, level, index, since: since.map(|full| full.index), at, keyring };
-        let (snapshot, mut tally) = (key_service::random(), RunningChecksum::default());
+        let snapshot = key_service::random();
+        let mut tally = RunningChecksum::default();
         let preamble = tally.preamble(&header, &header.create_proof(&sealing, &snapshot));
         let chunks = chunks_of(sealing, snapshot, head, level, entries);
         Ok(Self { header, preamble: Some(preamble), chunks: Some(chunks), tally })

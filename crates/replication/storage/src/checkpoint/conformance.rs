@@ -73,7 +73,8 @@ fn reopened_store_accepts_checkpoints(fixture: &impl StateStoreFixture) {
 }
 
 fn checkpoint_replaces_all_records(fixture: &impl StateStoreFixture) {
-    let (mut old, mut new) = (History::new(4), History::new(5));
+    let mut old = History::new(4);
+    let mut new = History::new(5);
     let (store, _) = fixture.open().expect("a new store opens");
     store.checkpoint(&old.run(50), old.head()).expect("the checkpoint is written");
     store.checkpoint(&new.run(60), new.head()).expect("the checkpoint is written");

@@ -63,7 +63,8 @@ pub(super) fn load(
     }
     let decoders = thread::available_parallelism().map_or(1, usize::from).min(MAX_DECODERS);
     thread::scope(|scope| {
-        let (mut to_decoders, mut from_decoders) = (Vec::new(), Vec::new());
+        let mut to_decoders = Vec::new();
+        let mut from_decoders = Vec::new();
         for _ in 0..decoders {
             let (to_decoder, sealed) = sync_channel::<SealedChunk>(QUEUE_CHUNKS);
             let (to_builder, decoded) = sync_channel(QUEUE_CHUNKS);
@@ -94,7 +95,8 @@ fn read(
     let mut turns = decoders.iter().cycle();
     // Sending fails only if the builder stopped early, and the builder reports the reason.
     let mut send = |chunk| turns.next().is_some_and(|decoder| decoder.send(chunk).is_ok());
-    let (mut chunk, mut bytes) = (Vec::new(), 0);
+    let mut chunk = Vec::new();
+    let mut bytes = 0;
     while let Some(((_, checkpoint), pack)) = nexts.pop_first() {
         let rest = (Bound::Excluded(pack.key.encode().to_vec()), pack_range(checkpoint).1);
         bytes += pack.sealed.len();
@@ -169,7 +171,10 @@ fn open(
 /// Builds the state from the decoders' output, read round-robin, and verifies it against the head.
 fn build(decoders: Vec<Receiver<Result<DecodedChunk, Damage>>>, head: &CheckpointHead) -> Result<(State, u32), Damage> {
     let mut builder = StateBuilder::default();
-    let (mut set, mut entries, mut records, mut oldest_term) = (PackSetDigest::default(), 0, 0, u32::MAX);
+    let mut set = PackSetDigest::default();
+    let mut entries = 0;
+    let mut records = 0;
+    let mut oldest_term = u32::MAX;
     let mut turns = decoders.iter().cycle();
     let chunks = iter::from_fn(|| turns.next()?.recv().ok());
     let packs = chunks.flat_map(|decoded| match decoded {

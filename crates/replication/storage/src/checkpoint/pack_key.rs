@@ -153,7 +153,9 @@ mod tests {
 
         #[test]
         fn digest_is_order_independent(packs: Vec<(Vec<u8>, [u8; 16])>, others: Vec<[u8; 16]>) {
-            let (mut set, mut reversed, mut part) = (PackSetDigest::default(), PackSetDigest::default(), PackSetDigest::default());
+            let mut set = PackSetDigest::default();
+            let mut reversed = PackSetDigest::default();
+            let mut part = PackSetDigest::default();
             packs.iter().for_each(|(key, tag)| set.add(key, tag));
             others.iter().for_each(|tag| set.add(b"other", tag));
             others.iter().for_each(|tag| part.add(b"other", tag));

@@ -55,14 +55,18 @@ impl InSchema<pb::AccessKey> for AccessKey {
 
 impl InSchema<pb::Binding> for Binding {
     fn to_schema(&self) -> pb::Binding {
-        let (mut uri, mut dns, mut subject) = (None, None, None);
+        let mut uri = None;
+        let mut dns = None;
+        let mut subject = None;
         let slot = match &self.name {
             CertificateName::Uri(_) => &mut uri,
             CertificateName::Dns(_) => &mut dns,
             CertificateName::Subject(_) => &mut subject,
         };
         *slot = Some(self.name.text().to_schema());
-        let (mut principal, mut user, mut role) = (None, None, None);
+        let mut principal = None;
+        let mut user = None;
+        let mut role = None;
         match &self.holder {
             Holder::Root(account) => principal = Principal::Root(*account).to_schema(),
             Holder::User(id) => user = Some(id.to_schema()),

@@ -47,8 +47,8 @@ fn accounts_match_golden() {
     ] {
         let account =
             Account { uid: 12, id: tenant(), name: "payments".into(), created: at(1), state, changed_at: 300 };
-        let (key, record) =
-            (RecordKey { kind: RecordKind::Account, id: 12, part: 0 }, Record::Account(Arc::new(account)));
+        let key = RecordKey { kind: RecordKind::Account, id: 12, part: 0 };
+        let record = Record::Account(Arc::new(account));
         golden.check(name, &encode_record(&record));
         assert_eq!(decode_record(key, golden.bytes(name)), Ok(record), "{name}");
     }

@@ -61,7 +61,8 @@ fn authorities_and_certificates_match_golden() {
 
     let former = FormerAuthority { certificate: "former".into(), successor: "by the former".into() };
     let authority = |role, number, former| {
-        let (certificate, key) = ("certificate".into(), sealed_bytes("sealed key"));
+        let certificate = "certificate".into();
+        let key = sealed_bytes("sealed key");
         Record::Authority(Arc::new(Authority { role, number, certificate, key, since: at(1), former }))
     };
     let of_clients = ClientAuthorities {

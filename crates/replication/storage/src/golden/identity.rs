@@ -140,11 +140,14 @@ fn role() -> Role {
 fn managed_policy() -> ManagedPolicy {
     let mut policy = ManagedPolicy::without_versions(24, account(), policy_id(), path(), policy_name());
     policy.description = Some("reads".into());
-    (policy.created, policy.updated) = (at(1), at(2));
+    policy.created = at(1);
+    policy.updated = at(2);
     let version =
         |number, created| PolicyVersion { number, document: Document::of_identity(ALLOW.into()), created: at(created) };
     policy.versions = vec![version(1, 1), version(3, 2)];
-    (policy.default_version, policy.next_version, policy.changed_at) = (3, 4, 300);
+    policy.default_version = 3;
+    policy.next_version = 4;
+    policy.changed_at = 300;
     policy.tags = tags();
     policy
 }
@@ -193,7 +196,8 @@ pub(super) fn records() -> Vec<(&'static str, RecordKey, Record)> {
         created: at(1),
         changed_at: 300,
     };
-    let (region, service) = (Region::parse("eu-central-1").unwrap(), "secretsmanager".into());
+    let region = Region::parse("eu-central-1").unwrap();
+    let service = "secretsmanager".into();
     let last = LastUse { uid: 25, key: key_id(), at: at(2), region, service };
     let text = trust().replace("sts:AssumeRole\"", "secretsmanager:GetSecretValue\", \"Resource\": \"*\"");
     let document = Some(Document::of_resource(text.into(), named()));
@@ -329,7 +333,8 @@ fn session_changes() -> Vec<(&'static str, IdentityChange)> {
 pub(super) fn commands() -> Vec<(&'static str, Command)> {
     use IdentityChange as I;
     let document: Arc<str> = ALLOW.into();
-    let (id, name) = (user_id(), user_name());
+    let id = user_id();
+    let name = user_name();
     let changes = [
         ("create-user", I::CreateUser(NewUser { id, name, path: path(), boundary: Some(CUSTOMER()), tags: tags() })),
         ("update-user", I::UpdateUser { user: user_id(), name: Some(user_name()), path: Some(path()) }),
@@ -399,7 +404,8 @@ pub(super) fn commands() -> Vec<(&'static str, Command)> {
         ("unbind-certificate", I::UnbindCertificate(CertificateName::Dns("web.example".into()))),
     ];
     let of = |(name, change)| (name, Command::ChangeIdentity(ChangeIdentity { account: account(), change }));
-    let (region, service) = (Region::parse("eu-central-1").unwrap(), "secretsmanager".into());
+    let region = Region::parse("eu-central-1").unwrap();
+    let service = "secretsmanager".into();
     let uses = vec![KeyUse { key: key_id(), at: at(2), region, service }];
     changes
         .into_iter()

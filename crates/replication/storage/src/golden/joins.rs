@@ -14,8 +14,11 @@ use crate::codec::{decode_envelope, decode_record, encode_envelope, encode_recor
 #[test]
 fn joins_match_golden() {
     let golden = Golden::parse(include_str!("../../../../../tests/golden/storage/joins.txt"));
-    let (node, replaces, secret_hash) = (NodeId(4), Some(NodeId(3)), [7; 32]);
-    let (hosts, problem) = (vec![Arc::from("node4")], Some(Arc::from("no response")));
+    let node = NodeId(4);
+    let replaces = Some(NodeId(3));
+    let secret_hash = [7; 32];
+    let hosts = vec![Arc::from("node4")];
+    let problem = Some(Arc::from("no response"));
     let member = JoiningMember {
         public_key: b"key".to_vec(),
         peer_address: "node4:7401".into(),

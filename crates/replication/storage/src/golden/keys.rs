@@ -64,7 +64,8 @@ pub(super) fn key_commands() -> Vec<(&'static str, Command)> {
         VersionWraps { by: to, versions: vec![wrap('e', Some(sealed_bytes("wrapped there"))), wrap('f', None)] };
     let mut add = replicas();
     for region in &mut add.regions {
-        (region.key_alias, region.wraps) = (Some(alias_name()), Some(wraps.clone()));
+        region.key_alias = Some(alias_name());
+        region.wraps = Some(wraps.clone());
     }
     let replicate = ReplicateSecretToRegions { target: arn(), add };
     let for_replica = WrapForReplica {

@@ -74,7 +74,8 @@ fn text() -> NoticeText {
 }
 
 fn filter_settings() -> FilterSettings {
-    let (default_value, unit) = (Some("0".into()), Some("Count".into()));
+    let default_value = Some("0".into());
+    let unit = Some("Count".into());
     FilterSettings { pattern: "pattern".into(), metric: metric(), value: "1".into(), default_value, unit }
 }
 
@@ -86,7 +87,8 @@ fn point() -> Point {
 
 #[test]
 fn monitoring_commands_match_golden() {
-    let (home, name) = (namespace, || Arc::from("name"));
+    let home = namespace;
+    let name = || Arc::from("name");
     let state = NewAlarmState {
         value: AlarmState::Alarm,
         reason: "reason".into(),
@@ -141,7 +143,10 @@ fn monitoring_commands_match_golden() {
 
 #[test]
 fn monitoring_records_match_golden() {
-    let (uid, home, name, account) = (UID, namespace, || Arc::from("name"), namespace().account);
+    let uid = UID;
+    let home = namespace;
+    let name = || Arc::from("name");
+    let account = namespace().account;
     let status = AlarmStatus {
         value: AlarmState::Ok,
         reason: "reason".into(),
@@ -159,7 +164,9 @@ fn monitoring_records_match_golden() {
         status,
         changed_at: 5,
     };
-    let (kind, summary, data) = (AlarmEventKind::Action, "summary".into(), "{}".into());
+    let kind = AlarmEventKind::Action;
+    let summary = "summary".into();
+    let data = "{}".into();
     let event = AlarmEvent {
         uid,
         home: home(),

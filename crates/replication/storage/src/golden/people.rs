@@ -34,7 +34,8 @@ fn login_and_session_commands_match_golden() {
     let profile = |password| {
         Command::PutLoginProfile(PutLoginProfile { user: user(), user_changed_at: 4, decided_on: 5, password })
     };
-    let (token, expected_current) = (version_id('b'), Some(version_id('a')));
+    let token = version_id('b');
+    let expected_current = Some(version_id('a'));
     let put = PutSecretValue { target: arn(), token, value: value(), stages: Vec::new(), expected_current };
     for (name, command) in [
         ("put-login-profile", profile(Some(password()))),
@@ -61,7 +62,8 @@ fn login_and_session_commands_match_golden() {
 
 #[test]
 fn login_and_session_records_match_golden() {
-    let (uid, account) = (UID, account());
+    let uid = UID;
+    let account = account();
     let profile = LoginProfile {
         uid,
         account,

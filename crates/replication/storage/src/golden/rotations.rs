@@ -36,7 +36,8 @@ pub(super) fn commands() -> Vec<(&'static str, Command)> {
     let create = |name: &str, settings| {
         Command::CreateRotator(CreateRotator { namespace: namespace(), name: name.into(), settings })
     };
-    let (step, reason) = (RotationStep::SetSecret, Arc::from("the database does not answer"));
+    let step = RotationStep::SetSecret;
+    let reason = Arc::from("the database does not answer");
     vec![
         ("begin-rotation", change(RotationChange::Begin { counted_from: at(1), until: at(2) })),
         ("sample-rotation", change(RotationChange::Sample)),

@@ -41,8 +41,8 @@ fn settings_match_golden() {
         regions_narrowed_at: 99,
         ..Settings::default()
     };
-    let (key, record) =
-        (RecordKey { kind: RecordKind::Settings, id: 0, part: 0 }, Record::Settings(Arc::new(settings)));
+    let key = RecordKey { kind: RecordKind::Settings, id: 0, part: 0 };
+    let record = Record::Settings(Arc::new(settings));
     golden.check("settings", &encode_record(&record));
     assert_eq!(decode_record(key, golden.bytes("settings")), Ok(record));
 }

@@ -42,7 +42,9 @@ fn sso_commands_match_golden() {
 
 #[test]
 fn sso_records_match_golden() {
-    let (uid, account, until) = (9, account(), at(3));
+    let uid = 9;
+    let account = account();
+    let until = at(3);
     let facts = ProviderFacts {
         arn: PROVIDER.into(),
         url: "https://idp.example".into(),

@@ -242,7 +242,8 @@ fn put_vote(out: &mut &mut [u8], vote: Vote) {
 }
 
 fn take_vote(body: &mut &[u8]) -> Result<Option<Vote>, TryGetError> {
-    let (term, node) = (body.try_get_u64_le()?, NodeId(body.try_get_u64_le()?));
+    let term = body.try_get_u64_le()?;
+    let node = NodeId(body.try_get_u64_le()?);
     Ok(take_flag(body)?.map(|committed| Vote { term, node, committed }))
 }
 

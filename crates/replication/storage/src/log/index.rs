@@ -138,9 +138,11 @@ impl Index {
     /// Looks up the entries in `range`, stopping at `max_bytes` of payload but always including at least one entry.
     /// Returns the entries that must be read from disk, and the cached entries that follow them.
     pub(super) fn collect(&self, range: Range<u64>, max_bytes: usize) -> (Vec<UncachedEntry>, Vec<LogEntry>) {
-        let (mut wanted, mut cached) = (Vec::new(), Vec::new());
+        let mut wanted = Vec::new();
+        let mut cached = Vec::new();
         let at = |index: u64| usize::try_from(index.clamp(self.first, self.next()) - self.first).unwrap_or(usize::MAX);
-        let (from, to) = (at(range.start), at(range.end));
+        let from = at(range.start);
+        let to = at(range.end);
         if from >= to {
             return (wanted, cached);
         }

@@ -70,7 +70,8 @@ impl LogStore for MemoryLog {
         if range.is_empty() {
             return Ok(Vec::new());
         }
-        let (mut bytes, mut entries) = (0_usize, Vec::new());
+        let mut bytes = 0_usize;
+        let mut entries = Vec::new();
         for entry in self.content.lock().entries.range(range).map(|(_, entry)| entry) {
             bytes = bytes.saturating_add(entry.payload.bytes().len());
             if bytes > max_bytes && !entries.is_empty() {

@@ -175,7 +175,8 @@ impl SalvagedLog {
         let is_start = self.next_sequence == 0
             && matches!(&record, LogRecord::Preamble(preamble) if preamble.next <= self.first_index());
         if skipped > 0 && !is_start {
-            (self.skipped, self.hole_end) = (self.skipped + skipped, sequence);
+            self.skipped += skipped;
+            self.hole_end = sequence;
         }
         self.next_sequence = sequence + 1;
         match record {
@@ -220,7 +221,8 @@ impl SalvagedLog {
                 self.entries.push(entry);
             }
         }
-        (self.last_seen, self.skipped) = (Some(id), 0);
+        self.last_seen = Some(id);
+        self.skipped = 0;
     }
 
     fn first_index(&self) -> u64 {

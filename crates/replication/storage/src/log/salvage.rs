@@ -36,7 +36,8 @@ pub fn salvage(path: &Path, cluster: ClusterId, node: NodeId, take: &mut dyn FnM
 
 /// Passes every intact frame in `data` to `take`, and returns the offset after the last one.
 pub(super) fn take_frames(data: &[u8], take: &mut dyn FnMut(Frame)) -> usize {
-    let (mut at, mut end) = (0_usize, 0);
+    let mut at = 0_usize;
+    let mut end = 0;
     while at < data.len() {
         let rest = &data[at..];
         if frame::has_header(rest)

@@ -175,7 +175,8 @@ impl Directory {
 
     /// Reads a segment that may be damaged. Returns `None` if it belongs to another log.
     pub(super) fn read_damaged(&self, number: u32) -> Result<Option<Vec<u8>>, LogError> {
-        let (path, mut sectors) = (self.path.join(file_name(number)), Vec::new());
+        let path = self.path.join(file_name(number));
+        let mut sectors = Vec::new();
         let file = media::Reader::open(&path).map_err(LogError::io("open", &path))?;
         file.take(SEGMENT_BYTES_LIMIT).read_to_end(&mut sectors).map_err(LogError::io("read", &path))?;
         match sectors.first_chunk().map(|header| Header::decode(header, number)) {
@@ -244,7 +245,8 @@ impl Directory {
         sequence: u64,
         preamble: Preamble,
     ) -> Result<Segment, LogError> {
-        let (from, path) = (self.path.join(SPARE), self.path.join(file_name(number)));
+        let from = self.path.join(SPARE);
+        let path = self.path.join(file_name(number));
         let length = spare.metadata().map_err(LogError::io("read", &from))?.len();
         let sectors =
             u32::try_from(length / SECTOR_BYTES as u64).map_err(|_| LogError::Writer("the segment is too large"))?;

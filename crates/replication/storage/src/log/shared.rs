@@ -336,7 +336,8 @@ impl Shared {
 
     pub(super) fn add_segment(&self, segment: Arc<Segment>, next_sequence: u64) {
         let mut current = self.current.lock();
-        (current.durable_sequence, current.is_damaged) = (next_sequence, false);
+        current.durable_sequence = next_sequence;
+        current.is_damaged = false;
         current.segments.insert(segment.number, segment);
     }
 

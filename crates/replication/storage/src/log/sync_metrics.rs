@@ -66,7 +66,9 @@ fn histories() -> MutexGuard<'static, Vec<(ThreadId, History)>> {
 }
 
 fn update_history(update: fn(&mut History, Instant)) {
-    let (thread, now, mut histories) = (thread::current().id(), Instant::now(), histories());
+    let thread = thread::current().id();
+    let now = Instant::now();
+    let mut histories = histories();
     histories.retain(|(_, history)| !history.has_expired(now));
     let position = histories.iter().position(|(id, _)| *id == thread).unwrap_or_else(|| {
         histories.push((thread, History::new(now)));
@@ -90,13 +92,15 @@ impl History {
     }
 
     const fn begin(&mut self, now: Instant) {
-        (self.is_syncing, self.since) = (true, now);
+        self.is_syncing = true;
+        self.since = now;
     }
 
     fn finish(&mut self, now: Instant) {
         self.durations.rotate_right(1);
         self.durations[0] = now - self.since;
-        (self.is_syncing, self.since) = (false, now);
+        self.is_syncing = false;
+        self.since = now;
     }
 
     fn has_expired(&self, now: Instant) -> bool {

@@ -40,9 +40,11 @@ fn verify_segment(directory: &Directory, number: u32, end: u64, is_final: impl F
             return Err(damaged("a synced batch is missing"));
         };
         next.sector = batch.end;
-        let (data, mut at) = (frame_data(sectors.read(batch)?), 0);
+        let data = frame_data(sectors.read(batch)?);
+        let mut at = 0;
         while let Some(frame) = frame::decode(&data[at..]).map_err(damaged)? {
-            (at, next.batch) = (at + frame.bytes, frame.sequence + 1);
+            at += frame.bytes;
+            next.batch = frame.sequence + 1;
         }
     }
     match first_written(&mut sectors, next.sector)? {

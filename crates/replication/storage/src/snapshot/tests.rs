@@ -73,7 +73,8 @@ fn chunks_are_full_but_within_limit() {
 
 #[test]
 fn lazy_chunks_ignore_later_writes() {
-    let (barrier, mut history) = (barrier(), history(1_000));
+    let barrier = barrier();
+    let mut history = history(1_000);
     let mut chunks = barrier.clone().chunks(history.head(), history.state.clone());
     let sent = history.state.clone();
     let mut taken: Vec<_> = chunks.by_ref().take(2).collect();
@@ -121,7 +122,8 @@ fn renumbered_chunk_is_rejected() {
 
 #[test]
 fn chunk_from_another_snapshot_is_rejected() {
-    let (barrier, history) = (barrier(), history(500));
+    let barrier = barrier();
+    let history = history(500);
     let mut chunks = send(&barrier, &history);
     let other = send(&barrier, &history);
     chunks[1] = other[1].clone();

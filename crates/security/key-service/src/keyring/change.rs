@@ -105,7 +105,8 @@ impl Keyring {
     /// # Correctness
     /// No data that any node still needs may be encrypted under those terms.
     pub fn retire_terms_before(&mut self, oldest: u32) -> usize {
-        let (before, oldest) = (self.terms.len(), oldest.min(self.newest_term()));
+        let before = self.terms.len();
+        let oldest = oldest.min(self.newest_term());
         self.terms.retain(|term| term.number >= oldest);
         before - self.terms.len()
     }

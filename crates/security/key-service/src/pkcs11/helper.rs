@@ -253,7 +253,8 @@ impl KeyLocation {
     }
 
     fn slot(&self, library: &Pkcs11) -> Result<(Slot, TokenInfo), Failure> {
-        let (mut found, mut silent) = (None, None);
+        let mut found = None;
+        let mut silent = None;
         for slot in library.get_slots_with_token()? {
             match library.get_token_info(slot) {
                 Ok(token) if token.label().trim_end() == self.token => {
@@ -389,7 +390,9 @@ mod tests {
 
     #[test]
     fn iv_comes_from_the_token() {
-        let (given, zeros, sealed) = ([7; IV_BYTES], [0; IV_BYTES], vec![1; SEALED_BYTES]);
+        let given = [7; IV_BYTES];
+        let zeros = [0; IV_BYTES];
+        let sealed = vec![1; SEALED_BYTES];
         assert_eq!(split_iv(&given, sealed.clone()), Some((given.to_vec(), sealed.clone())));
         for random in [vec![9; 12], vec![9; 16]] {
             for given in [given, zeros] {

@@ -112,11 +112,13 @@ mod tests {
     #[test]
     fn rejection_survives_restart() {
         let dir = tempfile::tempdir().unwrap();
-        let (file, note) = (dir.path().join("pin"), dir.path().join("refused-pin"));
+        let file = dir.path().join("pin");
+        let note = dir.path().join("refused-pin");
         fs::write(&file, "123456").unwrap();
         let state = || PinState::of(&File::open(&file).unwrap()).unwrap();
         let pin = PinId { token: "one".to_owned(), file: file.clone() };
-        let (first, rejected) = (RejectedPins::default(), state());
+        let first = RejectedPins::default();
+        let rejected = state();
         assert!(!first.contains(&pin, &rejected, Some(&note)));
         first.add(pin.clone(), rejected.clone(), Some(&note)).unwrap();
         assert!(first.contains(&pin, &rejected, None));

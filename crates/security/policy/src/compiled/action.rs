@@ -225,7 +225,8 @@ mod tests {
 
     fn has(patterns: &[&str], action: &str) -> bool {
         let patterns = patterns.iter().map(|text| ActionPattern::parse(text).unwrap()).collect();
-        let (set, action) = (ActionSet::new(&Actions::Are(patterns)), RequestAction::parse(action).unwrap());
+        let set = ActionSet::new(&Actions::Are(patterns));
+        let action = RequestAction::parse(action).unwrap();
         assert!(!set.has(&action) || set.hint().may_match(action.hint()), "the prefilter rejects a matching action");
         set.has(&action)
     }

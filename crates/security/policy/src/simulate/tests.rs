@@ -100,7 +100,8 @@ fn boundary_and_resource_policy_apply() {
         &format!(r#"{{"Effect":"Allow","Principal":{{"AWS":"{ALICE}"}},"Action":"secretsmanager:*","Resource":"*"}}"#),
         Kind::Resource,
     );
-    let (policies, none) = ([source("all", &all)], []);
+    let policies = [source("all", &all)];
+    let none = [];
     let simulation = Simulation {
         policies: &policies,
         boundary: Some(source("boundary", &narrow)),

@@ -113,7 +113,8 @@ fn other_claims_can_pin_the_owner() {
 
 #[test]
 fn every_statement_that_admits_github_is_checked() {
-    let (open, pinned) = (allow(GITHUB, ""), allow(GITHUB, r#"{"StringLike":{"@sub":"repo:corp/*"}}"#));
+    let open = allow(GITHUB, "");
+    let pinned = allow(GITHUB, r#"{"StringLike":{"@sub":"repo:corp/*"}}"#);
     let action = |field, value: &str| with(open.clone(), "Action", field, json!(value));
     let principal = |field, value| with(open.clone(), "Principal", field, value);
     let in_account = json!({"StringEquals": {"aws:PrincipalAccount": "123456789012"}});

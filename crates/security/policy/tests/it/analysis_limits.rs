@@ -28,7 +28,8 @@ fn conditional(effect: &str) -> Policy {
 
 #[test]
 fn no_analysis_succeeds_without_a_budget() {
-    let (steps, context) = (Steps::new(0), Context::new());
+    let steps = Steps::new(0);
+    let context = Context::new();
     let policy = parse(&json!({ "Effect": "Allow", "Action": "*", "Resource": "*" }), Kind::Identity);
     let layers = Layers { identity: &[Named { name: "own", policy: &policy }], ..Layers::default() };
     assert_eq!(access(&steps, &ann(), (ACTION, None), (&context, |_| true), &layers), Err(TooComplex));
@@ -45,7 +46,8 @@ fn no_analysis_succeeds_without_a_budget() {
 
 #[test]
 fn comparing_every_allow_with_every_deny_is_capped() {
-    let (steps, policies) = (Steps::new(3 * ANALYSIS_STEPS), ["Allow", "Deny"].map(conditional));
+    let steps = Steps::new(3 * ANALYSIS_STEPS);
+    let policies = ["Allow", "Deny"].map(conditional);
     let identity = policies.each_ref().map(|policy| Named { name: "own", policy });
     let layers = Layers { identity: &identity, ..Layers::default() };
     assert_eq!(access(&steps, &ann(), (ACTION, None), (&Context::new(), |_| true), &layers), Err(TooComplex));
@@ -54,7 +56,8 @@ fn comparing_every_allow_with_every_deny_is_capped() {
 
 #[test]
 fn decision_is_charged_for_conditions_on_absent_keys() {
-    let (steps, policy) = (Steps::new(1_000), conditional("Allow"));
+    let steps = Steps::new(1_000);
+    let policy = conditional("Allow");
     let layers = Layers { identity: &[Named { name: "own", policy: &policy }], ..Layers::default() };
     assert!(evaluate_with_budget(&steps, &ann(), ACTION, None, &Context::new(), &layers).is_certain);
     assert!(steps.is_exhausted());
@@ -63,7 +66,8 @@ fn decision_is_charged_for_conditions_on_absent_keys() {
 #[test]
 fn principals_times_conditions_exceed_the_budget() {
     let keys: Map<_, _> = (0..770).map(|number| (format!("b:{number}"), json!("*"))).collect();
-    let (principal, condition) = (json!({ "Federated": vec!["a"; 8_000] }), json!({ "StringLike": keys }));
+    let principal = json!({ "Federated": vec!["a"; 8_000] });
+    let condition = json!({ "StringLike": keys });
     let statement = json!({ "Effect": "Allow", "Action": "sts:*", "Principal": principal, "Condition": condition });
     let policy = parse(&statement, Kind::Trust);
     assert_eq!(lint(&Steps::new(ANALYSIS_STEPS), &policy, Kind::Trust).pop().unwrap().code, "CHECK_INCOMPLETE");
@@ -81,7 +85,9 @@ fn findings_do_not_multiply_the_policy() {
 
 #[test]
 fn explanations_count_what_they_omit() {
-    let (steps, policy, mut context) = (Steps::default(), conditional("Allow"), Context::new());
+    let steps = Steps::default();
+    let policy = conditional("Allow");
+    let mut context = Context::new();
     let layers = Layers { identity: &[Named { name: "own", policy: &policy }], ..Layers::default() };
     let found = access(&steps, &ann(), (ACTION, None), (&context, |_| true), &layers).unwrap().unwrap();
     assert!(found.conditions[0].ends_with(", or 880 more (not shown)"), "{found:?}");

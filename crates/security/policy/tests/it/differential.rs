@@ -55,7 +55,8 @@ impl ParsedCase {
 /// Decides a case with the real evaluator.
 fn evaluated(case: &Case) -> Verdict {
     let read = ParsedCase::new(case);
-    let (identity, guardrails) = (named(&read.identity), named(&read.guardrails));
+    let identity = named(&read.identity);
+    let guardrails = named(&read.guardrails);
     let session = read.session.as_deref().map(named);
     let layers = Layers {
         identity: &identity,
@@ -127,7 +128,8 @@ fn evaluator_matches_reference() {
     for number in 0..cases {
         let seed = first.wrapping_add(number);
         let case = generators::case(&mut Rng::with_seed(seed));
-        let (evaluated, decided) = (evaluated(&case), decide(&case));
+        let evaluated = evaluated(&case);
+        let decided = decide(&case);
         assert_eq!(
             evaluated, decided,
             "the evaluator (left) and the reference (right) differ on\n{case:#?}\n\

@@ -245,7 +245,8 @@ fn assume_role_requires_trust() {
         let text = format!(r#"{{"Statement":{{"Effect":"Allow",{principal},"Action":"sts:AssumeRole"}}}}"#);
         Policy::parse(&text, Kind::Trust).unwrap().resolve(id_of)
     };
-    let (by_name, by_account) = (trust(&named(ALICE)), trust(&named(HOME)));
+    let by_name = trust(&named(ALICE));
+    let by_account = trust(&named(HOME));
     let of = |policy, identity| Given { identity, resource: Some(policy), rule: Some(Rule::Trust), ..Given::default() };
     let assume = |subject, given| decided_on(subject, "sts:AssumeRole", given);
     assert_eq!(assume(alice(), of(&by_name, "")), (ALLOWED, Layer::Resource));
@@ -359,7 +360,8 @@ fn list_actions_require_wildcard_resource() {
 
 #[test]
 fn decision_identifies_statement() {
-    let (first, second) = (policy(OTHER), policy(&format!("{OTHER},{ALLOW},{ALLOW}").replacen("yes", "mine", 1)));
+    let first = policy(OTHER);
+    let second = policy(&format!("{OTHER},{ALLOW},{ALLOW}").replacen("yes", "mine", 1));
     let identity = [Named { name: "first", policy: &first }, Named { name: "second", policy: &second }];
     let layers = Layers { identity: &identity, ..Layers::default() };
     let decision = evaluate(&alice(), ACTION, Some(SECRET), &Context::new(), &layers);

@@ -111,7 +111,8 @@ fn mutated_documents_do_not_panic() {
     let corpus = corpus();
     let first = from_env("CONCLAVE_TEST_SEED").unwrap_or_else(|| RandomState::new().hash_one(0));
     let max = 5_000 * from_env("CONCLAVE_TEST_SCALE").unwrap_or(1);
-    let (mut created, mut read) = (0_u64, 0_u64);
+    let mut created = 0_u64;
+    let mut read = 0_u64;
     while created < max {
         let seed = first.wrapping_add(created);
         let text = mutated(&mut Rng::with_seed(seed), &corpus);

@@ -124,7 +124,8 @@ fn unicode_forms_are_different_names() {
     ];
     for (i, one) in forms.iter().enumerate() {
         for (j, other) in forms.iter().enumerate() {
-            let (one, other) = (format!("{PREFIX}{one}-AbCdEf"), format!("{PREFIX}{other}-AbCdEf"));
+            let one = format!("{PREFIX}{one}-AbCdEf");
+            let other = format!("{PREFIX}{other}-AbCdEf");
             assert_eq!(allows(&one, &other), i == j, "{one:?} {other:?}");
         }
     }

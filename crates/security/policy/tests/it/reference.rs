@@ -205,7 +205,8 @@ fn texts(value: &Value) -> Vec<String> {
 
 fn action(case: &Case, statement: &Map<String, Value>) -> Truth {
     let matches = |pattern: &String| {
-        let (pattern, requested) = (pattern.to_ascii_lowercase(), case.action.to_ascii_lowercase());
+        let pattern = pattern.to_ascii_lowercase();
+        let requested = case.action.to_ascii_lowercase();
         pattern == "*" || glob(&pieces_of(&pattern, true), &requested)
     };
     match (statement.get("Action"), statement.get("NotAction")) {
@@ -484,7 +485,8 @@ fn expanded(case: &Case, text: &str, variables: bool, wildcards: bool) -> Expand
     }
     let mut pieces = Vec::new();
     let mut rest = text;
-    let (mut nothing, mut unknown) = (false, false);
+    let mut nothing = false;
+    let mut unknown = false;
     while let Some(start) = rest.find("${") {
         pieces.extend(pieces_of(&rest[..start], wildcards));
         // A default value may contain a brace.

@@ -39,7 +39,8 @@ fn evaluated(vector: &Value) -> Result<Outcome, Malformed> {
         context.set_many(key, values);
     }
     let subject = Subject::from_arn(vector["principal"].as_str().unwrap()).unwrap();
-    let (action, resource) = (vector["action"].as_str().unwrap(), vector["resource"].as_str());
+    let action = vector["action"].as_str().unwrap();
+    let resource = vector["resource"].as_str();
     Ok(evaluate(&subject, action, resource, &context, &layers).effect)
 }
 

@@ -168,7 +168,8 @@ async fn measure(cluster: &Cluster, leader: u64, kind: Arc<Kind>, args: &Args) -
     for _ in 0..args.costly {
         let kind = kind.clone();
         clients.spawn(async move {
-            let (mut slowest, mut last) = (Duration::ZERO, String::new());
+            let mut slowest = Duration::ZERO;
+            let mut last = String::new();
             for _ in 0..rounds {
                 let mut request = kind.client.request(kind.operation, &kind.body);
                 request.headers_mut().insert("user-agent", HeaderValue::from_str(&kind.user_agent)?);
@@ -181,7 +182,8 @@ async fn measure(cluster: &Cluster, leader: u64, kind: Arc<Kind>, args: &Args) -
             anyhow::Ok((slowest, last))
         });
     }
-    let (mut slowest, mut last) = (Duration::ZERO, String::new());
+    let mut slowest = Duration::ZERO;
+    let mut last = String::new();
     for ended in clients.join_all().await {
         let ended = ended?;
         slowest = slowest.max(ended.0);
@@ -251,7 +253,8 @@ impl HealthPoller {
         self.stop.store(true, Ordering::Relaxed);
         let mut times = self.task.await??;
         times.sort_unstable();
-        let (slowest, median) = (times.last().copied(), times.get(times.len() / 2).copied());
+        let slowest = times.last().copied();
+        let median = times.get(times.len() / 2).copied();
         Ok(Health {
             count: times.len(),
             median: median.unwrap_or_default(),

@@ -51,13 +51,15 @@ async fn measure(workload: Workload, args: &Args) -> Result<()> {
 
     let before = leadership(&cluster, leader).await?;
     // Use a separate client, so that alarms do not wait for a connection that the tenant is using.
-    let (pulse, victim) = (HealthPoller::start(first), cluster.signed(leader)?);
+    let pulse = HealthPoller::start(first);
+    let victim = cluster.signed(leader)?;
     let end = Instant::now() + Duration::from_secs(args.seconds.into());
     let mut clients = JoinSet::new();
     for _ in 0..args.costly {
         let request = request.clone();
         clients.spawn(async move {
-            let (mut accepted, mut rejected) = (0, 0);
+            let mut accepted = 0;
+            let mut rejected = 0;
             while Instant::now() < end {
                 if request.send().await.is_ok() {
                     accepted += 1;
@@ -96,7 +98,8 @@ async fn measure(workload: Workload, args: &Args) -> Result<()> {
 /// Creates an alarm that fires on its first evaluation and returns the time until its notification arrives. This covers
 /// both evaluation and delivery by the leader.
 async fn time_alarm(client: &SignedClient, topic: &str, webhook: &Webhook, number: usize) -> Option<Duration> {
-    let (name, start) = (format!("probe-{number:05}"), Instant::now());
+    let name = format!("probe-{number:05}");
+    let start = Instant::now();
     let parameters = [("AlarmName", &*name), ("AlarmRule", "TRUE"), ("AlarmActions.member.1", topic)];
     let mut is_created = false;
     while start.elapsed() < ALARM_TIMEOUT {

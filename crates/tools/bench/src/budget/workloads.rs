@@ -83,7 +83,8 @@ impl<'a> Tenant<'a> {
         let field = |name: &str| {
             created[name].as_str().with_context(|| format!("the account creation output is missing the {name} field"))
         };
-        let (id, secret) = (field("access_key_id")?, field("secret_access_key")?);
+        let id = field("access_key_id")?;
+        let secret = field("secret_access_key")?;
         let key = [("AWS_ACCESS_KEY_ID", id.to_owned()), ("AWS_SECRET_ACCESS_KEY", secret.to_owned())];
         Ok(Self { cluster, node, client: cluster.signed(node)?.with_key(id, secret), key })
     }
@@ -173,7 +174,8 @@ async fn filter_policies(client: &SignedClient, webhook: &Webhook) -> Result<Pre
 }
 
 fn gzip(client: &SignedClient) -> Result<Prepared> {
-    let (header, four_empty_blocks) = (b"\x1f\x8b\x08\0\0\0\0\0\0\x03", b"\x02\x08\x20\x80\x00");
+    let header = b"\x1f\x8b\x08\0\0\0\0\0\0\x03";
+    let four_empty_blocks = b"\x02\x08\x20\x80\x00";
     let body = [header, &four_empty_blocks.repeat(200_000)[..], b"\x03\x00", &[0; 8]].concat();
     let mut request = client.form("PutMetricData", "").map(|_| Bytes::from(body));
     request.headers_mut().insert("content-encoding", HeaderValue::from_static("gzip"));
@@ -181,7 +183,8 @@ fn gzip(client: &SignedClient) -> Result<Prepared> {
 }
 
 fn filter_pattern(client: &SignedClient) -> Result<Prepared> {
-    let (logs, pattern) = (client.for_logs(), format!("{{{}}}", ["$.*=a"; 146].join("||")));
+    let logs = client.for_logs();
+    let pattern = format!("{{{}}}", ["$.*=a"; 146].join("||"));
     let body = json!({ "filterPattern": pattern, "logEventMessages": [json!(vec![1; 500_000]).to_string()] });
     let request = logs.request("TestMetricFilter", &body.to_string());
     Prepared::signed(logs, [request])

@@ -71,7 +71,8 @@ enum Task {
 pub(crate) fn run(args: &Args) -> Result<()> {
     runtime()?.block_on(async {
         // Install the handlers before any server starts, so that a signal always stops the servers too.
-        let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+        let mut interrupt = signal(SignalKind::interrupt())?;
+        let mut terminate = signal(SignalKind::terminate())?;
         tokio::select! {
             done = run_task(args) => done,
             _ = interrupt.recv() => bail!("interrupted"),

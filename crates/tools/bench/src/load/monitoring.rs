@@ -40,7 +40,8 @@ pub(crate) struct MonitoringArgs {
 
 pub(crate) async fn run(args: &MonitoringArgs) -> Result<()> {
     progress("starting the clusters")?;
-    let (binary, threads) = (args.nodes.binary()?, args.nodes.threads);
+    let binary = args.nodes.binary()?;
+    let threads = args.nodes.threads;
     let clusters =
         [Conclave::start(&binary, threads, &[WITHOUT_COUNTING]).await?, Conclave::start(&binary, threads, &[]).await?];
     let monitored = &clusters[1].cluster;

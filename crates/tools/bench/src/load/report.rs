@@ -147,7 +147,9 @@ impl Report {
 
     pub(crate) fn record_errors(&mut self, contestant: usize, subject: &str, run: &Run) {
         if let Some(first) = &run.first_error {
-            let (name, errors, sent) = (&self.contestants[contestant], run.errors, run.errors + run.requests);
+            let name = &self.contestants[contestant];
+            let errors = run.errors;
+            let sent = run.errors + run.requests;
             self.errors.push(format!("{subject}, {name}: {errors} of {sent} requests failed, first: {first}"));
         }
     }
@@ -232,7 +234,8 @@ impl Report {
         let names = &self.contestants;
         let rows = self.rows.iter().map(|row| {
             let results = (0..names.len()).filter_map(|contestant| {
-                let (name, rounds) = (&names[contestant], &row.values[contestant]);
+                let name = &names[contestant];
+                let rounds = &row.values[contestant];
                 Some(json!({"contestant": name, "median": row.median(contestant)?, "rounds": rounds}))
             });
             let ratios = self
@@ -267,14 +270,16 @@ fn api_name(api: Api) -> &'static str {
 pub(crate) fn median(values: impl Iterator<Item = f64>) -> Option<f64> {
     let mut values: Vec<f64> = values.collect();
     values.sort_unstable_by(f64::total_cmp);
-    let (lower, upper) = (values.len().checked_sub(1)? / 2, values.len() / 2);
+    let lower = values.len().checked_sub(1)? / 2;
+    let upper = values.len() / 2;
     Some(f64::midpoint(values[lower], values[upper]))
 }
 
 /// Formats the median, followed by the lowest and highest value unless they look the same.
 fn with_range(values: &[f64], format: impl Fn(f64) -> String) -> Option<String> {
     let extreme = |pick| values.iter().copied().reduce(pick).map(&format);
-    let (lowest, highest) = (extreme(f64::min as fn(f64, f64) -> f64)?, extreme(f64::max)?);
+    let lowest = extreme(f64::min as fn(f64, f64) -> f64)?;
+    let highest = extreme(f64::max)?;
     let middle = format(median(values.iter().copied())?);
     Some(if lowest == highest { middle } else { format!("{middle} ({lowest}-{highest})") })
 }

@@ -144,7 +144,8 @@ pub(crate) fn sync_p50() -> Result<Duration> {
 /// every write into it.
 fn written() -> Result<Option<u64>> {
     let device = fs::metadata(std::env::temp_dir())?.dev();
-    let (major, minor) = (rustix::fs::major(device), rustix::fs::minor(device));
+    let major = rustix::fs::major(device);
+    let minor = rustix::fs::minor(device);
     let Ok(text) = fs::read_to_string(format!("/sys/dev/block/{major}:{minor}/stat")) else { return Ok(None) };
     let sectors = text.split_ascii_whitespace().nth(WRITTEN_SECTORS).and_then(|sectors| sectors.parse::<u64>().ok());
     Ok(sectors.map(|sectors| sectors * SECTOR_BYTES))
@@ -160,7 +161,8 @@ fn machine_ticks() -> Result<(u64, u64)> {
     let text = fs::read_to_string("/proc/stat")?;
     let all = text.lines().next().and_then(|line| line.strip_prefix("cpu ")).context("/proc/stat has no CPUs")?;
     let ticks = all.split_ascii_whitespace().take(8).map(str::parse).collect::<Result<Vec<u64>, _>>()?;
-    let (total, idle): (u64, u64) = (ticks.iter().sum(), ticks.iter().skip(3).take(2).sum());
+    let total: u64 = ticks.iter().sum();
+    let idle: u64 = ticks.iter().skip(3).take(2).sum();
     Ok((total - idle, total))
 }
 

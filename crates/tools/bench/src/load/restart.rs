@@ -46,7 +46,8 @@ pub(crate) async fn restart(system: &mut System, count: usize, dataset: &Dataset
 
 /// Kills the leader, and returns the time until another node has accepted a put. Restarts the killed node afterwards.
 pub(crate) async fn fail_over(system: &mut System, dataset: &Dataset) -> Result<Duration> {
-    let (target, leader) = (system.target(Api::Grpc).await?, system.leader().await?);
+    let target = system.target(Api::Grpc).await?;
+    let leader = system.leader().await?;
     let probe =
         |number, operation| timeout(START_TIMEOUT, first_success(target.node(number), operation, dataset.clone()));
     let began = Instant::now();

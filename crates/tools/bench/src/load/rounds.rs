@@ -157,7 +157,8 @@ struct Bench<'a> {
 impl Bench<'_> {
     async fn fill(&mut self) -> Result<()> {
         for (number, contestant) in self.contestants.iter().enumerate() {
-            let (name, secrets) = (&contestant.name, contestant.dataset.secrets);
+            let name = &contestant.name;
+            let secrets = contestant.dataset.secrets;
             progress(format_args!("{name}: creating {} secrets", grouped(secrets)))?;
             let driver = contestant.driver(Api::Grpc, self.plan).await?;
             let run = driver.prepare(Operation::Create, &Sequence::in_order(secrets)).await;
@@ -180,7 +181,8 @@ impl Bench<'_> {
                 let Contestant { name, system, dataset } = &mut self.contestants[number];
                 let restarted =
                     restart(system, count, dataset).await.with_context(|| format!("cannot restart {name}"))?;
-                let (seconds, megabytes) = (restarted.first_get.as_secs_f64(), restarted.resident / 1e6);
+                let seconds = restarted.first_get.as_secs_f64();
+                let megabytes = restarted.resident / 1e6;
                 progress(format_args!("  Restart of {subject}, {name}: {seconds:.2} s, {megabytes:.0} MB"))?;
                 self.report.record(Api::Grpc, Metric::StartTime, subject, number, seconds);
                 if count == NODES {
@@ -413,7 +415,8 @@ mod tests {
 
     #[test]
     fn first_reads_visit_each_position_once() {
-        let (clients, rounds) = ([1, 16, 64], 5);
+        let clients = [1, 16, 64];
+        let rounds = 5;
         for end in [406, 1_000, 99_999] {
             let shares = (0..clients.len()).map(|index| share(1..end, &clients, index));
             let runs: Vec<_> = shares

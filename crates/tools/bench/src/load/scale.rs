@@ -68,7 +68,8 @@ pub(crate) async fn run(args: &ScaleArgs) -> Result<()> {
 /// and start time should grow no faster than the data from the second largest size, where fixed costs matter least.
 fn verdicts(report: &Report, sizes: &[usize]) -> Vec<String> {
     let [.., previous, max] = *sizes else { return Vec::new() };
-    let (largest, growth) = (sizes.len() - 1, max as f64 / previous as f64);
+    let largest = sizes.len() - 1;
+    let growth = max as f64 / previous as f64;
     let verdicts = report.rows().iter().filter_map(|row| {
         let (base, is_minimum, target) = match row.metric {
             Metric::Rate if row.subject.starts_with(rounds::GETS) => (0, true, READS_TARGET),
@@ -77,7 +78,8 @@ fn verdicts(report: &Report, sizes: &[usize]) -> Vec<String> {
         };
         let ratio = row.ratio(largest, base)?;
         let (bound, is_met) = if is_minimum { ("at least", ratio >= target) } else { ("at most", ratio <= target) };
-        let (label, base) = (row.label(), grouped(sizes[base]));
+        let label = row.label();
+        let base = grouped(sizes[base]);
         let verdict = if is_met { "met" } else { "NOT met" };
         Some(format!("{label}: {ratio:.2} times the result for {base} secrets; target {bound} {target:.2}: {verdict}."))
     });

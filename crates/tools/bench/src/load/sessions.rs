@@ -47,7 +47,8 @@ pub(crate) async fn run(args: &SessionArgs) -> Result<()> {
     }
     let drivers = [conclave.https()?, conclave.https_in_session().await?].map(driver);
 
-    let (mut ratios, mut cpu) = (Vec::new(), [Vec::new(), Vec::new()]);
+    let mut ratios = Vec::new();
+    let mut cpu = [Vec::new(), Vec::new()];
     for pair in 0..=args.pairs {
         let time = if pair == 0 { WARM_UP } else { Duration::from_secs(args.seconds) };
         let mut rates = [0.0; 2];

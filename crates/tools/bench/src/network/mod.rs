@@ -170,12 +170,15 @@ fn slow_leader(lab: &Lab, round_trip: Duration, part: Duration) -> Result<()> {
 async fn write(time: Duration) -> Result<()> {
     let variable = |name| std::env::var(name).with_context(|| format!("{name} is not set"));
     let file = |name| anyhow::Ok(fs::read(variable(name)?)?);
-    let (ca, certificate, key) = (file("CONCLAVE_CA")?, file("CONCLAVE_CERT")?, file("CONCLAVE_KEY")?);
+    let ca = file("CONCLAVE_CA")?;
+    let certificate = file("CONCLAVE_CERT")?;
+    let key = file("CONCLAVE_KEY")?;
     let mut writers = JoinSet::new();
     for endpoint in variable("CONCLAVE_ENDPOINTS")?.split(',') {
         for writer in 0..WRITERS {
             let client = Client::builder().endpoints([endpoint]).ca_pem(&ca).identity_pem(&certificate, &key);
-            let (client, name) = (client.connect()?, format!("network/{}/{writer}", endpoint.replace(':', "/")));
+            let client = client.connect()?;
+            let name = format!("network/{}/{writer}", endpoint.replace(':', "/"));
             writers.spawn(async move {
                 // Create new secrets, because each secret accepts a limited number of versions per day.
                 for number in 0..MAX_WRITES {

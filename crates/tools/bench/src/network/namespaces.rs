@@ -69,7 +69,8 @@ impl Lab {
             self.ip(&["-n", &hub, "link", "set", bridge, "up"])?;
         }
         for host in self.ids().chain([CLIENTS]) {
-            let (namespace, port) = (self.namespace(&host.to_string()), port(host));
+            let namespace = self.namespace(&host.to_string());
+            let port = port(host);
             self.ip(&["netns", "add", &namespace])?;
             let link = ["-n", &hub, "link", "add", &port, "type", "veth", "peer", "name", "eth0", "netns", &namespace];
             self.ip(&link)?;
@@ -87,7 +88,9 @@ impl Lab {
         let init = ["operator", "init", "--dir", &operator, "--account-id", "123456789012", "--region", "us-east-1"];
         self.conclave(&init)?;
         for id in self.ids() {
-            let (out, id_text, host) = (self.dir.path().join(id.to_string()), id.to_string(), address(id));
+            let out = self.dir.path().join(id.to_string());
+            let id_text = id.to_string();
+            let host = address(id);
             let out = out.display().to_string();
             let mut issue = vec!["operator", "issue-node", "--dir", &operator, "--id", &id_text, "--host", &host];
             issue.extend(["--out", &out]);
@@ -108,7 +111,8 @@ impl Lab {
         }
         until("the first node to serve", WAIT_TIMEOUT, || Ok(self.status().ok()))?;
         for id in self.ids().skip(1) {
-            let (peer, client) = (format!("{}:7401", address(id)), Self::client_address(id));
+            let peer = format!("{}:7401", address(id));
+            let client = Self::client_address(id);
             self.conclave(&["cluster", "add-node", &id.to_string(), "--peer-addr", &peer, "--client-addr", &client])?;
         }
         Ok(())

@@ -85,7 +85,9 @@ pub(crate) async fn run(args: &Args) -> Result<()> {
     }
 
     puts(&clients, args).await?;
-    let (mut usual, mut watched, mut ratios) = (Vec::new(), Vec::new(), Vec::new());
+    let mut usual = Vec::new();
+    let mut watched = Vec::new();
+    let mut ratios = Vec::new();
     for pair in 0..args.pairs {
         let (one, two) = if pair % 2 == 0 {
             let one = puts(&clients, args).await?;
@@ -115,7 +117,8 @@ pub(crate) async fn run(args: &Args) -> Result<()> {
         events.extend(watchers.wait_notified().await?.into_iter().map(|events| ms(events.duration_since(began))));
     }
 
-    let (ratio, events) = (quantile(ratios, 50), quantile(events, 99));
+    let ratio = quantile(ratios, 50);
+    let events = quantile(events, 99);
     let verdict = |meets_target: bool| if meets_target { "" } else { "  MISSED TARGET" };
     let mut out = std::io::stdout().lock();
     writeln!(
@@ -152,11 +155,15 @@ async fn put(client: &mut SecretsClient<Channel>, name: &str) -> Result<()> {
 
 /// Writes to all secrets for one run and returns the puts per second.
 async fn puts(clients: &[SecretsClient<Channel>], args: &Args) -> Result<f64> {
-    let (run, began) = (Duration::from_secs(args.seconds), Instant::now());
+    let run = Duration::from_secs(args.seconds);
+    let began = Instant::now();
     let puts = Arc::new(AtomicU32::new(0));
     let mut writers = JoinSet::new();
     for (client, first) in clients.iter().cycle().zip(0..args.clients) {
-        let (mut client, puts, step, end) = (client.clone(), puts.clone(), args.clients, args.watchers);
+        let mut client = client.clone();
+        let puts = puts.clone();
+        let step = args.clients;
+        let end = args.watchers;
         writers.spawn(async move {
             let mut number = first;
             while began.elapsed() < run {
@@ -194,7 +201,8 @@ impl Watchers {
     async fn start(cluster: &Cluster, count: u32, name: impl Fn(u32) -> String) -> Result<Self> {
         let ids = cluster.ids()?;
         let (sender, events) = unbounded_channel();
-        let (mut tasks, mut clients) = (JoinSet::new(), Vec::new());
+        let mut tasks = JoinSet::new();
+        let mut clients = Vec::new();
         for (number, id) in (0..count).zip(ids.iter().cycle()) {
             let request = WatchSecretsRequest { secret_ids: vec![name(number)], ..WatchSecretsRequest::default() };
             let mut client = cluster.secrets(*id)?;

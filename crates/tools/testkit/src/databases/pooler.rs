@@ -28,7 +28,9 @@ impl Pooler {
         let dir = TempDir::with_prefix("conclave-pooler-")?;
         chown_for_server(dir.path())?;
         let port = crate::ports::free_port()?;
-        let (users, settings, behind) = (dir.path().join("users"), dir.path().join("settings"), server.dir.path());
+        let users = dir.path().join("users");
+        let settings = dir.path().join("settings");
+        let behind = server.dir.path();
         write(&users, &format!("\"{MASTER}\" \"{MASTER_PASSWORD}\"\n"))?;
         let lines = [
             "[databases]".to_owned(),

@@ -24,11 +24,13 @@ impl DatabaseServer {
     pub async fn create_user(&self, name: &str, password: &str) -> Result<()> {
         match self.software {
             DatabaseKind::Postgres => {
-                let (name, password) = (quoted(name, '"'), quoted(password, '\''));
+                let name = quoted(name, '"');
+                let password = quoted(password, '\'');
                 self.query(&format!("CREATE ROLE {name} WITH LOGIN PASSWORD {password}")).await.map(drop)
             }
             DatabaseKind::MariaDb | DatabaseKind::MySql => {
-                let (name, password) = (literal(name), literal(password));
+                let name = literal(name);
+                let password = literal(password);
                 self.query(&format!("CREATE USER {name}@'%' IDENTIFIED BY {password}")).await.map(drop)
             }
             DatabaseKind::MongoDb => self
@@ -41,15 +43,18 @@ impl DatabaseServer {
     pub async fn set_password(&self, name: &str, password: &str) -> Result<()> {
         match self.software {
             DatabaseKind::Postgres => {
-                let (name, password) = (quoted(name, '"'), quoted(password, '\''));
+                let name = quoted(name, '"');
+                let password = quoted(password, '\'');
                 self.query(&format!("ALTER ROLE {name} PASSWORD {password}")).await.map(drop)
             }
             DatabaseKind::MariaDb => {
-                let (name, password) = (literal(name), literal(password));
+                let name = literal(name);
+                let password = literal(password);
                 self.query(&format!("SET PASSWORD FOR {name}@'%' = PASSWORD({password})")).await.map(drop)
             }
             DatabaseKind::MySql => {
-                let (name, password) = (literal(name), literal(password));
+                let name = literal(name);
+                let password = literal(password);
                 self.query(&format!("SET PASSWORD FOR {name}@'%' = {password}")).await.map(drop)
             }
             DatabaseKind::MongoDb => self.command(doc! {"updateUser": name, "pwd": password}).await.map(drop),
@@ -95,7 +100,8 @@ impl DatabaseServer {
     /// Fails if the login fails for any reason other than bad credentials.
     pub async fn accepts_login(&self, secret: &Value) -> Result<bool> {
         let text = |name: &str| secret[name].as_str().with_context(|| format!("the secret has no {name}"));
-        let (user, password) = (text("username")?, text("password")?);
+        let user = text("username")?;
+        let password = text("password")?;
         match self.software {
             DatabaseKind::Postgres => match self.postgres(user, password).await {
                 Err(error) if error.code() == Some(&SqlState::INVALID_PASSWORD) => Ok(false),

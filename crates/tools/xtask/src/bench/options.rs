@@ -74,7 +74,8 @@ mod tests {
     fn build_options_do_not_reach_the_benchmark() {
         let options = parse("--profile=dist scale --conclave /a --sizes=1k --prebuilt /b").unwrap();
         let rest = ["scale", "--sizes", "1k"].map(OsString::from).to_vec();
-        let (conclave, prebuilt) = (Some("/a".into()), Some("/b".into()));
+        let conclave = Some("/a".into());
+        let prebuilt = Some("/b".into());
         assert_eq!(options, Options { profile: "dist".to_owned(), conclave, prebuilt, rest });
         assert_eq!(parse("budget --debug").unwrap().profile_dir(), "debug");
         assert!(parse("--profile").is_err());

@@ -35,7 +35,8 @@ pub(super) fn build(release: &Release, key: Option<&SigningKey>) -> Result<()> {
     if let Some(key) = key {
         key.sign(release, CHECKSUMS)?;
     }
-    let (contents, file) = (archive::entries(&release.out)?, format!("{}.tar", name()));
+    let contents = archive::entries(&release.out)?;
+    let file = format!("{}.tar", name());
     archive::tar(release, &release.out.join(&file), &release.out, 0)
         .args(["--create", "--mode=u=rwX,go=rX", &format!("--transform=s,^,{}/,", name()), "--"])
         .args(contents)

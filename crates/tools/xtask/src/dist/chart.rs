@@ -17,7 +17,8 @@ pub(super) fn file_name() -> String {
 }
 
 pub(super) fn build(release: &Release) -> Result<()> {
-    let (tree, chart) = (Staging::new(release)?, root().join(CHART));
+    let tree = Staging::new(release)?;
+    let chart = root().join(CHART);
     for file in archive::files(&chart)? {
         tree.copy(chart.join(&file), Path::new("conclave").join(file))?;
     }

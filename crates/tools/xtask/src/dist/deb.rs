@@ -38,7 +38,8 @@ pub(super) fn build(release: &Release) -> Result<()> {
 
 /// Writes the changelog that Debian policy requires, with one entry for this build.
 fn write_changelog(release: &Release, tree: &Staging) -> Result<()> {
-    let (version, day) = (version(release), &release.version.rfc_5322);
+    let version = version(release);
+    let day = &release.version.rfc_5322;
     let path = tree.path("usr/share/doc/conclave/changelog")?;
     let entry = format!(
         "conclave ({version}) unstable; urgency=medium\n\n  * Build of Conclave {VERSION}.\n\n -- {MAINTAINER}  {day}\n"
@@ -54,7 +55,8 @@ fn checksums(tree: &Staging) -> Result<String> {
 }
 
 fn control(release: &Release, tree: &Staging) -> Result<String> {
-    let (version, glibc) = (version(release), Requirements::of(&release.program())?.glibc);
+    let version = version(release);
+    let glibc = Requirements::of(&release.program())?.glibc;
     let mut kibibytes = 0;
     for file in archive::files(tree.root())? {
         kibibytes += fs::metadata(tree.root().join(file))?.len().div_ceil(1024);

@@ -31,7 +31,8 @@ pub(super) fn install(release: &Release, tree: &Staging, share: &str) -> Result<
 
 /// Writes `conclave-docs.tar.gz`.
 pub(super) fn archive(release: &Release) -> Result<()> {
-    let (tree, tar) = (Staging::new(release)?, release.out.join("conclave-docs.tar"));
+    let tree = Staging::new(release)?;
+    let tar = release.out.join("conclave-docs.tar");
     install(release, &tree, "share")?;
     tree.normalize_modes()?;
     archive::tar(release, &tar, tree.root(), 0).args(["--create", "share/doc", "share/man"]).run()?;

@@ -67,7 +67,8 @@ impl Crate {
 
 /// Parses lines such as `2bytes v1.12.2`, which start with their depth, into each crate's direct dependencies.
 fn parse_tree(tree: &str) -> Result<BTreeMap<CrateId, BTreeSet<CrateId>>> {
-    let (mut crates, mut ancestors) = (BTreeMap::<CrateId, BTreeSet<CrateId>>::new(), Vec::<CrateId>::new());
+    let mut crates = BTreeMap::<CrateId, BTreeSet<CrateId>>::new();
+    let mut ancestors = Vec::<CrateId>::new();
     for line in tree.lines() {
         let (depth, id) = parse_line(line).with_context(|| format!("unexpected line from `cargo tree`: {line}"))?;
         ancestors.truncate(depth);

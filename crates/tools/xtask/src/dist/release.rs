@@ -56,7 +56,9 @@ impl Version {
             .parse::<u32>()
             .with_context(|| format!("{DATE_VARIABLE} must be in seconds since 1970, not {epoch:?}"))?;
         let format = |format| Step::new("date", "date").args(["--utc", &format!("--date=@{epoch}"), format]).output();
-        let (build, rfc_3339, rfc_5322) = (format("+%Y%m%d.%H%M%S")?, format("+%FT%TZ")?, format("--rfc-email")?);
+        let build = format("+%Y%m%d.%H%M%S")?;
+        let rfc_3339 = format("+%FT%TZ")?;
+        let rfc_5322 = format("--rfc-email")?;
         Ok(Self { epoch, build, rfc_3339, rfc_5322 })
     }
 }

@@ -8,7 +8,8 @@ use super::staging::Staging;
 use crate::step::Step;
 
 pub(super) fn build(release: &Release) -> Result<()> {
-    let (tree, work) = (Staging::new(release)?, Staging::new(release)?);
+    let tree = Staging::new(release)?;
+    let work = Staging::new(release)?;
     package_files::stage(release, &tree, "site-functions")?;
     tree.copy("LICENSE", "usr/share/licenses/conclave/LICENSE")?;
     // Minimal systems do not install documentation, but they do install licenses.

@@ -25,7 +25,8 @@ pub(super) fn write_for_image(inventory: &Inventory, packages: &[SystemPackage],
         let value = system.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('='));
         value.map(|value| value.trim_matches('"')).with_context(|| format!("/etc/os-release has no {name}"))
     };
-    let (vendor, release_number) = (field("ID")?, field("VERSION_ID")?);
+    let vendor = field("ID")?;
+    let release_number = field("VERSION_ID")?;
     let component = |SystemPackage { name, version, architecture }: &SystemPackage| {
         let purl =
             format!("pkg:deb/{vendor}/{name}@{}?arch={architecture}&distro={vendor}-{release_number}", escape(version));
@@ -44,7 +45,9 @@ fn write(name: &str, inventory: &Inventory, mut others: Vec<Value>, release: &Re
         "version": inventory.rust_version,
         "licenses": [{ "expression": "MIT OR Apache-2.0" }],
     }));
-    let (mut application, mut components, mut dependencies) = (Value::Null, Vec::new(), Vec::new());
+    let mut application = Value::Null;
+    let mut components = Vec::new();
+    let mut dependencies = Vec::new();
     for linked in &inventory.crates {
         let mut depends_on: Vec<Value> = linked.dependencies.iter().map(|id| json!(id)).collect();
         if linked.package.name == "conclave" {
@@ -69,7 +72,8 @@ fn write(name: &str, inventory: &Inventory, mut others: Vec<Value>, release: &Re
 }
 
 fn component(linked: &Crate) -> Result<Value> {
-    let (name, version) = (linked.package.name.as_str(), linked.package.version.to_string());
+    let name = linked.package.name.as_str();
+    let version = linked.package.version.to_string();
     let mut component = json!({
         "type": "library",
         "bom-ref": linked.id,

@@ -77,7 +77,8 @@ pub(crate) fn run(args: &ProveArgs) -> Result<()> {
         .iter()
         .filter(|proof| is_selected(&proof.name))
         .map(|proof| (proof.name, proof.detect(&directory, args.seed)));
-    let (mut summary, mut failed) = (Vec::new(), Vec::new());
+    let mut summary = Vec::new();
+    let mut failed = Vec::new();
     for (name, result) in by_chaos.chain(by_simulator) {
         let line = match result {
             Ok(violation) => format!("{name}: detected, {violation}"),

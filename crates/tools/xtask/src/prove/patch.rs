@@ -30,7 +30,8 @@ struct Hunk<'a> {
 
 /// Text before the first hunk is a description.
 fn parse(patch: &str) -> Result<Vec<Hunk<'_>>> {
-    let (mut hunks, mut file) = (Vec::new(), None);
+    let mut hunks = Vec::new();
+    let mut file = None;
     for line in patch.lines().filter(|line| !line.starts_with("--- a/")) {
         if let Some(path) = line.strip_prefix("+++ b/") {
             file = Some(Path::new(path));

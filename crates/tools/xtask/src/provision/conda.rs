@@ -42,7 +42,8 @@ pub(super) fn can_provide(target: &Path, packages: &[&str]) -> bool {
 
 /// Returns the prefix of `packages`, installing them if necessary.
 pub(super) fn install(target: &Path, packages: &[&str]) -> Result<PathBuf> {
-    let (prefix, pins) = (prefix(target, packages), packages.join(" "));
+    let prefix = prefix(target, packages);
+    let pins = packages.join(" ");
     ensure!(can_provide(target, packages), "installing {pins} requires micromamba");
     install_once(&prefix, &pins, || {
         Step::new("conda packages", "micromamba")

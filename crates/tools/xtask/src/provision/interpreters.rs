@@ -68,7 +68,8 @@ pub(super) fn system_node() -> Option<PathBuf> {
 
 /// Returns a link to `node` in a directory with the pinned packages, which is created if necessary.
 pub(super) fn node_environment(target: &Path, node: &Path) -> Result<PathBuf> {
-    let (directory, sources) = (cache(target).join("javascript"), root().join(PACKAGES_DIR));
+    let directory = cache(target).join("javascript");
+    let sources = root().join(PACKAGES_DIR);
     let interpreter = directory.join("node");
     let pins = format!("{}\n{}", node.display(), fs::read_to_string(sources.join("package-lock.json"))?);
     install_once(&directory, &pins, || {

@@ -40,7 +40,8 @@ pub(crate) fn run(args: &ReleaseCheckArgs) -> Result<()> {
     if is_selected(Part::Fuzz) {
         fuzz::check_prerequisites()?;
     }
-    let (mut summary, mut failed) = (Vec::new(), Vec::new());
+    let mut summary = Vec::new();
+    let mut failed = Vec::new();
     for &part in Part::value_variants() {
         let name = format!("{part:?}").to_lowercase();
         match is_selected(part).then(|| part.run()) {

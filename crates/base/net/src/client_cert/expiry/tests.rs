@@ -51,7 +51,8 @@ fn drain_starts_at_notice_or_expiry() {
 
 #[test]
 fn in_flight_calls_may_run_until_expiry() {
-    let (now, drain) = (SystemTime::now(), Duration::from_secs(5));
+    let now = SystemTime::now();
+    let drain = Duration::from_secs(5);
     let asked_to_leave = ConnectionLifetime { end: Some(now + NOTICE), leave: Some(now), refused: None };
     let left = asked_to_leave.drain_timeout(drain);
     assert!(left > drain && left <= NOTICE, "{left:?}");
@@ -235,10 +236,12 @@ async fn session_near_expiry_is_not_resumed() {
 #[tokio::test]
 async fn peer_connection_outlives_node_certificates() {
     let authority = authority();
-    let (ca, left) = (authority.to_pem().0, Duration::from_secs(3));
+    let ca = authority.to_pem().0;
+    let left = Duration::from_secs(3);
     let end = SystemTime::now() + left;
     let node = |id| authority.issue_node(CLUSTER, NodeId(id), &[], end - LEAF_VALIDITY).unwrap();
-    let (one, two) = (node(1), node(2));
+    let one = node(1);
+    let two = node(2);
     let tls = peer_server_config(ca, &one.certificate, &one.key, CLUSTER).unwrap();
     let address = start(tls, ListenerLimits::peer()).await.to_string();
     let dialer = PeerDialer::new(ca, &two.certificate, &two.key, CLUSTER).unwrap();

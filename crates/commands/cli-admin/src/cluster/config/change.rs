@@ -191,7 +191,8 @@ mod tests {
     #[test]
     fn import_replaces_shared_sections_only() {
         let dir = tempfile::tempdir().unwrap();
-        let (file, key) = (dir.path().join("conclave.toml"), dir.path().join("key"));
+        let file = dir.path().join("conclave.toml");
+        let key = dir.path().join("key");
         std::fs::write(&key, "contents").unwrap();
         let node = "[node]\nid = 1\n[cluster]\nid = 'x'\nregions = ['a']\n[audit]\ndays = 5\n";
         let text = format!("{node}[notify]\nallow_hosts = ['a']\nsigning_key_file = '{}'\n", key.display());

@@ -36,7 +36,9 @@ const MANUAL_ITEMS: [&str; 5] = [
 /// Returns [`Unhealthy`] if one of them is a problem.
 pub(super) async fn run(connection: &Connection, is_production: bool, output: Output) -> anyhow::Result<()> {
     let survey = Survey::run(connection).await?;
-    let (node, certificate, now) = (survey.reporting_node(), own_certificate(connection), timestamp(SystemTime::now()));
+    let node = survey.reporting_node();
+    let certificate = own_certificate(connection);
+    let now = timestamp(SystemTime::now());
     let endpoints: Vec<Value> =
         survey.endpoints().map(|(address, node)| json!({ "address": address, "node": node.map(|id| id.0) })).collect();
     let checklist = survey.checklist();
@@ -147,8 +149,11 @@ mod tests {
     use super::*;
 
     fn example(severity: &str, command: Option<&str>) -> Finding {
-        let (check, message, action) = ("disk".to_owned(), "it is full.".to_owned(), "Free it".to_owned());
-        let (severity, command) = (Severity::from_name(severity), command.map(str::to_owned));
+        let check = "disk".to_owned();
+        let message = "it is full.".to_owned();
+        let action = "Free it".to_owned();
+        let severity = Severity::from_name(severity);
+        let command = command.map(str::to_owned);
         Finding { check, severity, node: None, message, action, command }
     }
 

@@ -64,7 +64,8 @@ fn details(restore: &LastRestore, revoked_credentials: Option<usize>) -> Vec<(St
 
 fn is_recorded(trail: &NodeTrail, restore: &LastRestore) -> anyhow::Result<bool> {
     let after = trail.head().map_or(0, |head| head.sequence.saturating_sub(SEARCHED_RECORDS));
-    let (epoch, mut is_found) = (epoch_field(restore), false);
+    let epoch = epoch_field(restore);
+    let mut is_found = false;
     let searched = trail.each_after(trail.node(), after, &mut |found| {
         is_found = found.record.action == ACTION && found.record.details.contains(&epoch);
         !is_found

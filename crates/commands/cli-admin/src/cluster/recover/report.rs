@@ -24,7 +24,8 @@ pub(super) fn print_plan(
     revoked: Option<&Revoked>,
     output: Output,
 ) -> anyhow::Result<()> {
-    let (obstacle, last) = (plan.obstacle(), stored.head.last);
+    let obstacle = plan.obstacle();
+    let last = stored.head.last;
     let code = obstacle.is_none().then(|| RecoverArgs::format_code(code));
     let is_newer = |member: &SurveyedMember| matches!(&member.finding, Finding::Survivor(other) if other.last > last);
     let is_undecided = matches!(obstacle, Some(Obstacle::LaterEpoch(..) | Obstacle::Sealed(_) | Obstacle::Unknown(..)));
@@ -89,7 +90,8 @@ fn write_losses(
     revoked: Option<&Revoked>,
     out: &mut dyn Write,
 ) -> io::Result<()> {
-    let (last, time) = (stored.head.last, date(stored.state.time()));
+    let last = stored.head.last;
+    let time = date(stored.state.time());
     if let Some(loss) = &stored.loss {
         writeln!(out, "salvaged      {loss}")?;
     }
@@ -106,7 +108,8 @@ fn write_losses(
         }
     }
     if last.index > stored.committed {
-        let (first, last) = (stored.committed + 1, last.index);
+        let first = stored.committed + 1;
+        let last = last.index;
         writeln!(
             out,
             "kept          log entries {first} to {last}, which were not known to be committed: a write that timed out may appear"
@@ -180,7 +183,9 @@ pub(super) fn print_result(
     revoked: Option<&Revoked>,
     output: Output,
 ) -> anyhow::Result<()> {
-    let (id, epoch, index) = (node.id(), state.epoch(), state.last_restore().map_or(0, |restore| restore.parent_index));
+    let id = node.id();
+    let epoch = state.epoch();
+    let index = state.last_restore().map_or(0, |restore| restore.parent_index);
     let steps = next_steps::list(args, node, layout)?;
     let json = json!({
         "code": args.apply.map(RecoverArgs::format_code),

@@ -30,7 +30,8 @@ pub(super) struct Attempt {
 impl Attempt {
     /// Loads the saved attempt for this token, or generates a key for a new one. Writes nothing.
     pub(super) fn resume_or_begin(dir: &Path, token: &JoinToken) -> anyhow::Result<Self> {
-        let (path, header) = (dir.join(FILE), header(token.cluster, token.node));
+        let path = dir.join(FILE);
+        let header = header(token.cluster, token.node);
         let text = Zeroizing::new(if path.try_exists()? { files::read_text(&path)? } else { String::new() });
         let saved = text.split_once('\n').filter(|(line, _)| line.strip_suffix(CLEARED).unwrap_or(line) == header);
         let key = match saved {

@@ -351,7 +351,8 @@ impl Joiner<'_> {
     /// Reports the leader's progress until the node has joined. The join continues if this command is interrupted.
     async fn wait_until_joined(&self, launcher: &Launcher) -> anyhow::Result<()> {
         let began = Instant::now();
-        let (mut last_report, mut last_healthy) = (None, began);
+        let mut last_report = None;
+        let mut last_healthy = began;
         loop {
             let pb::JoinProgress { status, mut problem, .. } = self.cluster.progress().await?;
             let copying = problem.take_if(|it| Reason::from_released_message(it) == Some(Reason::AuditCopyPending));
@@ -369,7 +370,8 @@ impl Joiner<'_> {
             }
             let is_fresh = |(shown, at): &(String, Instant)| *shown == status && at.elapsed() < REPORT_INTERVAL;
             if !last_report.as_ref().is_some_and(is_fresh) {
-                let (node, seconds) = (self.token.node, began.elapsed().as_secs());
+                let node = self.token.node;
+                let seconds = began.elapsed().as_secs();
                 self.report(&format!("node {node}: {} ({seconds} s)", status.replace('-', " ")));
                 last_report = Some((status, Instant::now()));
             }
@@ -387,7 +389,9 @@ impl Joiner<'_> {
         start_command: Option<String>,
         unseal_option: Option<&str>,
     ) -> anyhow::Result<()> {
-        let (id, cluster, config) = (self.token.node, self.token.cluster, self.node.config());
+        let id = self.token.node;
+        let cluster = self.token.cluster;
+        let config = self.node.config();
         let endpoint =
             format!("{}:{}", bracketed(admitted.hosts.first().map_or("", String::as_str)), self.node.client_port);
         let unseal_command =

@@ -85,7 +85,8 @@ impl<'a> Cluster<'a> {
     pub(super) async fn redeem(&self, with: &Redemption<'_>, listener: TcpListener) -> Result<pb::JoinGrant, Failure> {
         let listener = listener.set_nonblocking(true).and_then(|()| tokio::net::TcpListener::from_std(listener));
         let listener = listener.map_err(|error| Failure { message: error.to_string(), may_have_succeeded: false })?;
-        let (challenge, barrier): (Challenge, _) = (key_service::random(), with.barrier);
+        let challenge: Challenge = key_service::random();
+        let barrier = with.barrier;
         let step = |binding: &[u8]| {
             Ok(Step::Redeem(pb::JoinRedemption {
                 node_key: Some(prove_key(with.node_key, binding)?),
@@ -109,7 +110,8 @@ impl<'a> Cluster<'a> {
     /// Sends a request to the members, in the order in which they accept a connection, until one gives a final response.
     async fn call<T>(&self, step: BuildStep<'_>, extract: Extract<'_, T>) -> Result<T, Failure> {
         let JoinToken { cluster, pins, addresses, .. } = self.token;
-        let (began, mut was_sent) = (Instant::now(), false);
+        let began = Instant::now();
+        let mut was_sent = false;
         loop {
             let connect = async |address: &'a String| (address, JoinConnection::open(address, *cluster, pins).await);
             let mut connections: FuturesUnordered<_> =

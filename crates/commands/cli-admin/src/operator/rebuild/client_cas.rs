@@ -33,7 +33,8 @@ pub(super) fn server_trust(node: &StoppedNode, former: &[String], state: &State)
 
 /// Appends a CA to a node's file, so that the node can be unsealed before the cluster knows the CA.
 pub(super) fn append(file: &Path, ca: &str) -> anyhow::Result<()> {
-    let (text, before) = (files::read_text(file)?, std::fs::metadata(file)?);
+    let text = files::read_text(file)?;
+    let before = std::fs::metadata(file)?;
     let access = if before.mode() & 0o044 == 0 { Access::Private } else { Access::Public };
     files::replace(file, access, format!("{}\n{ca}", text.trim_end()).as_bytes())?;
     if files::ownership::effective_uid() == 0 {

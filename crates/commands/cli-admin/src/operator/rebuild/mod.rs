@@ -37,14 +37,16 @@ pub(crate) fn run(args: &RebuildArgs, output: Output) -> anyhow::Result<()> {
 }
 
 async fn rebuild(args: &RebuildArgs, output: Output) -> anyhow::Result<()> {
-    let (node, out) = (StoppedNode::load(&args.config)?, OperatorDir(std::path::absolute(&args.out)?));
+    let node = StoppedNode::load(&args.config)?;
+    let out = OperatorDir(std::path::absolute(&args.out)?);
     if out.0.starts_with(node.data_dir()) {
         return Err(Usage("--out must be outside the node's data directory".to_owned()).into());
     }
     let data = RecoveryDir::lock(node.data_dir())?;
     consensus::check_data_dir(node.data_dir(), node.cluster(), node.id(), Levels::SUPPORTED)
         .context("this node cannot start, so use another one")?;
-    let (staged, keyring) = (StagedDir::begin(&out)?, node.keyring()?);
+    let staged = StagedDir::begin(&out)?;
+    let keyring = node.keyring()?;
     let barrier = Arc::new(unseal(args, &node, &keyring, &out)?);
     let stored = data.read(&barrier, scratch()?.path())?;
     let account = stored.state.cluster().context("the cluster was never bootstrapped")?.account;
@@ -126,10 +128,11 @@ impl Source {
 
     fn write(&self, args: &RebuildArgs, out: &OperatorDir, client_ca: &CertificateAuthority) -> anyhow::Result<()> {
         let state = &self.stored.state;
-        let (node_ca, server_ca) = (self.open_ca(AuthorityRole::Node)?, self.open_ca(AuthorityRole::Server)?);
+        let node_ca = self.open_ca(AuthorityRole::Node)?;
+        let server_ca = self.open_ca(AuthorityRole::Server)?;
         // Prefer the URI that `operator issue-root` uses.
-        let (uris, usual) =
-            (server::root_certificate_uris(state), net::ClientIdentity::root(self.node.cluster(), self.account));
+        let uris = server::root_certificate_uris(state);
+        let usual = net::ClientIdentity::root(self.node.cluster(), self.account);
         let root_uri = uris.iter().find(|uri| ***uri == *usual.uri()).or(uris.first());
         let names = |id| state.certificates_of(id).iter().flat_map(|it| &it.hosts).map(ToString::to_string).collect();
         let membership = self.stored.prior_membership()?;

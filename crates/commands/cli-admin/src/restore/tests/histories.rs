@@ -12,8 +12,10 @@ impl LostCluster {
     /// Restores the first backup 100 seconds after [`AT`]. `known` is the newest backup that the restore found, which
     /// release 0.3.0 did not record.
     fn restored(&self, lineage: u8, known: Option<u64>) -> State {
-        let (at, level) = (AT.plus(Duration::from_secs(100)), Level::NEWEST);
-        let (lineage, former) = (Lineage([lineage; 16]), Vec::new());
+        let at = AT.plus(Duration::from_secs(100));
+        let level = Level::NEWEST;
+        let lineage = Lineage([lineage; 16]);
+        let former = Vec::new();
         let params =
             RestoreParams { lineage, at, from_index: 1, last_epoch: 0, last_index: 0, level, former, keyring: None };
         let known = known.map(|index| Ancestor { lineage: None, index });
@@ -22,7 +24,8 @@ impl LostCluster {
 
     /// Writes a backup under its generated name, `seconds` after [`AT`] and with that number as its log index.
     fn back_up(&self, state: &State, seconds: u64) -> PathBuf {
-        let (cluster, epoch) = (BackupName::short(self.cluster), state.epoch());
+        let cluster = BackupName::short(self.cluster);
+        let epoch = state.epoch();
         self.write(&BackupName { cluster, epoch, index: seconds, since: None }.to_string(), seconds, state)
     }
 
@@ -42,7 +45,8 @@ async fn copy_never_wins_over_a_cluster_that_lived_on() {
     // In the last case, the copy was made from an old file and is younger than all of production's backups.
     for (known, production) in [(None, 200), (Some(1), 200), (Some(1), 50)] {
         let lost = LostCluster::new();
-        let (directory, original) = (lost.directory.path(), BackupName::short(lost.cluster));
+        let directory = lost.directory.path();
+        let original = BackupName::short(lost.cluster);
         let copy = lost.back_up(&lost.restored(2, known), 300);
         let newest = lost.back_up(&lost.state, production);
         for more in [&[][..], &["--revive"], &["--skip-unreadable"], &["--at", "2026-12-24T00:00:08Z"]] {
@@ -83,7 +87,8 @@ async fn deliberate_rollback_is_not_a_fork() {
 #[tokio::test]
 async fn choosing_a_history_settles_the_fork() {
     let lost = LostCluster::new();
-    let (directory, original) = (lost.directory.path(), BackupName::short(lost.cluster));
+    let directory = lost.directory.path();
+    let original = BackupName::short(lost.cluster);
     lost.back_up(&lost.restored(2, Some(1)), 150);
     lost.back_up(&lost.state, 200);
     let (restored, _) = lost.restore(directory, &lost.operator.keyfile(), &["--history", &original]).await.unwrap();
@@ -92,8 +97,8 @@ async fn choosing_a_history_settles_the_fork() {
     assert_eq!(lost.indexes(directory, &[]).await, (400, 400));
     assert_eq!(lost.indexes(directory, &["--at", "2026-12-24T00:05:00Z"]).await, (200, 400));
 
-    let (destination, history) =
-        (BackupDestination::Directory(lost.path("")), History::of(&restored.state, lost.cluster));
+    let destination = BackupDestination::Directory(lost.path(""));
+    let history = History::of(&restored.state, lost.cluster);
     let left = destination.prune(&history, Duration::ZERO, &[], AT.plus_days(9)).await.unwrap();
     assert_eq!(left.backups.iter().map(|found| found.name.index).collect::<Vec<_>>(), [1, 200, 400]);
 }
@@ -107,7 +112,8 @@ async fn retention_neither_counts_nor_deletes_the_other_side_of_a_fork() {
         lost.back_up(&copy, 300 + offset);
     }
     let prune = async |state: &State| {
-        let (destination, history) = (BackupDestination::Directory(lost.path("")), History::of(state, lost.cluster));
+        let destination = BackupDestination::Directory(lost.path(""));
+        let history = History::of(state, lost.cluster);
         let left = destination.prune(&history, Duration::ZERO, &[], AT.plus_days(9)).await.unwrap();
         left.backups.iter().map(|found| found.name.index).collect::<Vec<_>>()
     };
@@ -119,7 +125,8 @@ async fn retention_neither_counts_nor_deletes_the_other_side_of_a_fork() {
 async fn links_do_not_hide_later_backups() {
     let lost = LostCluster::new();
     lost.back_up(&lost.state, 9);
-    let (links, link) = (lost.path("links"), lost.path("links/last-good"));
+    let links = lost.path("links");
+    let link = lost.path("links/last-good");
     fs::create_dir(&links).unwrap();
     symlink(&lost.backup, lost.path("hop")).unwrap();
     symlink("../hop", &link).unwrap();

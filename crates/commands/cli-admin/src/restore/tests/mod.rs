@@ -48,14 +48,16 @@ impl LostCluster {
     fn new() -> Self {
         let directory = tempfile::tempdir().unwrap();
         let operator = OperatorDir(directory.path().join("operator"));
-        let (account, regions) = ("123456789012".parse().unwrap(), vec![Region::parse("us-east-1").unwrap()]);
+        let account = "123456789012".parse().unwrap();
+        let regions = vec![Region::parse("us-east-1").unwrap()];
         let options =
             InitOptions { account, regions, credentials: Credentials::generate(), provider: InitProvider::Keyfile };
         init(&operator, options).unwrap();
         let keyring = key_service::Keyring::load(&operator.keyring()).unwrap();
         let keyfile = Keyfile::open(operator.keyfile()).unwrap();
         let barrier = keyring.unseal(&[&keyfile]).unwrap().barrier;
-        let (cluster, state) = (barrier.cluster(), bootstrapped_state(&operator, &barrier));
+        let cluster = barrier.cluster();
+        let state = bootstrapped_state(&operator, &barrier);
         let name = BackupName { cluster: BackupName::short(cluster), epoch: 1, index: 1, since: None }.to_string();
         let lost = Self { cluster, backup: directory.path().join(&name), directory, operator, barrier, state };
         lost.write(&name, 1, &lost.state);
@@ -84,7 +86,8 @@ impl LostCluster {
     /// Returns the arguments of a restore into `node` and `data`.
     fn args(&self, backup: &Path, keyfile: &Path, more: &[&str]) -> RestoreArgs {
         let text = |path: &Path| path.to_str().unwrap().to_owned();
-        let (node, data) = (text(&self.path("node")), text(&self.path("data")));
+        let node = text(&self.path("node"));
+        let data = text(&self.path("data"));
         let mut line =
             ["restore", "--host", "127.0.0.1", "--dir", &node, "--data-dir", &data].map(str::to_owned).to_vec();
         line.extend([text(backup), "--keyfile".to_owned(), text(keyfile)]);
@@ -165,7 +168,8 @@ async fn restore_with_keyfile_creates_startable_node() {
 #[tokio::test]
 async fn unreadable_backup_changes_nothing() {
     let lost = LostCluster::new();
-    let (cut, other) = (lost.path("cut"), lost.path("other.keyfile"));
+    let cut = lost.path("cut");
+    let other = lost.path("other.keyfile");
     let backup = fs::read(&lost.backup).unwrap();
     fs::write(&cut, &backup[..backup.len() - 1]).unwrap();
     Keyfile::create(&other).unwrap();
@@ -185,7 +189,8 @@ async fn unreadable_backup_changes_nothing() {
 #[tokio::test]
 async fn interrupted_restore_can_be_rerun() {
     let lost = LostCluster::new();
-    let (node, data) = (lost.path("node"), lost.path("data"));
+    let node = lost.path("node");
+    let data = lost.path("data");
     let _cut_off = IncompleteDirs::begin(&data, &[&node], |_| false).unwrap();
     fs::write(node.join("conclave.toml"), "half a file").unwrap();
     fs::write(data.join("keyring"), "half a file").unwrap();
@@ -222,7 +227,8 @@ async fn clone_has_its_own_keyfile_and_cas() {
     let read = |path: PathBuf| fs::read_to_string(path).unwrap();
     let originals = [(Node, "operator/node-ca.pem"), (Server, "operator/server-ca.pem")];
     for (role, file) in originals {
-        let (name, key) = (state::Authority::key_name(role, 1), read(lost.path(file).with_extension("key")));
+        let name = state::Authority::key_name(role, 1);
+        let key = read(lost.path(file).with_extension("key"));
         let key = lost.barrier.seal(SealedKind::AuthorityKey, name.as_bytes(), key.as_bytes());
         lost.state.reset_authority(role, read(lost.path(file)).into(), key.into());
     }
@@ -307,7 +313,9 @@ async fn skipped_epoch_keeps_its_number_and_node_ids() {
 async fn revocations_survive_two_restores() {
     let lost = LostCluster::new();
     let restored = |state: State, lineage, from_index| {
-        let (lineage, level, former) = (Lineage([lineage; 16]), Level::NEWEST, Vec::new());
+        let lineage = Lineage([lineage; 16]);
+        let level = Level::NEWEST;
+        let former = Vec::new();
         let found =
             RestoreParams { lineage, at: AT, from_index, last_epoch: 0, last_index: 0, level, former, keyring: None };
         state.start_epoch(found).unwrap()
@@ -323,7 +331,8 @@ async fn revocations_survive_two_restores() {
 async fn check_fails_like_restore() {
     let lost = LostCluster::new();
     // The backup has no client CA, and there is none next to this keyfile.
-    let (keyfile, lone_keyfile) = (lost.operator.keyfile(), lost.path("lone/a/b/root.keyfile"));
+    let keyfile = lost.operator.keyfile();
+    let lone_keyfile = lost.path("lone/a/b/root.keyfile");
     fs::create_dir_all(lone_keyfile.parent().unwrap()).unwrap();
     fs::copy(&keyfile, &lone_keyfile).unwrap();
     let run = async |keyfile: &Path, more: &[&str]| {

@@ -119,7 +119,8 @@ fn recipients(alarm: &Value) -> String {
 /// Returns all matching metric alarms and composite alarms.
 async fn describe(client: &Client, mut request: DescribeAlarmsRequest) -> Result<[Vec<Value>; 2], client::Error> {
     request.alarm_types = ALARM_TYPES.map(str::to_owned).to_vec();
-    let (mut metric, mut composite) = (Vec::new(), Vec::new());
+    let mut metric = Vec::new();
+    let mut composite = Vec::new();
     loop {
         let page = client.alarms().describe_alarms(request.clone()).await?;
         metric.extend(page.metric_alarms.iter().map(json::metric_alarm));

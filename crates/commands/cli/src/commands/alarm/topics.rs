@@ -65,7 +65,8 @@ pub(super) async fn resolve(client: &Client, topic: String) -> anyhow::Result<St
 }
 
 async fn subscriptions(client: &Client) -> anyhow::Result<Vec<Value>> {
-    let (mut all, mut next_token) = (Vec::new(), None);
+    let mut all = Vec::new();
+    let mut next_token = None;
     loop {
         let page = client.topics().list_subscriptions(ListSubscriptionsRequest { next_token }).await?;
         all.extend(page.subscriptions.iter().map(|it| {

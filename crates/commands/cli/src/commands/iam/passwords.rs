@@ -108,7 +108,8 @@ pub(super) async fn run(command: PasswordCommand, connection: &Connection) -> an
         PasswordCommand::ChangePassword { refused } => {
             refused.refuse()?;
             let profiles = connect(connection)?.login_profiles();
-            let (old, new) = (password::read("Current password")?, password::read_new()?);
+            let old = password::read("Current password")?;
+            let new = password::read_new()?;
             let request = ChangePasswordRequest { old_password: old.to_string(), new_password: new.to_string() };
             profiles.change_password(request).await?;
         }

@@ -103,7 +103,8 @@ async fn import_entries(
 /// Applies the plan. The first SIGINT or SIGTERM lets the secrets in progress finish, so that none is left with an
 /// outdated current version.
 async fn apply(plan: Plan, client: &Client, progress: &import::Progress) -> anyhow::Result<Report> {
-    let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut terminate = signal(SignalKind::terminate())?;
     let stop = AtomicBool::new(false);
     let mut writes = pin!(plan.apply(client, progress, &stop));
     loop {
@@ -122,7 +123,8 @@ async fn apply(plan: Plan, client: &Client, progress: &import::Progress) -> anyh
 fn finish(mut report: Report, is_dry_run: bool, region: Option<&str>, output: Output) -> anyhow::Result<()> {
     // A closed stdout must not hide a failure.
     let printed = report::print(&report, is_dry_run, region, output);
-    let (failed, total) = (report.count(Action::Fail), report.secrets.len());
+    let failed = report.count(Action::Fail);
+    let total = report.secrets.len();
     if let Some(error) = report.error.take() {
         return Err(with_hint(anyhow::Error::new(error).context("the import stopped"), RESUME.to_owned()));
     }

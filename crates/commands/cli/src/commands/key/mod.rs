@@ -239,7 +239,8 @@ fn context_pairs(texts: &[String]) -> anyhow::Result<Vec<(&str, &str)>> {
 async fn list(client: &Client, output: Output) -> anyhow::Result<()> {
     let entries = client.list(ListKeys::default()).all().await?;
     let json = entries.iter().map(|key| json!({ "KeyId": key.key_id, "KeyArn": key.key_arn })).collect::<Value>();
-    let (mut aliases, mut specs) = (Vec::new(), HashMap::new());
+    let mut aliases = Vec::new();
+    let mut specs = HashMap::new();
     if output.is_human_readable() {
         // The caller may be allowed to list keys but not aliases.
         aliases = client.list(ListAliases::default()).all().await.unwrap_or_default();

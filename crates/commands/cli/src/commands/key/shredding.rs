@@ -23,7 +23,8 @@ pub(crate) async fn print(client: &Client, status: &ShredStatus, output: Output)
     };
     let dates = [status.destroyed_ms, status.deletion_ms].map(|ms| ms.map(date).transpose());
     let [destroyed, deletion] = dates;
-    let (destroyed, deletion) = (destroyed?, deletion?);
+    let destroyed = destroyed?;
+    let deletion = deletion?;
     let nodes: Vec<Value> = status.nodes.iter().map(node_json).collect();
     let json = json!({
         "key_id": status.key_id,

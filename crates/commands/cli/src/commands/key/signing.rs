@@ -152,7 +152,8 @@ fn message_bytes(input: impl Read, algorithm: SigningAlgorithm) -> anyhow::Resul
 }
 
 fn digest<D: Digest>(mut input: impl Read) -> io::Result<Vec<u8>> {
-    let (mut hash, mut buffer) = (D::new(), vec![0; READ_BUFFER_BYTES]);
+    let mut hash = D::new();
+    let mut buffer = vec![0; READ_BUFFER_BYTES];
     loop {
         match input.read(&mut buffer) {
             Ok(0) => return Ok(hash.finalize().to_vec()),

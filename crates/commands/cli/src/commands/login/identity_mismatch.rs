@@ -98,7 +98,8 @@ fn fetch_identities(connection: &Connection, access_key: &AccessKey) -> Option<I
     let lookup = async {
         let connect =
             |connection: &Connection| connect_in(None, connection, |builder| builder.deadline(LOOKUP_TIMEOUT));
-        let (by_certificate, by_key) = (connect(connection)?, connect(&signed)?);
+        let by_certificate = connect(connection)?;
+        let by_key = connect(&signed)?;
         let (certificate, access_key) = tokio::join!(arn(by_certificate), arn(by_key));
         Ok(Identities { certificate: certificate?, access_key: access_key? })
     };

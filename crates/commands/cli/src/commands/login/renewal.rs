@@ -25,7 +25,9 @@ pub(crate) fn provider_behind_profile(key: &AccessKey) -> Option<CredentialProvi
 
 /// Returns a provider that starts with `session`, and later returns its successors.
 pub(crate) fn provider(session: &Session, connection: &Connection) -> CredentialProvider {
-    let (connection, arn, is_standalone) = (connection.clone(), session.arn.clone(), session.is_standalone());
+    let connection = connection.clone();
+    let arn = session.arn.clone();
+    let is_standalone = session.is_standalone();
     let current_id = Mutex::new(session.access_key_id.clone());
     blocking_provider(session.credentials(), move || {
         let mut current_id = current_id.lock();

@@ -63,7 +63,8 @@ fn explain_start_error(error: client::Error) -> anyhow::Error {
 
 /// Prints to stderr, because stdout carries the result of the login.
 fn print_instructions(started: &StartDeviceSignInResponse, output: Output) {
-    let (address, code) = (&started.verification_uri, &started.user_code);
+    let address = &started.verification_uri;
+    let code = &started.user_code;
     if output == Output::Json {
         let expiration = started.expiration.and_then(|at| SystemTime::try_from(at).ok()).map(date);
         note(&json!({ "VerificationUri": address, "UserCode": code, "Expiration": expiration }).to_string());

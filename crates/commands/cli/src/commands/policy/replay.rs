@@ -65,7 +65,8 @@ pub(crate) async fn replay(args: ReplayArgs, connection: &Connection, output: Ou
         }
     }
     let event_args = EventArgs { user: args.user, since: Some(args.since), ..EventArgs::default() };
-    let (mut replayed, mut changed) = (0_u64, BTreeMap::<Call, DecisionChange>::new());
+    let mut replayed = 0_u64;
+    let mut changed = BTreeMap::<Call, DecisionChange>::new();
     let replay = |event: Event| {
         let Some((was_allowed, is_allowed, call)) = reevaluate(&policy, &event, &record_fields(&event)) else { return };
         replayed += 1;
@@ -180,7 +181,8 @@ mod tests {
 
     fn decided(statement: &str, effect: &str) -> Option<(bool, bool)> {
         let text = format!(r#"{{"Version":"2012-10-17","Statement":[{{"Effect":"Allow",{statement}}}]}}"#);
-        let (policy, event) = (Policy::parse(&text, Kind::Identity).unwrap(), event(effect));
+        let policy = Policy::parse(&text, Kind::Identity).unwrap();
+        let event = event(effect);
         reevaluate(&policy, &event, &record_fields(&event)).map(|(was, is, _)| (was, is))
     }
 

@@ -99,13 +99,15 @@ impl Children {
                 self.was_interrupted = status.terminating_signal() == Some(Signal::INT.as_raw());
                 let status = status.exit_status().or(status.terminating_signal().map(|it| SIGNAL_EXIT_BASE + it));
                 code = Some(status.and_then(|status| u8::try_from(status).ok()).unwrap_or(u8::MAX));
-                (self.program, self.previous) = (None, Some(pid));
+                self.program = None;
+                self.previous = Some(pid);
             } else {
                 self.inherited.retain(|inherited| *inherited != pid);
             }
         }
         if let Some(program) = self.program.as_mut().filter(|program| program.is_suspended_on_request()) {
-            (program.suspend_request, program.suspended_by) = (None, None);
+            program.suspend_request = None;
+            program.suspended_by = None;
             send(process::getpid(), Signal::STOP);
         }
         code

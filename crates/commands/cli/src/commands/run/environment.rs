@@ -64,7 +64,8 @@ impl Plan {
     ///
     /// A variable of `previous` whose secret or key has disappeared from a path or a secret keeps its value.
     pub(super) async fn resolve(&self, client: &Client, previous: Option<&Environment>) -> anyhow::Result<Environment> {
-        let (mut listed, mut warnings) = (Vec::new(), Vec::new());
+        let mut listed = Vec::new();
+        let mut warnings = Vec::new();
         let mut secrets = BTreeMap::new();
         let mut is_limited = false;
         for path in &self.paths {

@@ -159,7 +159,8 @@ fn count(readers: &mut BTreeMap<String, Reader>, event: &Event, arn: &str) {
     if !audit::is_read_of(&members, arn) && !recovers_predecessor(&members, arn) {
         return;
     }
-    let (name, details) = (audit::caller_name(&members), &members["additionalEventData"]);
+    let name = audit::caller_name(&members);
+    let details = &members["additionalEventData"];
     let identity = &members["userIdentity"];
     let principal = identity["arn"].as_str().or(identity["principalId"].as_str()).unwrap_or(&name).to_owned();
     let time = members["eventTime"].as_str().unwrap_or_default();

@@ -18,7 +18,8 @@ pub(super) async fn schedule(
     }
     let deleted = client.delete_secret(request).await?;
     warn_about_dependents(&deleted.name, &deleted.dependents);
-    let (name, date) = (&deleted.name, format_seconds(deleted.deletion_date));
+    let name = &deleted.name;
+    let date = format_seconds(deleted.deletion_date);
     let sentence = format!(
         "{name}: scheduled for deletion and unreadable from now on; to undo, run `conclave secret restore {name}` \
          before {date}"

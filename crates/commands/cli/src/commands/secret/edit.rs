@@ -41,7 +41,8 @@ pub(super) async fn edit(args: EditArgs, connection: &Connection, output: Output
     let base = Base::read(&client, &args.secret_id).await?;
     let text = base.text()?.unwrap_or_default();
     // From here on, no signal may end the process before the draft is wiped.
-    let (mut terminate, mut hangup) = (signal(SignalKind::terminate())?, signal(SignalKind::hangup())?);
+    let mut terminate = signal(SignalKind::terminate())?;
+    let mut hangup = signal(SignalKind::hangup())?;
     let _quit = signal(SignalKind::quit())?;
     let _interrupt = signal(SignalKind::interrupt())?;
     let is_json = JsonObject::parse(text).is_ok();
@@ -138,7 +139,8 @@ impl Session {
             return problem;
         }
         self.draft.keep();
-        let (name, path) = (quoted(&self.base.name), quoted(&path_text(self.draft.path())));
+        let name = quoted(&self.base.name);
+        let path = quoted(&path_text(self.draft.path()));
         note(&format!(
             "Your edit is in {path}. Save it with `conclave secret put {name} --from-file {path}`, then delete its \
              directory."

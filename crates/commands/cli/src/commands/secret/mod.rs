@@ -383,7 +383,8 @@ async fn print_version(client: &Client, version: &SecretVersion, output: Output)
         "VersionId": version.version_id,
         "VersionStages": version.version_stages,
     });
-    let (stages, id) = (version.version_stages.join(","), &version.version_id);
+    let stages = version.version_stages.join(",");
+    let id = &version.version_id;
     let number = if output.is_human_readable() { history::number(client, &version.arn, id).await } else { None };
     let shown = number.map_or_else(|| id.clone(), |number| format!("{number} ({id})"));
     output.print_done(
@@ -401,7 +402,8 @@ async fn recover(
     output: Output,
 ) -> anyhow::Result<()> {
     let recovered = client.recover_secret(secret_id, at_ms, new_name).await?;
-    let (at, version) = (format_minute(recovered.backup_at_ms), &recovered.version_id);
+    let at = format_minute(recovered.backup_at_ms);
+    let version = &recovered.version_id;
     let json = json!({
         "ARN": recovered.arn,
         "Name": recovered.name,

@@ -156,7 +156,8 @@ async fn rejection_hint(
             )
         }),
         (_, rotator) => {
-            let (arn, rotators) = (rotator?, client.rotators(None).await.ok()?);
+            let arn = rotator?;
+            let rotators = client.rotators(None).await.ok()?;
             let name = arn.rsplit(':').next()?;
             let is_missing = rotators.iter().all(|rotator| rotator.arn != arn);
             is_missing.then(|| format!("the rotator {name} does not exist; `conclave rotator list` lists the rotators"))

@@ -62,7 +62,8 @@ fn as_cost_explorer(report: &GetUsageReportResponse) -> Value {
     let tag = report.group_by.strip_prefix("tag:");
     let groups = report.lines.iter().flat_map(|line| {
         let key = tag.map_or_else(|| line.group.clone(), |key| format!("{key}${}", line.group));
-        let (region, calls) = (region_code(&line.region), line.calls.to_string());
+        let region = region_code(&line.region);
+        let calls = line.calls.to_string();
         let kinds = [
             ("-Secrets", &line.secrets_cost, &line.secret_months, "Secrets"),
             ("APIRequest", &line.calls_cost, &calls, "API Requests"),

@@ -48,7 +48,8 @@ pub(super) fn parse(text: &str) -> Result<Vec<(String, Section)>, SyntaxError> {
     let mut open: Option<(String, usize)> = None;
     for (line, raw) in (1..).zip(text.split("\r\n").flat_map(|part| part.split(['\r', '\n']))) {
         let error = |problem| SyntaxError { line, problem };
-        let (content, indent) = (raw.trim(), raw.chars().take_while(|c| c.is_whitespace()).count());
+        let content = raw.trim();
+        let indent = raw.chars().take_while(|c| c.is_whitespace()).count();
         if content.is_empty() || content.starts_with(['#', ';']) {
             continue;
         }

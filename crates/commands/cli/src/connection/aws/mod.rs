@@ -108,7 +108,8 @@ impl Settings {
     ) -> Result<Self, String> {
         let sources = Sources::read(None, environment)?;
         let endpoint = sources.endpoint(&CLUSTER_ENDPOINT, "secrets_manager")?.as_deref().and_then(address);
-        let (ca, region) = (sources.ca()?, sources.region()?);
+        let ca = sources.ca()?;
+        let region = sources.region()?;
         let access_key = if sources.profile.has_process() && !needs_key(endpoint.as_deref()) {
             Ok(access_key_from_env(environment))
         } else {

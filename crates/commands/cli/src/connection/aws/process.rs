@@ -124,7 +124,8 @@ fn finish(mut child: Child) -> io::Result<Finished> {
 /// Runs the program in its own process group, and kills the group after `timeout`.
 fn finish_within(command: &mut Command, timeout: Duration) -> io::Result<Finished> {
     let child = command.process_group(0).spawn()?;
-    let (group, (sender, receiver)) = (Pid::from_child(&child), mpsc::channel());
+    let group = Pid::from_child(&child);
+    let (sender, receiver) = mpsc::channel();
     let waiter = thread::Builder::new().spawn(move || drop(sender.send(finish(child))));
     let error = match waiter.map(|_| receiver.recv_timeout(timeout)) {
         Ok(Ok(finished)) => return finished,

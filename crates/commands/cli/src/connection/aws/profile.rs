@@ -153,7 +153,9 @@ impl Profile {
 
     /// Describes where the profile was searched for.
     fn locations(&self, what: &str) -> String {
-        let (name, credentials, config) = (&self.name, self.credentials.path.display(), self.config.path.display());
+        let name = &self.name;
+        let credentials = self.credentials.path.display();
+        let config = self.config.path.display();
         let kind = if name == DEFAULT_PROFILE { "" } else { "profile " };
         format!("{what} [{name}] in {credentials} or [{kind}{name}] in {config}")
     }

@@ -48,7 +48,8 @@ impl PostgresSession {
             return Err(Failure::new(BROKEN_SET_ROLE_ERROR));
         }
         if is_new {
-            let (user, like) = (escape_identifier(user), escape_identifier(like));
+            let user = escape_identifier(user);
+            let like = escape_identifier(like);
             let created =
                 self.client.batch_execute(&format!("CREATE ROLE {user} WITH LOGIN; GRANT {like} TO {user}")).await;
             created.map_err(|error| master_failure(&error))?;
@@ -60,7 +61,8 @@ impl PostgresSession {
     /// Returns the relation of `user` to `like`, and the server version. `owner` means that `like` is a member of
     /// `user` but created objects under its own name, which `user` cannot use.
     async fn relation(&self, user: &str, like: &str) -> Result<(String, String), Failure> {
-        let (user, like) = (escape_literal(user), escape_literal(like));
+        let user = escape_literal(user);
+        let like = escape_literal(like);
         let query = format!(
             "SELECT CASE \
                WHEN other.oid IS NULL THEN 'new' \
@@ -92,7 +94,8 @@ impl PostgresSession {
         for row in self.rows(&query, MASTER_QUERY_FAILED).await? {
             let column = |column| text(&row, column).unwrap_or_default();
             let limit: i32 = column(1).parse().map_err(|_| connection_lost(MASTER_QUERY_FAILED))?;
-            let (user, until) = (escape_identifier(user), escape_literal(column(2)));
+            let user = escape_identifier(user);
+            let until = escape_literal(column(2));
             // Only a master user with REPLICATION may specify that attribute, so it is omitted if it is the same for
             // both users.
             let change = format!("ALTER ROLE {user} WITH {} CONNECTION LIMIT {limit} VALID UNTIL {until}", column(0));
@@ -104,7 +107,8 @@ impl PostgresSession {
 
     /// Copies the settings of `like` to `user`, including per-database ones, and resets all others.
     async fn copy_settings(&self, user: &str, like: &str) -> Result<(), Failure> {
-        let (name, like) = (escape_literal(user), escape_literal(like));
+        let name = escape_literal(user);
+        let like = escape_literal(like);
         let query = format!(
             "WITH setting AS ( \
                SELECT role.rolname, coalesce(base.datname, '') AS base, split_part(entry, '=', 1) AS name, \
@@ -120,7 +124,8 @@ impl PostgresSession {
              WHERE wanted.value IS DISTINCT FROM present.value"
         );
         for row in self.rows(&query, MASTER_QUERY_FAILED).await? {
-            let (base, name) = (text(&row, 0).unwrap_or_default(), text(&row, 1).unwrap_or_default());
+            let base = text(&row, 0).unwrap_or_default();
+            let name = text(&row, 1).unwrap_or_default();
             let changed = self.client.batch_execute(&setting(user, base, name, text(&row, 2))).await;
             changed.map_err(|error| not_copied(&setting_name(name), &error))?;
         }
@@ -155,7 +160,8 @@ fn setting(user: &str, base: &str, name: &str, value: Option<&str>) -> String {
 /// Splits a list whose elements were quoted by `quote_identifier`.
 fn elements(list: &str) -> Vec<String> {
     let mut elements = vec![String::new()];
-    let (mut is_quoted, mut chars) = (false, list.chars().peekable());
+    let mut is_quoted = false;
+    let mut chars = list.chars().peekable();
     while let Some(c) = chars.next() {
         match c {
             '"' if is_quoted && chars.next_if_eq(&'"').is_some() => push(&mut elements, c),

@@ -57,7 +57,8 @@ pub(super) fn scripted(input: &dyn Any) -> Option<Box<dyn Output>> {
     }
     if input.is::<GetCallerIdentityInput>() {
         let account = "123456789012".parse().unwrap();
-        let (user_id, arn) = ("AIDA".to_owned(), "arn:aws:iam::123456789012:user/anna".to_owned());
+        let user_id = "AIDA".to_owned();
+        let arn = "arn:aws:iam::123456789012:user/anna".to_owned();
         return Some(Box::new(GetCallerIdentityOutput { user_id, account, arn, region: "us-east-1".to_owned() }));
     }
     if input.is::<DeleteUserInput>() {

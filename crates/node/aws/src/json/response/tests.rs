@@ -65,7 +65,8 @@ fn description() -> SecretDescription {
 
 #[test]
 fn responses_match_aws() {
-    let (arn, name) = (SecretArn::from_stored(ARN), name());
+    let arn = SecretArn::from_stored(ARN);
+    let name = name();
     let mut created = CreateSecretOutput {
         arn: arn.clone(),
         name: name.clone(),
@@ -106,7 +107,8 @@ fn responses_match_aws() {
 
 #[test]
 fn version_tag_and_password_responses_match_aws() {
-    let (arn, name) = (SecretArn::from_stored(ARN), name());
+    let arn = SecretArn::from_stored(ARN);
+    let name = name();
     let mut updated = UpdateSecretOutput { arn: arn.clone(), name: name.clone(), version_id: Some(version()) };
     assert_eq!(text(&updated), r#"{"ARN":"<arn>","Name":"prod/db","VersionId":"<version>"}"#);
     updated.version_id = None;
@@ -129,7 +131,8 @@ fn version_tag_and_password_responses_match_aws() {
         text(&page),
         r#"{"ARN":"<arn>","Name":"prod/db","Versions":[{"CreatedDate":1727176691.83,"KmsKeyIds":["DefaultEncryptionKey"],"LastAccessedDate":1727136000,"VersionId":"<version>","VersionStages":["AWSCURRENT"]},{"CreatedDate":1727176691.83,"KmsKeyIds":["DefaultEncryptionKey"],"VersionId":"<version>"}],"NextToken":"t"}"#
     );
-    (page.versions, page.next_token) = (Vec::new(), None);
+    page.versions = Vec::new();
+    page.next_token = None;
     assert_eq!(text(&page), r#"{"ARN":"<arn>","Name":"prod/db","Versions":[]}"#);
 
     let created = GetRandomPasswordOutput { random_password: Plaintext::copy_from(br#"a"\b"#) };
@@ -203,7 +206,8 @@ fn non_utf8_string_is_internal_error() {
 
 #[test]
 fn policy_responses_match_aws() {
-    let (arn, name) = (SecretArn::from_stored(ARN), SecretName::parse("prod/db").unwrap());
+    let arn = SecretArn::from_stored(ARN);
+    let name = SecretName::parse("prod/db").unwrap();
     let put = ResourcePolicyOutput { arn: arn.clone(), name: name.clone() };
     assert_eq!(text(&put), r#"{"ARN":"<arn>","Name":"prod/db","PolicyName":"default"}"#);
 
@@ -263,7 +267,8 @@ fn blobs_dates_and_absent_fields_match_aws() {
         text(&page),
         r#"{"Rotations":[{"KeyId":"arn","KeyMaterialId":"ab"}],"NextMarker":"m","Truncated":true}"#
     );
-    (page.rotations, page.next_marker) = (Vec::new(), None);
+    page.rotations = Vec::new();
+    page.next_marker = None;
     assert_eq!(text(&page), r#"{"Rotations":[],"Truncated":false}"#);
 }
 

@@ -114,7 +114,8 @@ fn finish(visit: &Visit<'_>, done: &str) -> Response {
 }
 
 async fn remove_device(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let (user, serial) = (user_name(visit)?, visit.form.get("serial"));
+    let user = user_name(visit)?;
+    let serial = visit.form.get("serial");
     if !visit.is_confirmed() {
         let name = last_segment(serial);
         let effect = "Its codes stop working immediately, and console sessions that used it are signed out.";
@@ -145,7 +146,9 @@ async fn create_key(visit: &Visit<'_>) -> Result<Response, ApiError> {
 }
 
 async fn change_key(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let (user, key, action) = (user_name(visit)?, visit.form.get("key"), visit.action());
+    let user = user_name(visit)?;
+    let key = visit.form.get("key");
+    let action = visit.action();
     if action != "Active" && !visit.is_confirmed() {
         let (verb, undo) = match action {
             "Inactive" => ("Deactivate", "You can activate the key again."),

@@ -57,7 +57,8 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
 }
 
 async fn create(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let (name, id) = (visit.form.get("name").trim(), visit.form.non_empty("account"));
+    let name = visit.form.get("name").trim();
+    let id = visit.form.non_empty("account");
     match call!(visit, CreateAccountInput { name: name, account_id: id }) {
         Err(error) if error.code == ErrorCode::ResourceExists => {
             Err(form_error("This form has already created an account, so no other account was created."))

@@ -75,7 +75,8 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
 }
 
 pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let (form, name) = (&visit.form, visit.form.get("name").trim());
+    let form = &visit.form;
+    let name = visit.form.get("name").trim();
     let kind = Kind::parse(visit.action()).ok_or_else(unknown_action)?;
     let memberships: Vec<_> = match kind {
         Kind::User => picked(visit, "group")?.into_iter().map(|group| (name, group)).collect(),
@@ -83,7 +84,8 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
         Kind::Role | Kind::Policy => Vec::new(),
     };
     let policies = picked_policies(visit, "policy_name").await?;
-    let (boundary, description) = (permissions::picked_boundary(visit).await?, form.non_empty("description"));
+    let boundary = permissions::picked_boundary(visit).await?;
+    let description = form.non_empty("description");
     let created = match kind {
         Kind::User => call!(visit, CreateUserInput { user_name: name, permissions_boundary: boundary }),
         Kind::Group => call!(visit, CreateGroupInput { group_name: name }),
@@ -128,7 +130,8 @@ async fn configure(
         call!(visit, AddUserToGroupInput { user_name: user, group_name: group })?;
     }
     if kind == Kind::User && visit.form.has("password") {
-        let (password, must_change) = (visit.form.secret("password"), visit.form.has("must_change"));
+        let password = visit.form.secret("password");
+        let must_change = visit.form.has("must_change");
         call!(
             visit,
             CreateLoginProfileInput { user_name: name, password: password, password_reset_required: must_change }

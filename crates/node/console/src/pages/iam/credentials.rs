@@ -79,7 +79,8 @@ pub(super) async fn describe_last_use(visit: &Visit<'_>, key: &str) -> Result<St
 }
 
 pub(super) async fn show_keys(visit: &Visit<'_>, identity: Identity<'_>) -> Result<Response, ApiError> {
-    let (listed, mut keys) = (list_keys(visit, &identity).await?, Vec::new());
+    let listed = list_keys(visit, &identity).await?;
+    let mut keys = Vec::new();
     for key in listed["AccessKeyMetadata"].list() {
         let input = input!(GetAccessKeyLastUsedInput { access_key_id: key["AccessKeyId"].text() });
         keys.push((key.clone(), read_section(visit, Some(identity.arn()), input).await?));
@@ -91,7 +92,8 @@ pub(super) async fn show_sign_in(visit: &Visit<'_>, identity: Identity<'_>) -> R
     if visit.action() == "enable-mfa" {
         return mfa::ask_for_codes(visit);
     }
-    let (password, devices) = (login_profile(visit, &identity).await?, list_devices(visit, &identity).await?);
+    let password = login_profile(visit, &identity).await?;
+    let devices = list_devices(visit, &identity).await?;
     visit.show(&SignInPage { visit, identity, password, devices })
 }
 
@@ -124,7 +126,8 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
 }
 
 async fn submit_key(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let (name, key) = (visit.name(), visit.form.get("key"));
+    let name = visit.name();
+    let key = visit.form.get("key");
     match visit.action() {
         "new-key" => {
             let created = create_access_key(visit, name).await?;
@@ -154,7 +157,9 @@ async fn confirm_key(visit: &Visit<'_>, key: &str) -> Result<Response, ApiError>
 }
 
 async fn submit_password(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let (name, password, must_change) = (visit.name(), visit.form.secret("password"), visit.form.has("must_change"));
+    let name = visit.name();
+    let password = visit.form.secret("password");
+    let must_change = visit.form.has("must_change");
     match visit.action() {
         "first-password" => {
             call!(
@@ -180,7 +185,8 @@ async fn submit_password(visit: &Visit<'_>) -> Result<Response, ApiError> {
 }
 
 async fn submit_device(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let (name, serial) = (visit.name(), visit.form.get("serial"));
+    let name = visit.name();
+    let serial = visit.form.get("serial");
     match visit.action() {
         "new-mfa" => return mfa::start_enrolment(visit, name).await,
         "enable-mfa" => visit.call(mfa::enable_input(visit, name)).await,

@@ -118,7 +118,8 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let page = usize::from(visit.query.get("page").parse::<u16>().unwrap_or(1).max(1));
     let offset = (page - 1) * PAGE_SIZE;
     let (rows, total) = if tab.kind == "user" {
-        let (caller, search) = (visit.caller(), UserSearch { text, offset, limit: PAGE_SIZE });
+        let caller = visit.caller();
+        let search = UserSearch { text, offset, limit: PAGE_SIZE };
         let found = Doc::from_output(Box::pin(visit.service.search_users(&caller, search)).await?.as_ref());
         (found["Users"].list().to_vec(), usize::try_from(found["TotalCount"].integer()).unwrap_or(usize::MAX))
     } else {
@@ -134,7 +135,8 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
 }
 
 async fn list_all(visit: &Visit<'_>, tab: Tab) -> Result<Vec<Doc>, ApiError> {
-    let (mut rows, mut marker) = (Vec::new(), None::<String>);
+    let mut rows = Vec::new();
+    let mut marker = None::<String>;
     for _ in 0..MAX_BATCHES {
         let (batch, field) = match tab.kind {
             "group" => (call!(visit, ListGroupsInput { marker: marker, max_items: BATCH_SIZE })?, "Groups"),

@@ -86,7 +86,8 @@ pub(super) async fn join(visit: &Visit<'_>, kind: Kind) -> Result<Response, ApiE
 }
 
 pub(super) async fn leave(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let (user, group) = (visit.form.get("user"), visit.form.get("group"));
+    let user = visit.form.get("user");
+    let group = visit.form.get("group");
     if !visit.is_confirmed() {
         let effect = format!(
             "{user} immediately loses the access that only this group grants. Its Deny statements also stop applying."

@@ -82,7 +82,8 @@ pub(super) async fn list_inline(visit: &Visit<'_>, identity: &Identity<'_>) -> R
 }
 
 pub(super) async fn show(visit: &Visit<'_>, identity: Identity<'_>) -> Result<Response, ApiError> {
-    let (attached, inline) = (list_attached(visit, &identity).await?, list_inline(visit, &identity).await?);
+    let attached = list_attached(visit, &identity).await?;
+    let inline = list_inline(visit, &identity).await?;
     let granted = list_grants(visit, &identity).await?;
     visit.show(&Page { visit, identity, granted, attached, inline })
 }
@@ -165,7 +166,8 @@ async fn inline_document(visit: &Visit<'_>, kind: Kind, policy: &str) -> Result<
 }
 
 pub(super) async fn submit(visit: &Visit<'_>, kind: Kind) -> Result<Response, ApiError> {
-    let (name, policy) = (visit.name(), visit.form.get("policy_name").trim());
+    let name = visit.name();
+    let policy = visit.form.get("policy_name").trim();
     match visit.action() {
         "detach" | "drop" if !visit.is_confirmed() => return confirm_removal(visit, kind, policy),
         "detach" => detach(visit, kind, name, policy).await?,
@@ -217,7 +219,8 @@ async fn review_attachment(visit: &Visit<'_>, kind: Kind, arns: &[String]) -> Re
 }
 
 fn confirm_removal(visit: &Visit<'_>, kind: Kind, policy: &str) -> Result<Response, ApiError> {
-    let (name, policy) = (visit.name(), last_segment(policy));
+    let name = visit.name();
+    let policy = last_segment(policy);
     let affected = affected(kind, name);
     let effect = format!(
         "{affected} immediately loses the access that only this policy grants. Its Deny statements also stop applying."
@@ -313,7 +316,8 @@ pub(super) async fn picked_boundary(visit: &Visit<'_>) -> Result<Option<String>,
 }
 
 async fn change_boundary(visit: &Visit<'_>, kind: Kind) -> Result<Response, ApiError> {
-    let (name, boundary) = (visit.name(), picked_boundary(visit).await?);
+    let name = visit.name();
+    let boundary = picked_boundary(visit).await?;
     if !visit.is_confirmed() {
         let confirmation = match boundary {
             Some(arn) => {

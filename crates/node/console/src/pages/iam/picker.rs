@@ -99,7 +99,8 @@ impl Picker {
             self.gap = Some(format!("Only the first {} are listed.", kind.plural().to_lowercase()));
         }
         self.choices.extend(listed[kind.plural()].list().iter().map(|entry| {
-            let (arn, name) = (entry["Arn"].text(), entry["Arn"].last_part());
+            let arn = entry["Arn"].text();
+            let name = entry["Arn"].last_part();
             let note = match kind {
                 Kind::Policy if arn.starts_with(BUILT_IN_PREFIX) => "AWS managed",
                 Kind::Policy => "Customer managed",

@@ -67,7 +67,8 @@ async fn allowed(visit: &Visit<'_>, action: &str, draft: Option<String>) -> Resu
 
 pub(crate) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let action = ACTIONS.into_iter().find(|action| *action == visit.query.get("action")).unwrap_or(ACTIONS[0]);
-    let (head, allowed) = (Head::load(visit, "access").await?, allowed(visit, action, None).await?);
+    let head = Head::load(visit, "access").await?;
+    let allowed = allowed(visit, action, None).await?;
     let stored = match visit.can_on_secret(Action::GetResourcePolicy, visit.name()) {
         true => call_optional!(visit, GetResourcePolicyInput { secret_id: visit.name() })?,
         false => denied(Action::GetResourcePolicy),
@@ -95,7 +96,8 @@ fn changes(now: &Doc, then: &Doc) -> Vec<(String, &'static str)> {
     fn conditions(allowed: &Doc) -> BTreeMap<&str, String> {
         allowed["Principals"].list().iter().map(|one| (one["Arn"].text(), one["Conditions"].to_string())).collect()
     }
-    let (now, then) = (conditions(now), conditions(then));
+    let now = conditions(now);
+    let then = conditions(then);
     let losing = now.keys().filter(|arn| !then.contains_key(*arn)).map(|arn| (*arn, "loses access"));
     let others = then.iter().filter_map(|(arn, conditions)| match now.get(arn) {
         None => Some((*arn, "gains access")),

@@ -76,8 +76,8 @@ impl Page<'_> {
 
 pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let hours = visit.query.get("hours").parse().ok().filter(|hours| [1, 6, 24].contains(hours)).unwrap_or(1);
-    let (status, load) =
-        (call!(visit, StatusInput {})?, call_optional!(visit, DescribeNodeLoadInput { hours: hours })?);
+    let status = call!(visit, StatusInput {})?;
+    let load = call_optional!(visit, DescribeNodeLoadInput { hours: hours })?;
     let can_list_quotas = has_quorum(&status) && visit.can(Action::ListQuotas);
     let quotas = if can_list_quotas { call_optional!(visit, ListQuotasInput {})? } else { Doc::Absent };
     let charts = CHARTS.map(|(title, figure)| Chart::plot(title, figure, load["Samples"].list())).into();

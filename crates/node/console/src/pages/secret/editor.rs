@@ -34,7 +34,8 @@ struct Draft {
 impl Draft {
     /// Returns the submitted draft without applying its rows.
     fn submitted(form: &Fields) -> Self {
-        let (text, uses_crlf) = (form.lines("text"), form.has("crlf"));
+        let text = form.lines("text");
+        let uses_crlf = form.has("crlf");
         let text = if uses_crlf { Part::new(text.replace('\n', "\r\n")) } else { text };
         Self { base: form.get("base").to_owned(), text, uses_crlf, token: new_token() }
     }
@@ -220,14 +221,16 @@ pub(super) async fn open(visit: &Visit<'_>) -> Result<Response, ApiError> {
 
 /// Renders the editor again with the input of a rejected form.
 pub(super) async fn show_rejected(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let (form, head) = (&visit.form, Head::load(visit, "value").await?);
+    let form = &visit.form;
+    let head = Head::load(visit, "value").await?;
     let rows = form.has("in_rows").then(|| key_value_editor::edited_fields(form));
     visit.show(&Editor { rows, ..Editor::new(visit, head, Draft::submitted(form), false) })
 }
 
 /// Switches between key/value rows and plain text, or returns from the review to either.
 pub(super) async fn switch_mode(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let (form, in_rows) = (&visit.form, visit.action() == "as-rows");
+    let form = &visit.form;
+    let in_rows = visit.action() == "as-rows";
     let has_no_rows = form.has("in_rows") && key_value_editor::from_form(form).is_empty();
     let draft =
         if has_no_rows { Draft { text: Part::default(), ..Draft::submitted(form) } } else { Draft::edited(form)? };
@@ -271,7 +274,8 @@ pub(super) async fn create(visit: &Visit<'_>) -> Result<Response, ApiError> {
 }
 
 pub(super) async fn save(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let (draft, token) = (Draft::edited(&visit.form)?, visit.form.get("token"));
+    let draft = Draft::edited(&visit.form)?;
+    let token = visit.form.get("token");
     // PutSecretValue has no condition for "there is no value yet". A repeated submission finds its own version.
     if draft.base.is_empty() {
         let head = Head::load(visit, "value").await?;

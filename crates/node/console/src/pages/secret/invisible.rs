@@ -12,7 +12,8 @@ pub(crate) struct Segment<'a> {
 /// Splits `text` at leading and trailing whitespace, control characters and characters without a glyph.
 pub(crate) fn segments(text: &str) -> Vec<Segment<'_>> {
     let inner = text.len() - text.trim_start().len()..text.trim_end().len();
-    let (mut segments, mut start) = (Vec::new(), 0);
+    let mut segments = Vec::new();
+    let mut start = 0;
     for _ in 0..MAX_LABELS {
         let mut rest = text[start..].char_indices().map(|(offset, character)| (start + offset, character));
         let found = rest.find(|(at, character)| !inner.contains(at) || is_invisible(*character));

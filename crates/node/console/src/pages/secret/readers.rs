@@ -53,7 +53,8 @@ impl Readers {
             return Ok(Self { is_incomplete: !is_complete, ..Self::default() });
         };
         let from = Timestamp::from_millis(last_read.as_millis().saturating_sub(WINDOW_MILLIS));
-        let (deadline, mut events) = (tokio::time::Instant::now() + TIMEOUT, Vec::new());
+        let deadline = tokio::time::Instant::now() + TIMEOUT;
+        let mut events = Vec::new();
         let mut is_incomplete = false;
         // A search covers all regions, and a secret has the same name in each.
         for (event_name, error) in service::READ_SEARCHES {
@@ -96,7 +97,8 @@ fn distinct_readers(events: &[Doc], arn: &str) -> Vec<Reader> {
             continue;
         }
         let text = |field: &serde_json::Value| field.as_str().unwrap_or_default().to_owned();
-        let (address, version) = (text(&record["sourceIPAddress"]), text(&record["additionalEventData"]["versionId"]));
+        let address = text(&record["sourceIPAddress"]);
+        let version = text(&record["additionalEventData"]["versionId"]);
         readers.push(Reader { name, address, time: event["EventTime"].clone(), version });
         if readers.len() == MAX_READERS {
             break;

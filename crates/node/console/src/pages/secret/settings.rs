@@ -63,7 +63,8 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
 }
 
 pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let (form, name) = (&visit.form, visit.name());
+    let form = &visit.form;
+    let name = visit.name();
     match visit.action() {
         "delete" => return delete(visit).await,
         "change-key" | "untag" | "remove-replica" | "promote" if !visit.is_confirmed() => return confirm(visit).await,
@@ -81,7 +82,8 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
             call!(visit, UpdateSecretInput { secret_id: name, client_request_token: new_token(), kms_key_id: key })
         }
         "tag" => {
-            let (key, value) = (form.get("key").trim(), form.get("value").trim());
+            let key = form.get("key").trim();
+            let value = form.get("value").trim();
             if let Some(confirmation) = confirm_tag_change(visit, key, value).await? {
                 return confirmation.keep(visit, &["key", "value"]).show(visit);
             }
@@ -125,7 +127,8 @@ fn chosen_key(visit: &Visit<'_>) -> Result<String, ApiError> {
 
 /// States the effect of a change that can break applications.
 async fn confirm(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let (form, head) = (&visit.form, Head::load(visit, "more").await?);
+    let form = &visit.form;
+    let head = Head::load(visit, "more").await?;
     let page = match visit.action() {
         "change-key" => confirm_key_change(&head, &chosen_key(visit)?),
         "untag" => Confirmation::new(

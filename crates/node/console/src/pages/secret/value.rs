@@ -144,7 +144,8 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
         denial => Doc::Failed(denial.to_owned()),
     };
     let rows = listed["Fields"].list().iter().map(|key| Row { key: key.to_string(), value: None }).collect();
-    let (is_binary, obstacle) = (listed["IsBinary"].is_present(), listed.error().map(str::to_owned));
+    let is_binary = listed["IsBinary"].is_present();
+    let obstacle = listed.error().map(str::to_owned);
     let readers = Readers::load(visit, &head.secret).await?;
     visit.show(&Page { visit, head, rows, is_binary, whole: None, obstacle, readers })
 }

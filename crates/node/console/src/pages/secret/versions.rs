@@ -62,11 +62,13 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
 }
 
 pub(super) async fn compare(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let (form, history) = (&visit.form, call!(visit, DescribeSecretHistoryInput { secret_id: visit.name() })?);
+    let form = &visit.form;
+    let history = call!(visit, DescribeSecretHistoryInput { secret_id: visit.name() })?;
     let numbers = [number(&history, form.get("from"))?, number(&history, form.get("to"))?];
     let from = Value::read(visit, form.non_empty("from")).await?;
     let to = Value::read(visit, form.non_empty("to")).await?;
-    let (head, changes) = (Head::load(visit, "versions").await?, diff::between(&from.text, &to.text));
+    let head = Head::load(visit, "versions").await?;
+    let changes = diff::between(&from.text, &to.text);
     visit.show(&Comparison { visit, head, numbers, changes, reveals: visit.action() != "compare" })
 }
 

@@ -142,7 +142,8 @@ impl Plan {
     }
 
     async fn run(self, visit: &Visit<'_>) -> (Receipt, Vec<Failure>) {
-        let (mut changed, mut failures) = (Vec::new(), Vec::new());
+        let mut changed = Vec::new();
+        let mut failures = Vec::new();
         let mut fatal: Option<ErrorCode> = None;
         for step in self.steps {
             let result = match fatal {

@@ -141,7 +141,8 @@ impl Filters {
     pub(super) fn breadcrumbs(&self) -> Vec<Link> {
         /// Each link repeats the path, so an unlimited depth would make the page quadratic in the URL's length.
         const MAX_DEPTH: usize = 32;
-        let (mut path, mut links) = (String::new(), Vec::new());
+        let mut path = String::new();
+        let mut links = Vec::new();
         for segment in self.get("prefix").split_inclusive('/').take(MAX_DEPTH) {
             path.push_str(segment);
             let label = segment.strip_suffix('/').filter(|name| !name.is_empty()).unwrap_or(segment);

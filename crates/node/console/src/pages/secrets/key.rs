@@ -251,7 +251,8 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let reference = key.reference.as_str();
     let can = |action| visit.can_on_key(action, reference);
     let title = title(visit, reference).await?;
-    let (mut rotation, mut secrets) = (Doc::Absent, Doc::Absent);
+    let mut rotation = Doc::Absent;
+    let mut secrets = Doc::Absent;
     if key.may_encrypt() {
         rotation = section!(
             can(Action::GetKeyRotationStatus),
@@ -360,7 +361,8 @@ async fn confirm_deletion(visit: &Visit<'_>, key: &str) -> Result<Response, ApiE
 /// Adds the secrets that use `key` to a confirmation. A failed search must not look like an unused key.
 async fn list_secrets(visit: &Visit<'_>, key: &str, confirmation: Confirmation) -> Result<Confirmation, ApiError> {
     let found = dependent_secrets(visit, key, LISTED_SECRETS).await?;
-    let (listed, total) = (found["Secrets"].list(), found["TotalCount"].integer());
+    let listed = found["Secrets"].list();
+    let total = found["TotalCount"].integer();
     let summary = match found.error() {
         Some(reason) => format!("The secrets that use this key cannot be listed. {reason}"),
         None => format!(

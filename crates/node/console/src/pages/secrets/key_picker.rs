@@ -20,9 +20,11 @@ pub(crate) async fn encryption_aliases(visit: &Visit<'_>) -> Result<Doc, ApiErro
 
 async fn list(visit: &Visit<'_>) -> Result<Doc, ApiError> {
     let listed = call!(visit, ListAliasesInput { limit: MAX_ALIASES })?;
-    let (mut names, mut encrypts) = (Vec::new(), HashMap::new());
+    let mut names = Vec::new();
+    let mut encrypts = HashMap::new();
     for alias in listed["Aliases"].list() {
-        let (name, key) = (&alias["AliasName"], alias["TargetKeyId"].text());
+        let name = &alias["AliasName"];
+        let key = alias["TargetKeyId"].text();
         if name.text().starts_with("alias/aws/") {
             continue;
         }

@@ -127,7 +127,8 @@ impl Page<'_> {
 
     /// Returns the choices of the "Last read" filter, including a value that came from the URL.
     fn unread_options(&self) -> Vec<&str> {
-        let (mut options, current) = (vec!["7", "30", "90", "365"], self.view.get("unread"));
+        let mut options = vec!["7", "30", "90", "365"];
+        let current = self.view.get("unread");
         if !current.is_empty() && !options.contains(&current) {
             options.push(current);
         }

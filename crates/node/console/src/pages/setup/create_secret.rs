@@ -111,7 +111,8 @@ async fn validate(visit: &Visit<'_>) -> Result<NewSecret, Rejection> {
         let plan = RotationForm::from_form(form).validate(visit, &name, Some(value.as_str())).await;
         rotation = Some(plan.map_err(Step::Rotation.rejects())?);
     }
-    let (token, creates_key) = (request_token(form), form.get("kms") == NEW_KEY);
+    let token = request_token(form);
+    let creates_key = form.get("kms") == NEW_KEY;
     if creates_key || rotation.as_ref().is_some_and(|rotation| rotation.new_rotator().is_some()) {
         ensure_name_is_free(visit, &name, &token).await.map_err(Step::Details.rejects())?;
     }

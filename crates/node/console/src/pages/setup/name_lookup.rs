@@ -55,7 +55,8 @@ struct Suggestions {
 
 /// Suggests existing secrets for the master secret field.
 pub(super) async fn suggest(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let (words, accessible_only) = (visit.query.non_empty("q"), visit.searches_accessible_only().then_some(true));
+    let words = visit.query.non_empty("q");
+    let accessible_only = visit.searches_accessible_only().then_some(true);
     let found = call!(
         visit,
         SearchSecretsInput { words: words, max_results: MAX_SUGGESTIONS, accessible_only: accessible_only }

@@ -32,7 +32,8 @@ impl Progress {
         let lists = [("Created", created), ("Possibly created", unknown), ("Not created by this attempt", missing)];
         let lists = lists.iter().filter(|(_, resources)| !resources.is_empty());
         let report: Vec<_> = lists.map(|(state, resources)| format!("{state}: {}.", resources.join(", "))).collect();
-        let (reason, report) = (error.message.trim_end_matches('.'), report.join(" "));
+        let reason = error.message.trim_end_matches('.');
+        let report = report.join(" ");
         ApiError::new(error.code, format!("{reason}. {report} It is safe to submit the form again."))
     }
 }

@@ -171,7 +171,8 @@ async fn render(
     typed: Option<RotationForm>,
     success: Option<&'static str>,
 ) -> Result<Response, ApiError> {
-    let (head, rotators) = (Head::load(visit, "rotation").await?, list_rotators(visit).await?);
+    let head = Head::load(visit, "rotation").await?;
+    let rotators = list_rotators(visit).await?;
     let history = match visit.can_on_secret(Action::ListSecretVersionIds, visit.name()) {
         true => call_optional!(visit, DescribeSecretHistoryInput { secret_id: visit.name() })?,
         false => Doc::Failed("The history requires the secretsmanager:ListSecretVersionIds permission.".to_owned()),
@@ -183,7 +184,8 @@ async fn render(
 }
 
 pub(crate) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let (name, token) = (visit.name(), visit.form.get("token"));
+    let name = visit.name();
+    let token = visit.form.get("token");
     if let Some(page) = confirmation(visit.action(), name).filter(|_| !visit.is_confirmed()) {
         return confirm(visit, page.keep(visit, &["token"])).await;
     }
@@ -256,7 +258,8 @@ fn can_record_test(visit: &Visit<'_>) -> bool {
 
 /// Starts the same test as `conclave secret rotation --dry-run`. Its result becomes the rotation status.
 async fn test_connection(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let (name, token) = (visit.name(), new_token());
+    let name = visit.name();
+    let token = new_token();
     if can_record_test(visit) {
         // Otherwise the request would re-enable rotation or resume an unfinished rotation.
         let report = call!(visit, DescribeRotationInput { secret_id: name })?;

@@ -97,8 +97,11 @@ impl RotatorForm {
         let hosts: Vec<_> = if kind == "mongodb" { host.split(',').map(without_port).collect() } else { vec![host] };
         // Allowing a user also allows its alternate, but not the other way around.
         let user = if master.is_empty() { user } else { user.strip_suffix("_clone").unwrap_or(user) };
-        (self.kind, self.hosts, self.networks) = (kind.to_owned(), hosts.join("\n"), String::new());
-        (self.users, self.masters) = (user.to_owned(), master.to_owned());
+        self.kind = kind.to_owned();
+        self.hosts = hosts.join("\n");
+        self.networks = String::new();
+        self.users = user.to_owned();
+        self.masters = master.to_owned();
         Ok(())
     }
 

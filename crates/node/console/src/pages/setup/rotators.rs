@@ -109,7 +109,8 @@ impl Usage {
         let uses_rotator = |secret: &&Doc| {
             secret["RotationEnabled"].is_present() && secret["RotationLambdaARN"].last_part() == visit.name()
         };
-        let (mut secrets, mut token) = (Vec::new(), None::<String>);
+        let mut secrets = Vec::new();
+        let mut token = None::<String>;
         for _ in 0..MAX_PAGES {
             let page = call_optional!(visit, ListSecretsInput { max_results: SECRETS_PER_PAGE, next_token: token })?;
             if let Some(reason) = page.error() {

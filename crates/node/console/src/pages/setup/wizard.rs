@@ -110,7 +110,8 @@ async fn render(visit: &Visit<'_>, rejection: Option<Rejection>) -> Result<Respo
         StatusCode::CONFLICT => StatusCode::BAD_REQUEST,
         status => status,
     };
-    let (mut aliases, mut rotators) = (Doc::Absent, Doc::Absent);
+    let mut aliases = Doc::Absent;
+    let mut rotators = Doc::Absent;
     // Without a quorum, each picker would wait for its own timeout.
     if !status.is_server_error() {
         aliases = encryption_aliases(visit).await?;
@@ -133,7 +134,8 @@ async fn render(visit: &Visit<'_>, rejection: Option<Rejection>) -> Result<Respo
 
 /// Returns the page that shows the result, among those that the user may open.
 fn destination(visit: &Visit<'_>, name: &str) -> String {
-    let (url, can_describe) = (visit.secret_url(name), visit.can_on_secret(Action::DescribeSecret, name));
+    let url = visit.secret_url(name);
+    let can_describe = visit.can_on_secret(Action::DescribeSecret, name);
     if can_describe && visit.form.has("rotates") {
         format!("{url}&tab=rotation")
     } else if visit.can_open_secret(name) {

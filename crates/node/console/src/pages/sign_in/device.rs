@@ -61,7 +61,8 @@ pub(super) fn approval_page(attempt: &Attempt<'_>, grant: &SsoGrant, failure: Op
         );
         return failed(&ApiError::new(ErrorCode::AccessDenied, message), &intent);
     }
-    let (chosen, code) = (attempt.form.get("role"), attempt.form.get("code"));
+    let chosen = attempt.form.get("role");
+    let code = attempt.form.get("code");
     render_page(
         status(failure),
         &ApprovalPage { name: &grant.name, token: token_text(grant), roles, chosen, code, failure },
@@ -69,7 +70,9 @@ pub(super) fn approval_page(attempt: &Attempt<'_>, grant: &SsoGrant, failure: Op
 }
 
 pub(super) async fn approve(attempt: &Attempt<'_>) -> Result<Response, ApiError> {
-    let (form, token, caller) = (&attempt.form, attempt.form.secret("grant"), attempt.caller()?);
+    let form = &attempt.form;
+    let token = attempt.form.secret("grant");
+    let caller = attempt.caller()?;
     let intent = intent_of(attempt.service, &token).on_device();
     Ok(match attempt.service.approve_device(&caller, &token, form.get("role"), form.get("code")).await {
         Ok(()) => redirect_to(&intent.start_url(), "submitted"),

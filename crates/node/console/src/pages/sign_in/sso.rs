@@ -106,7 +106,9 @@ pub(super) async fn callback(attempt: &Attempt<'_>) -> Result<Response, ApiError
 
 /// Starts a console session in the chosen role.
 pub(super) async fn choose_role(attempt: &Attempt<'_>) -> Result<Response, ApiError> {
-    let (service, token, caller) = (attempt.service, attempt.form.secret("grant"), attempt.caller()?);
+    let service = attempt.service;
+    let token = attempt.form.secret("grant");
+    let caller = attempt.caller()?;
     let intent = intent_of(service, &token);
     let result = service.sign_in_with_sso(&caller, &token, attempt.form.get("role"), attempt.settings.times).await;
     Ok(match result {

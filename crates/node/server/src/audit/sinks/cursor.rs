@@ -24,7 +24,8 @@ impl CursorFile {
             Err(error) => Err(error.into()),
         };
         let saved = read.unwrap_or_else(|error| {
-            let (path, error) = (path.display(), format!("{error:#}"));
+            let path = path.display();
+            let error = format!("{error:#}");
             tracing::warn!(%path, error, "cannot read an audit sink's cursor; all records will be sent again");
             0
         });

@@ -24,7 +24,8 @@ pub(super) struct Event {
 
 impl Event {
     pub(super) fn of(located: &LocatedRecord) -> Self {
-        let (position, id) = (&located.position, located.event_id.clone());
+        let position = &located.position;
+        let id = located.event_id.clone();
         Self { sequence: position.sequence, id, time: position.time, json: cloudtrail(located) }
     }
 
@@ -35,7 +36,8 @@ impl Event {
             return None;
         }
         let mut fields: Map<String, Value> = serde_json::from_str(&self.json).ok()?;
-        let (mut json, mut omitted) = (self.json.clone(), Vec::new());
+        let mut json = self.json.clone();
+        let mut omitted = Vec::new();
         while json.len() > max_bytes {
             let optional =
                 fields.iter().filter(|(name, value)| !ESSENTIAL.contains(&name.as_str()) && !value.is_null());

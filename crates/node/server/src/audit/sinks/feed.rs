@@ -162,7 +162,8 @@ impl Feed {
     /// Returns the next batch without consuming it. Its NDJSON encoding fits in `max_bytes`, unless the batch is a
     /// single record.
     pub(super) fn peek(&mut self, max_bytes: usize) -> anyhow::Result<Vec<Event>> {
-        let (mut batch, mut bytes) = (Vec::new(), 0);
+        let mut batch = Vec::new();
+        let mut bytes = 0;
         while batch.len() < BATCH_RECORDS {
             if batch.len() == self.queue.len() {
                 match self.read_more() {
@@ -224,7 +225,8 @@ impl Feed {
 
     /// Skips the next record because the receiver has permanently rejected it.
     pub(super) fn skip(&mut self, event: &Event, reason: &str) {
-        let (sink, event_id) = (self.progress.sink, event.id.as_str());
+        let sink = self.progress.sink;
+        let event_id = event.id.as_str();
         tracing::error!(sink, event_id, reason, "audit sink skipped a rejected record; it remains in the trail");
         self.progress.skipped.fetch_add(1, Ordering::Relaxed);
         self.confirm(event.sequence);
@@ -234,7 +236,8 @@ impl Feed {
     pub(super) fn report_shortened(&mut self, event: &Event, reason: &str) {
         if event.sequence > self.last_shortened {
             self.last_shortened = event.sequence;
-            let (sink, event_id) = (self.progress.sink, event.id.as_str());
+            let sink = self.progress.sink;
+            let event_id = event.id.as_str();
             tracing::warn!(
                 sink,
                 event_id,
@@ -286,7 +289,10 @@ impl Feed {
     fn report_gap_before(&mut self, sequence: u64) {
         let missing = sequence.saturating_sub(self.checked).saturating_sub(1);
         if missing > 0 && self.checked > 0 {
-            let (sink, node, after, before) = (self.progress.sink, self.node.0, self.checked, sequence);
+            let sink = self.progress.sink;
+            let node = self.node.0;
+            let after = self.checked;
+            let before = sequence;
             tracing::error!(sink, node, after, before, "audit sink skipped records that are no longer in the trail");
             self.progress.skipped.fetch_add(if missing < CHAIN_DISTANCE { missing } else { 1 }, Ordering::Relaxed);
         }

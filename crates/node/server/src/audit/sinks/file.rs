@@ -42,7 +42,8 @@ impl FileSink {
 
     /// Checks that the file can be written. It is not opened, because opening a FIFO blocks.
     pub(super) fn validate(&self) -> anyhow::Result<()> {
-        let (path, directory) = (self.path.display(), self.directory());
+        let path = self.path.display();
+        let directory = self.directory();
         ensure!(!self.path.as_os_str().is_empty(), "path is empty");
         self.check_confinement()?;
         match fs::metadata(&self.path) {
@@ -85,7 +86,8 @@ impl FileSink {
             }
             return Err(error);
         }
-        (self.open, self.is_mid_line) = (Some(file), false);
+        self.open = Some(file);
+        self.is_mid_line = false;
         Ok(())
     }
 

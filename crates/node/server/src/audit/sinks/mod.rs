@@ -162,7 +162,8 @@ impl Sink {
     async fn hand_over(&mut self, feed: &mut Feed, trail: &NodeTrail) -> anyhow::Result<()> {
         tokio::time::sleep(HANDOVER_DELAY).await;
         trail.flush().durable().await?;
-        let (last, deadline) = (trail.head().map_or(0, |head| head.sequence), Instant::now() + HANDOVER_TIMEOUT);
+        let last = trail.head().map_or(0, |head| head.sequence);
+        let deadline = Instant::now() + HANDOVER_TIMEOUT;
         while Instant::now() < deadline && feed.peek(1)?.first().is_some_and(|next| next.sequence <= last) {
             Box::pin(self.step(feed, false)).await?;
         }
@@ -188,7 +189,9 @@ impl Sink {
         if let Self::Syslog(sink) = &self {
             feed.monitor_certificate(sink.config.certificate.clone());
         }
-        let (sink, mut backoff, mut last_error) = (self.name(), BACKOFF.initial, None);
+        let sink = self.name();
+        let mut backoff = BACKOFF.initial;
+        let mut last_error = None;
         let mut inherited = InheritedFeeds::default();
         loop {
             if interrupt.is_cancelled() && !stop.is_cancelled() {
@@ -278,7 +281,8 @@ mod tests {
     #[tokio::test]
     async fn restart_after_drain_sends_no_duplicates() {
         let trail = TestTrail::new();
-        let (path, mut config) = (trail.dir().join("audit.json"), example_in(trail.dir()));
+        let path = trail.dir().join("audit.json");
+        let mut config = example_in(trail.dir());
         config.audit.file = Some(AuditFile { path: path.clone() });
         let mut expected = Vec::new();
         for start in ["a", "b"] {
@@ -300,7 +304,8 @@ mod tests {
             .start(trail.dir(), &trail.trail, tasks::Supervisor::default().critical())
             .unwrap()
             .released();
-        let (sinks, mut expected) = (running.handle(), Vec::new());
+        let sinks = running.handle();
+        let mut expected = Vec::new();
         let names = [Some("a.json"), Some("missing/b.json"), None, Some("c.json"), Some("d.json")];
         for (round, name) in names.into_iter().enumerate() {
             let sink = name.map(|name| Sink::file(&AuditFile { path: trail.dir().join(name) }, None));
@@ -321,7 +326,8 @@ mod tests {
     #[tokio::test]
     async fn records_wait_until_sinks_are_released() {
         let trail = TestTrail::new();
-        let (path, mut config) = (trail.dir().join("audit.json"), example_in(trail.dir()));
+        let path = trail.dir().join("audit.json");
+        let mut config = example_in(trail.dir());
         config.audit.file = Some(AuditFile { path: path.clone() });
         let start = || {
             Sinks::load(&config)

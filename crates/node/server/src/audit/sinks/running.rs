@@ -69,7 +69,8 @@ impl RunningSinks {
 
     /// Returns a function that counts the records that the slowest sink has not delivered.
     pub(crate) fn max_lag(&self, trail: &Arc<NodeTrail>) -> impl Fn() -> u64 + use<> {
-        let (sinks, trail) = (self.handle(), Arc::downgrade(trail));
+        let sinks = self.handle();
+        let trail = Arc::downgrade(trail);
         move || trail.upgrade().and_then(|trail| sinks.progress().iter().map(|it| it.lag(&trail)).max()).unwrap_or(0)
     }
 
@@ -122,7 +123,9 @@ impl SinksHandle {
         let feed = Feed::open(name, trail.clone(), self.cursor_dir.join(format!("sent-{name}")));
         let worker = Arc::new(Worker { progress: feed.progress().clone(), mailbox: Mutex::default() });
         worker.mailbox.lock().post(Some(sink));
-        let (own, released, stop) = (worker.clone(), self.released.clone(), self.stop.clone());
+        let own = worker.clone();
+        let released = self.released.clone();
+        let stop = self.stop.clone();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let work = move || {
             runtime.block_on(Box::pin(own.run(feed, &trail, &released, &stop)));
@@ -152,13 +155,15 @@ struct Mailbox {
 
 impl Mailbox {
     fn post(&mut self, sink: Option<Sink>) {
-        (self.is_changed, self.is_configured) = (true, sink.is_some());
+        self.is_changed = true;
+        self.is_configured = sink.is_some();
         self.next = sink;
         self.interrupt.cancel();
     }
 
     fn take(&mut self, stop: &CancellationToken) -> (Option<Sink>, CancellationToken) {
-        (self.is_changed, self.interrupt) = (false, stop.child_token());
+        self.is_changed = false;
+        self.interrupt = stop.child_token();
         (self.next.take(), self.interrupt.clone())
     }
 }

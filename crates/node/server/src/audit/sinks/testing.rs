@@ -35,7 +35,8 @@ impl TestTrail {
             retention_now: None,
             supervisor: tasks::Supervisor::default(),
         };
-        let (dir, barrier) = (tempfile::tempdir().unwrap(), Arc::new(Barrier::ephemeral(ClusterId([7; 16]))));
+        let dir = tempfile::tempdir().unwrap();
+        let barrier = Arc::new(Barrier::ephemeral(ClusterId([7; 16])));
         Self { trail: Arc::new(NodeTrail::open(dir.path().join("audit"), NodeId(1), barrier, options).unwrap()), dir }
     }
 

@@ -16,7 +16,9 @@ const ANCHOR_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Proposes an anchor once per second if the chain or a cursor has advanced, for as long as the node runs.
 pub(crate) async fn run(replica: Replica, trail: Arc<NodeTrail>, sinks: SinksHandle) {
-    let (mut anchored, mut reported, mut failures) = (None, Vec::new(), 0);
+    let mut anchored = None;
+    let mut reported = Vec::new();
+    let mut failures = 0;
     loop {
         tokio::time::sleep(ANCHOR_INTERVAL).await;
         take_over_removed_nodes(&replica, &trail, &sinks).await;
@@ -56,7 +58,9 @@ pub(crate) async fn run(replica: Replica, trail: Arc<NodeTrail>, sinks: SinksHan
 
 /// On the leader, passes the chains of removed nodes to the sinks, and reports what they have delivered.
 async fn take_over_removed_nodes(replica: &Replica, trail: &NodeTrail, sinks: &SinksHandle) {
-    let (published, members, own) = (replica.local_state(), replica.members(), replica.id());
+    let published = replica.local_state();
+    let members = replica.members();
+    let own = replica.id();
     // The sinks would skip the records that an incomplete copy lacks.
     let is_responsible = replica.status().leader == Some(own) && members.contains_key(&own) && !trail.is_copying();
     let chains = published.state.trail_anchors().map(Arc::as_ref);

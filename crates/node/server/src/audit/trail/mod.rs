@@ -54,7 +54,8 @@ pub(crate) async fn open(
         supervisor,
         ..config.audit.options(&config.storage)
     };
-    let (dir, node) = (config.node.data_dir.join(AUDIT_DIR), config.node.id);
+    let dir = config.node.data_dir.join(AUDIT_DIR);
+    let node = config.node.id;
     let opened = tasks::blocking(move || NodeTrail::open_without_deleting(dir, node, barrier, options)).await??;
     Ok(Arc::new(opened))
 }

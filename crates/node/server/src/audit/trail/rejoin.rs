@@ -117,7 +117,8 @@ async fn import_records(
     loop {
         let mut known = trail.last_sequences();
         known.extend(running.iter().copied());
-        let (former, trail) = (former.clone(), trail.clone());
+        let former = former.clone();
+        let trail = trail.clone();
         let take = move || -> anyhow::Result<_> {
             let parcels = former.parcels_after(&known, trail.accepts_packed())?;
             Ok(if parcels.is_empty() { None } else { Some(trail.import_parcels(&parcels)?) })

@@ -47,7 +47,8 @@ impl Prepared {
         let mut defects = Vec::new();
         // A rejoining node moves its old data aside, so that data need not be valid.
         if !args.rejoin {
-            let (node, cluster) = (&config.node, config.cluster.id);
+            let node = &config.node;
+            let cluster = config.cluster.id;
             consensus::check_data_dir(&node.data_dir, cluster, node.id, args.levels)
                 .context("the node cannot start")?;
             sealed::ensure_keyring_is_current(&config)?;

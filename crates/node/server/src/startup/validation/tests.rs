@@ -16,7 +16,8 @@ const HTTPS: &str = "[audit.https]\nurl = 'https://siem.example.com/'\nca = 'DIR
 
 /// Creates the files that the test cases reference.
 fn files() -> TempDir {
-    let (dir, now) = (tempfile::tempdir().unwrap(), SystemTime::now());
+    let dir = tempfile::tempdir().unwrap();
+    let now = SystemTime::now();
     let ca = CertificateAuthority::create("receiver", now).unwrap();
     let identity = ClientIdentity::root(ClusterId([7; 16]), AccountId::from_number(1).unwrap());
     let client = ca.issue_client(identity.uri(), "node", now).unwrap();

@@ -287,7 +287,8 @@ mod tests {
         }
 
         fn new_in(prepare: fn(&Path)) -> Self {
-            let (dir, barrier) = (tempfile::tempdir().unwrap(), Arc::new(Barrier::ephemeral(ClusterId([7; 16]))));
+            let dir = tempfile::tempdir().unwrap();
+            let barrier = Arc::new(Barrier::ephemeral(ClusterId([7; 16])));
             prepare(&dir.path().join("1"));
             let trail = open_trail(dir.path(), 1, &barrier);
             let destination = BackupDestination::Directory(dir.path().to_owned());

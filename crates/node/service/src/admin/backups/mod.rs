@@ -158,7 +158,8 @@ pub struct BackupStatus {
 
 /// Returns the status of scheduled backups, or `None` if there is no schedule.
 pub(crate) fn status(state: &State, now: Timestamp) -> Option<BackupStatus> {
-    let (schedule, progress) = (state.backup_schedule()?, state.backup_progress());
+    let schedule = state.backup_schedule()?;
+    let progress = state.backup_progress();
     Some(BackupStatus {
         last: progress.and_then(|progress| progress.last.clone()),
         failure: progress.and_then(|progress| Some(progress.failure.as_ref()?.reason.clone())),
@@ -346,7 +347,8 @@ impl Administration for RewrapBackup {
                 "The backup was not encrypted by this cluster, or its barrier key term has been retired.".to_owned(),
             )
         })?;
-        let (replica, header) = (service.replica().clone(), backup.header().clone());
+        let replica = service.replica().clone();
+        let header = backup.header().clone();
         let keyring = tasks::blocking(move || replica.keyring()).await;
         let keyring = keyring.ok().and_then(Result::ok).ok_or(ErrorCode::InternalService)?;
         header.ensure_compatible_keyring(&keyring).map_err(|error| refused(format!("{error}.")))?;

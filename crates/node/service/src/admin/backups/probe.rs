@@ -71,7 +71,8 @@ pub(super) async fn unlisted_storage(replica: &Replica, destination: &BackupDest
 pub(super) async fn run(ticker: Ticker<Pipeline<Replica>>) {
     let mut probed = Instant::now();
     while let Some(pipeline) = ticker.after(POLL_INTERVAL).await {
-        let (published, last_fault) = (pipeline.replicated.local_state(), &pipeline.extension::<BackupState>().fault);
+        let published = pipeline.replicated.local_state();
+        let last_fault = &pipeline.extension::<BackupState>().fault;
         let Some((schedule, last)) = latest_backup(&published.state).filter(|_| !published.state.is_drill()) else {
             probed = Instant::now();
             continue;

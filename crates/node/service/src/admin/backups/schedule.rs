@@ -272,7 +272,8 @@ pub(crate) mod tests {
 
     #[test]
     fn future_dated_backup_does_not_hide_failures() {
-        let (schedule, tomorrow) = (schedule(Some(300), None), Some(NOW.plus(Duration::from_hours(24))));
+        let schedule = schedule(Some(300), None);
+        let tomorrow = Some(NOW.plus(Duration::from_hours(24)));
         assert!(is_overdue(&schedule, Some(&progress(tomorrow, Some(NOW))), NOW));
         // A retention or audit trail failure has the timestamp of the backup that it followed.
         assert!(!is_overdue(&schedule, Some(&progress(tomorrow, tomorrow)), NOW));

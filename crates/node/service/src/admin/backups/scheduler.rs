@@ -51,13 +51,15 @@ const AUDIT_TIME_SLICE: Duration = Duration::from_secs(5);
 
 /// Runs scheduled backups whenever this node is the leader. Returns when the service is dropped.
 pub(super) async fn run(ticker: Ticker<Pipeline<Replica>>) {
-    let (mut was_overdue, mut full, mut copier) = (false, None, AuditCopier::default());
+    let mut was_overdue = false;
+    let mut full = None;
+    let mut copier = AuditCopier::default();
     let mut pause = POLL_INTERVAL;
     while let Some(pipeline) = ticker.after(pause).await {
         pause = POLL_INTERVAL;
         let published = pipeline.replicated.local_state();
-        let (schedule, progress) =
-            (published.state.backup_schedule().cloned(), published.state.backup_progress().cloned());
+        let schedule = published.state.backup_schedule().cloned();
+        let progress = published.state.backup_progress().cloned();
         let now = pipeline.clock.settled();
         let is_due_early =
             is_due_for_new_provider(&published.state, now) || is_due_for_new_epoch(&published.state, now);
@@ -65,7 +67,9 @@ pub(super) async fn run(ticker: Ticker<Pipeline<Replica>>) {
         // An upload may take hours. Holding this snapshot would pin all of its secrets in memory.
         drop(published);
         let Some(schedule) = schedule.as_ref().filter(|_| is_active) else {
-            (was_overdue, full, copier) = (false, None, AuditCopier::default());
+            was_overdue = false;
+            full = None;
+            copier = AuditCopier::default();
             continue;
         };
         let progress = progress.as_deref();
@@ -134,7 +138,8 @@ async fn create_and_verify(
     let series = series(schedule, full.as_ref(), now);
     let backup = pipeline.replicated.backup(series, Instant::now() + limits::REQUEST_DEADLINE).await;
     let backup = backup.map_err(|error| error.to_string())?;
-    let (source_node, secrets) = (backup.source_node(), backup.secrets());
+    let source_node = backup.source_node();
+    let secrets = backup.secrets();
     let chunks = backup.into_chunks().map(|chunk| chunk.map_err(|error| error.to_string())).boxed();
     let stored = destination.put(chunks, Some(pipeline.shared_barrier())).await.map_err(|error| error.with_causes())?;
     *full = LastFull::after(full.take(), &stored, source_node, schedule, now);
@@ -152,7 +157,8 @@ async fn create_and_verify(
     let created =
         CompletedBackup { name: name.to_string().into(), index: name.index, at: now, secrets, bytes: sum.bytes };
     let kept = retained_groups(&before.kept, left.as_deref(), name.index, &header.keyring);
-    let (term, oldest) = (header.keyring.terms().max(), left.and_then(|left| left.into_iter().min()));
+    let term = header.keyring.terms().max();
+    let oldest = left.and_then(|left| left.into_iter().min());
     let time_slice = audit_copy_time(schedule, before, now).max(AUDIT_TIME_SLICE);
     let copied =
         Box::pin(copy_audit(pipeline, &destination, copier, term.unwrap_or(u32::MAX), oldest, time_slice)).await;
@@ -184,7 +190,8 @@ async fn copy_audit(
         let ClusterEpoch { epoch, lineage } = ClusterEpoch::of(&published.state, barrier.cluster());
         Position { epoch, lineage, index: published.applied_index, at: pipeline.clock.settled() }
     };
-    let (trail, cutoff) = (&pipeline.recording.trail, pipeline.agreed_cutoff().map(Cutoff::for_deletion));
+    let trail = &pipeline.recording.trail;
+    let cutoff = pipeline.agreed_cutoff().map(Cutoff::for_deletion);
     copier.copy(Request { destination, trail, barrier: &barrier, position, cutoff, oldest_backup, time_slice }).await
 }
 
@@ -325,7 +332,8 @@ mod tests {
             let keyfile = Keyfile::create(directory.path().join(name)).unwrap();
             Keyring::create(ClusterId([1; 16]), &[&keyfile], Timestamp::ZERO).unwrap().0
         };
-        let (old, new) = (keyring("old"), keyring("new"));
+        let old = keyring("old");
+        let new = keyring("new");
         // The backup at index 5 predates the schedule.
         let first = retained_groups(&[], Some(&[5, 10]), 10, &old);
         let second = retained_groups(&first, Some(&[5, 10, 20]), 20, &old);

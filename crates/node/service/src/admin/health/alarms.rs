@@ -43,7 +43,9 @@ pub(super) fn undelivered(state: &State, now: Timestamp) -> Option<AlarmFacts> {
 
 /// Counts the alarms whose latest action on some topic failed, and that have not been reconfigured since.
 fn failed_alarms(state: &State, home: &Namespace, max_events: usize, now: Timestamp) -> u64 {
-    let (monitoring, mut seen, mut failed) = (state.monitoring(), BTreeSet::new(), BTreeSet::new());
+    let monitoring = state.monitoring();
+    let mut seen = BTreeSet::new();
+    let mut failed = BTreeSet::new();
     let recent = monitoring.alarm_events(home).rev().take(max_events).take_while(|it| now.since(it.at) < WINDOW);
     for event in recent.filter(|event| event.kind == AlarmEventKind::Action) {
         let is_current = monitoring.alarm(home, &event.alarm).is_some_and(|alarm| alarm.configured <= event.at);

@@ -94,7 +94,8 @@ impl Service {
         let replica = self.replica();
         let (members, settings) = tokio::join!(probe_members(replica), self.settings_facts());
         let members = members?;
-        let (published, now) = (replica.local_state(), self.pipeline.clock.now());
+        let published = replica.local_state();
+        let now = self.pipeline.clock.now();
         let state = published.state.clone();
         // Jobs are judged by the time that they follow.
         let settled = self.pipeline.clock.settled();
@@ -139,7 +140,8 @@ impl Service {
             unused_tokens: unused_tokens(&published.state, now),
             has_operator: has_operator(&published.state),
         };
-        let (quorum, findings) = (::health::has_quorum(&facts), ::health::evaluate(&facts));
+        let quorum = ::health::has_quorum(&facts);
+        let findings = ::health::evaluate(&facts);
         let lineage = published.state.lineage().map(|lineage| format!("/{lineage}")).unwrap_or_default();
         Ok(HealthOutput {
             node: replica.id(),
@@ -154,7 +156,8 @@ impl Service {
 }
 
 async fn probe_members(replica: &Replica) -> Result<Vec<Member>, ApiError> {
-    let (members, voters) = (replica.members(), replica.voter_ids());
+    let members = replica.members();
+    let voters = replica.voter_ids();
     if members.is_empty() {
         return Err(not_in_cluster(replica.id()));
     }

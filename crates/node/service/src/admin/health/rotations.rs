@@ -10,7 +10,8 @@ use crate::rotation::rotate_secret::is_overdue;
 
 /// Ignores secrets that will not be rotated again.
 pub(super) fn failing(state: &State, now: Timestamp) -> RotationFacts {
-    let (mut facts, rotations) = (RotationFacts::default(), state.rotations());
+    let mut facts = RotationFacts::default();
+    let rotations = state.rotations();
     let mut reported = BTreeSet::new();
     for job in rotations.jobs() {
         let has_failed = matches!(job.ended, Some((_, RotationResult::Failed)));

@@ -106,7 +106,8 @@ impl Service {
     }
 
     async fn throttled_step(&self, request: &Request<'_>, step: Option<Step>) -> Result<(Reply, Arc<Join>), ApiError> {
-        let (caller, throttle) = (request.caller, &self.pipeline.throttle);
+        let caller = request.caller;
+        let throttle = &self.pipeline.throttle;
         let _turn = self.pipeline.enter(caller)?;
         let claim = throttle.enter_claim(caller, &request.node)?;
         let result = self.join_step(request, step).await;
@@ -259,7 +260,8 @@ impl Service {
         node_key: &LeafPublicKey,
         server_key: &LeafPublicKey,
     ) -> Result<pb::JoinGrant, ApiError> {
-        let (barrier, hosts) = (self.pipeline.barrier(), hosts(join));
+        let barrier = self.pipeline.barrier();
+        let hosts = hosts(join);
         let now = UNIX_EPOCH + Duration::from_millis(self.pipeline.clock.now().as_millis());
         let open = |role| OpenedAuthority::open(state, barrier, role);
         let node = open(AuthorityRole::Node)

@@ -146,7 +146,8 @@ impl Write for CreateJoinToken {
         if request.replaces.is_some() {
             authorize_any(ctx, Action::RemoveNode, &ClusterWide, &mut None)?;
         }
-        let (state, roster) = (ctx.state(), ctx.members.roster());
+        let state = ctx.state();
+        let roster = ctx.members.roster();
         let reserved = state.joins().map(|join| join.node.0).max().unwrap_or_default();
         let node = reserved.max(roster.highest_id).max(request.highest_issued_id).checked_add(1);
         let shared = shared_hosts(state, roster.members.values());

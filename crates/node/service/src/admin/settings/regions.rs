@@ -24,7 +24,8 @@ pub(super) async fn record(mut ticker: Ticker<Pipeline<Replica>>) {
 
 /// Returns whether the state already had regions.
 async fn record_once(pipeline: &Pipeline<Replica>) -> bool {
-    let (replica, configured) = (&pipeline.replicated, pipeline.configured_regions.as_slice());
+    let replica = &pipeline.replicated;
+    let configured = pipeline.configured_regions.as_slice();
     let (is_stored, is_outdated) = {
         let state = &replica.local_state().state;
         let may_record = state.level() >= Settings::SINCE && replica.status().leader == Some(replica.id());

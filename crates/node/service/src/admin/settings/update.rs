@@ -137,7 +137,8 @@ impl UpdateSettingsRequest {
         let is_kept = |key: &&SettingKey| !self.set.contains(key) && next.get(**key) != Ok(None);
         for credential in SettingKey::ALL.iter().filter(is_kept) {
             if let Some(key) = changed.iter().find(|key| credential.destination_keys().contains(&key.name)) {
-                let (key, credential) = (key.name, credential.name);
+                let key = key.name;
+                let credential = credential.name;
                 return Err(format!(
                     "changing {key} would send the stored {credential} to another destination: supply {credential} \
                      again in the same change, or unset it"

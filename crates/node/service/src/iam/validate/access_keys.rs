@@ -140,7 +140,8 @@ mod tests {
 
     #[test]
     fn access_keys_are_well_formed_and_unique() {
-        let (one, other) = (NewAccessKey::generate().unwrap(), NewAccessKey::generate().unwrap());
+        let one = NewAccessKey::generate().unwrap();
+        let other = NewAccessKey::generate().unwrap();
         for key in [&one, &other] {
             assert!(key.id.as_str().starts_with("AKIA") && key.id.as_str().len() == 20, "{key:?}");
             let secret = key.secret.expose_secret();

@@ -41,7 +41,8 @@ pub(crate) fn create_group(
     take_path(&mut constraints, "path", input.path.as_ref());
     let name = take_group(&mut constraints, input.group_name);
     constraints.finish()?;
-    let (name, path) = (new_name(&name, GroupName::parse)?, path(input.path.as_ref())?);
+    let name = new_name(&name, GroupName::parse)?;
+    let path = path(input.path.as_ref())?;
     let entity = Entity::NewGroup(path.clone(), name.clone());
     Ok(IdentityRequest::new(
         entity,

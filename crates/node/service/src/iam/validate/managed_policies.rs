@@ -130,7 +130,8 @@ pub(crate) fn create_policy(
     let tags = tags::take(&mut constraints, Some(input.tags.unwrap_or_default()));
     constraints.finish()?;
     tags::check(&tags)?;
-    let (name, path) = (policy_name(&name)?, path(input.path.as_ref())?);
+    let name = policy_name(&name)?;
+    let path = path(input.path.as_ref())?;
     let entity = Entity::NewPolicy(path.clone(), name.clone());
     let params = NewPolicyParams {
         id: UniqueId::new(IdentityKind::Policy, random_id_bytes()),

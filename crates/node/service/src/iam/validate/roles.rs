@@ -46,7 +46,8 @@ pub(crate) fn create_role(input: CreateRoleInput, _: &Namespace) -> Result<Ident
     let tags = tags::take(&mut constraints, Some(input.tags.unwrap_or_default()));
     constraints.finish()?;
     tags::check(&tags)?;
-    let (name, path) = (new_name(&name, RoleName::parse)?, path(input.path.as_ref())?);
+    let name = new_name(&name, RoleName::parse)?;
+    let path = path(input.path.as_ref())?;
     let params = NewRoleParams {
         id: UniqueId::new(IdentityKind::Role, random_id_bytes()),
         trust: document(trust, Kind::Trust)?,

@@ -163,7 +163,8 @@ pub(crate) fn get_account_summary(_: GetAccountSummaryInput, _: &Namespace) -> R
 
 impl SimulationFields {
     fn parse(self, mut constraints: Constraints) -> Result<SimulationParams, ApiError> {
-        let (policies, mut boundaries) = (self.policies.unwrap_or_default(), self.boundaries.unwrap_or_default());
+        let policies = self.policies.unwrap_or_default();
+        let mut boundaries = self.boundaries.unwrap_or_default();
         for (member, list) in [("policyInputList", &policies), ("permissionsBoundaryPolicyInputList", &boundaries)] {
             take_policies(&mut constraints, member, list);
         }

@@ -34,7 +34,8 @@ pub(crate) fn create_user(input: CreateUserInput, _: &Namespace) -> Result<Ident
     let tags = tags::take(&mut constraints, Some(input.tags.unwrap_or_default()));
     constraints.finish()?;
     tags::check(&tags)?;
-    let (name, path) = (new_name(&name, UserName::parse)?, path(input.path.as_ref())?);
+    let name = new_name(&name, UserName::parse)?;
+    let path = path(input.path.as_ref())?;
     let entity = Entity::NewUser(path.clone(), name.clone());
     let id = UniqueId::new(IdentityKind::User, random_id_bytes());
     Ok(IdentityRequest::new(entity, NewUserParams { id, name, path, boundary, tags }))

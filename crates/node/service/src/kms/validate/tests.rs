@@ -116,7 +116,8 @@ fn unsupported_key_types_are_rejected() {
     assert!(create(|input| input.key_spec = text("SYMMETRIC_DEFAULT")).is_ok());
     assert!(create(|input| input.customer_master_key_spec = text("SYMMETRIC_DEFAULT")).is_ok());
     let by_old_name = create(|input| {
-        (input.customer_master_key_spec, input.key_usage) = (text("ECC_NIST_P256"), text("SIGN_VERIFY"));
+        input.customer_master_key_spec = text("ECC_NIST_P256");
+        input.key_usage = text("SIGN_VERIFY");
     });
     assert_eq!(by_old_name.unwrap().spec.name(), "ECC_NIST_P256");
     let unsupported: [fn(&mut CreateKeyInput); 8] = [

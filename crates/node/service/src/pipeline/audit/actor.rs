@@ -35,20 +35,24 @@ pub(super) fn actor(
 
 /// Fills in the identity of a caller authenticated as `principal`.
 pub(super) fn authenticated_actor(mut actor: Actor, principal: &Principal, now: Timestamp) -> Actor {
-    (actor.account, actor.arn) = (principal.account(), Some(principal.arn()));
+    actor.account = principal.account();
+    actor.arn = Some(principal.arn());
     match principal {
         Principal::Root(account) => {
             actor.kind = ActorKind::Root;
-            (actor.id, actor.name) = (Some(account.to_string()), Some(ROOT.to_owned()));
+            actor.id = Some(account.to_string());
+            actor.name = Some(ROOT.to_owned());
         }
         Principal::User(user) => {
             actor.kind = ActorKind::User;
-            (actor.id, actor.name) = (Some(user.id.as_str().to_owned()), Some(user.name.as_str().to_owned()));
+            actor.id = Some(user.id.as_str().to_owned());
+            actor.name = Some(user.name.as_str().to_owned());
         }
         Principal::Session(role) => {
             actor.kind = ActorKind::AssumedRole;
             let name = role.session.as_str();
-            (actor.id, actor.name) = (Some(format!("{}:{name}", role.role.as_str())), Some(name.to_owned()));
+            actor.id = Some(format!("{}:{name}", role.role.as_str()));
+            actor.name = Some(name.to_owned());
             // A certificate bound to a role starts a new session with each request.
             let new =
                 || audit::Session { began: now, has_mfa: false, issuer: None, source_identity: None, federation: None };

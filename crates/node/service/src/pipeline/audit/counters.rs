@@ -125,7 +125,8 @@ mod tests {
 
     #[test]
     fn errors_are_counted_by_cause() {
-        let (counts, registry) = (RequestMetrics::begin().unwrap(), Registry::new());
+        let counts = RequestMetrics::begin().unwrap();
+        let registry = Registry::new();
         let failed = [ErrorCode::OutcomeUnknown, ErrorCode::ServiceUnavailable, ErrorCode::InternalService];
         let others =
             [ErrorCode::InvalidSignature, ErrorCode::ExpiredToken, ErrorCode::AccessDenied, ErrorCode::NotFound];

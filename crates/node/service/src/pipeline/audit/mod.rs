@@ -132,7 +132,8 @@ pub(crate) fn administration(action: Action, ctx: &RequestContext<'_>, subject: 
 
 /// Like [`administration`], for a request that no longer has its request context.
 pub(crate) fn administration_by(action: Action, principal: &Principal, caller: &Caller, subject: &str) {
-    let (principal, request_id) = (principal.arn(), caller.request_id.as_str());
+    let principal = principal.arn();
+    let request_id = caller.request_id.as_str();
     tracing::info!(target: LOG_TARGET, operation = action.name(), principal, subject, request_id, "administration");
 }
 
@@ -461,7 +462,8 @@ impl<'a> OpenRecord<'a> {
     }
 
     fn record(&mut self, failure: Option<Failure>) -> Box<audit::Record> {
-        let (caller, (_, name)) = (self.caller, self.event());
+        let caller = self.caller;
+        let (_, name) = self.event();
         let mut record = self.begun.take().unwrap_or_else(|| self.bare());
         record.time = self.recording.now();
         record.actor = actor::actor(caller, self.principal.as_ref(), self.session.as_deref(), record.time);
@@ -482,22 +484,26 @@ impl<'a> OpenRecord<'a> {
         let account = account.or_else(|| resource.as_ref()?.account).or(self.account);
         record.account = account.or_else(|| self.recording.unauthenticated_account(caller, &mut record.actor));
         record.user_agent = caller.user_agent.as_deref().map(shortened);
-        (record.tls, record.host) = (caller.tls, caller.host.as_deref().map(shortened));
+        record.tls = caller.tls;
+        record.host = caller.host.as_deref().map(shortened);
         self.parameters.show(&mut record, failure.is_some());
         record.parameters.append(&mut self.token_parameters);
-        (record.failure, record.response) = (failure, members);
+        record.failure = failure;
+        record.response = members;
         record.resources = resource.into_iter().chain(self.resources.drain(..)).collect();
         record.resources.extend(source_key.map(Resource::from_arn));
         record.details.append(&mut self.details);
         record.decision = decision.map(decided);
-        (record.version_id, record.applied_index) = (version_id, self.applied_index);
+        record.version_id = version_id;
+        record.applied_index = self.applied_index;
         record.details.extend(self.subject.take().map(|subject| ("subject".to_owned(), Value::Text(subject))));
         record
     }
 
     /// Builds one record for each secret in a batch.
     fn batch_records(&mut self, batch: &audit::Record) -> Vec<audit::Record> {
-        let (secrets, work) = (std::mem::take(&mut self.batch), &self.work);
+        let secrets = std::mem::take(&mut self.batch);
+        let work = &self.work;
         let of = |item: batch::BatchItem| {
             let mut decision = work.take_decision(&item.secret);
             let found = decision.as_mut().and_then(|decision| decision.resource.take());
@@ -554,7 +560,8 @@ fn copy_for_owner(record: &mut audit::Record) -> Option<audit::Record> {
     });
     let of_other = if is_by_owner { &mut record.decision } else { &mut copy.decision };
     if let Some(decision) = of_other {
-        (decision.policy, decision.statement) = (None, None);
+        decision.policy = None;
+        decision.statement = None;
     }
     Some(copy)
 }
@@ -656,7 +663,8 @@ mod tests {
     fn abandoned_change_is_logged_if_authorized() {
         let region = Region::parse("us-east-1").unwrap();
         let decision = |effect| Decision::without_policy(effect, policy::Layer::Root);
-        let (allowed, denied) = (decision(Effect::Allow), decision(Effect::Deny));
+        let allowed = decision(Effect::Allow);
+        let denied = decision(Effect::Deny);
         let is_reported = |action, outcome, decision| {
             TracingRecorder::is_administration_in_doubt(&Record {
                 action,

@@ -305,7 +305,8 @@ impl Recording {
 
     /// Builds the record of a Secrets Manager service event for a secret.
     fn secret_event(&self, name: &str, secret: &SecretArn) -> Record {
-        let (arn, namespace) = (secret.as_str(), secret.namespace());
+        let arn = secret.as_str();
+        let namespace = secret.namespace();
         let account = namespace.as_ref().map(|namespace| namespace.account);
         let mut record = self.service_event(["secretsmanager:", name].concat(), account);
         if let Some(namespace) = namespace {
@@ -324,7 +325,8 @@ impl Recording {
         let mut record = Record::new(self.now(), kind, action);
         record.read_only = is_read_only(record.name());
         record.region = self.global_region().map(|region| region.as_str().to_owned()).unwrap_or_default();
-        (record.account, record.actor) = (account, actor);
+        record.account = account;
+        record.actor = actor;
         record
     }
 }

@@ -98,7 +98,8 @@ fn value(message: Option<&Message>, slot: Slot<'_>) -> Option<Value> {
         }),
         Slot::One(structure) if structure.is_some() => Some(Value::Map(members(message?, structure.fill()))),
         Slot::Many(structures) if structures.is_some() => {
-            let (message, mut entries) = (message?, Vec::new());
+            let message = message?;
+            let mut entries = Vec::new();
             structures.each(&mut |entry| entries.push(Value::Map(members(message, entry))));
             Some(Value::List(entries))
         }

@@ -146,7 +146,8 @@ pub(super) fn add(record: &mut Record, action: &str) {
         return;
     }
     let subject = subject(action);
-    let (mut found, mut bytes) = (Vec::new(), 0);
+    let mut found = Vec::new();
+    let mut bytes = 0;
     let declared = match subject {
         Some(Subject::Parameter(kind, parameter)) => Some((parameter, kind)),
         Some(Subject::Cluster(kind, path)) => {

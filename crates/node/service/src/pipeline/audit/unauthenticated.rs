@@ -124,7 +124,9 @@ impl Second {
             group = Group::of(&record);
             let is_new = !self.summaries.contains_key(&group);
             if is_new && self.source_summaries >= SOURCE_SUMMARIES {
-                (record.action, record.address, record.read_only) = (MIXED.0.to_owned(), None, true);
+                record.action = MIXED.0.to_owned();
+                record.address = None;
+                record.read_only = true;
                 record.failure = Some(Failure { code: MIXED.1.to_owned(), message: String::new(), reason: None });
                 group = Group::of(&record);
             } else {
@@ -176,7 +178,8 @@ mod tests {
 
     /// Sends 3,000 requests within one second and returns their records. Every request must be counted.
     fn flood(vary: impl Fn(u32, &mut Record)) -> Vec<Record> {
-        let (unauthenticated_limiter, mut written) = (UnauthenticatedLimiter::default(), Vec::new());
+        let unauthenticated_limiter = UnauthenticatedLimiter::default();
+        let mut written = Vec::new();
         for number in 0..3_000 {
             let mut record = refused([10, 0, 0, 1], 5_000);
             vary(number, &mut record);

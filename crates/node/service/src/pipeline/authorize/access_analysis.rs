@@ -90,7 +90,8 @@ impl AccessConditions {
     /// Adds the conditions for using a key. They quote the key policy, so they are redacted unless the caller may read
     /// it.
     fn add_key(&mut self, caller: &RequestContext<'_>, used: &KeyUse<'_>, mut conditions: Vec<String>) {
-        let (id, action) = (used.key.id, used.action.name());
+        let id = used.key.id;
+        let action = used.action.name();
         if !conditions.is_empty() && !may_quote_policy(caller, used) {
             conditions = vec![format!("the request meets the conditions for {action} on KMS key {id}")];
         }

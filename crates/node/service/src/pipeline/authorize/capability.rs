@@ -138,7 +138,8 @@ fn example_arns(ctx: &RequestContext<'_>, action: Action) -> Vec<String> {
         Principal::User(user) => user.name.as_str(),
         _ => "",
     };
-    let (region, account) = (ctx.namespace.region.as_str(), ctx.namespace.account.to_string());
+    let region = ctx.namespace.region.as_str();
+    let account = ctx.namespace.account.to_string();
     let policies = own.identity.iter().chain(&own.boundary).chain(&of_session);
     let statements = policies.flat_map(|loaded| loaded.policy.statements()).inspect(|_| ctx.work.steps.take(1));
     let patterns = statements.filter(|statement| statement.effect == Effect::Allow).flat_map(|statement| {
@@ -190,7 +191,8 @@ fn is_possible(ctx: &RequestContext<'_>, action: Action, object: &Object<'_>, is
     let policies = ctx.state().principal_policies(&ctx.principal).unwrap_or_default();
     let of_session = ctx.session.as_ref().and_then(|session| session.policies(ctx.state()));
     let resource = resource_layer(ctx, object);
-    let (identity, session) = (named(&policies.identity), of_session.as_deref().map(named));
+    let identity = named(&policies.identity);
+    let session = of_session.as_deref().map(named);
     let layers = Layers { session: session.as_deref(), ..layers(&identity, &policies, resource.as_ref()) };
     if !layers.uses_context() {
         return false;

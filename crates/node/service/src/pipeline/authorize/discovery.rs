@@ -65,7 +65,8 @@ impl Candidates {
 /// # Errors
 /// Any error from [`RequestBudget::yield_if_needed`](crate::pipeline::budget::RequestBudget::yield_if_needed).
 pub(crate) async fn accessible_secrets(ctx: &RequestContext<'_>) -> Result<Vec<SecretUid>, ApiError> {
-    let (state, mut accessible) = (ctx.state(), Vec::new());
+    let state = ctx.state();
+    let mut accessible = Vec::new();
     let candidates = Candidates::of(ctx).await?;
     let Some(index) = state.namespace(&ctx.namespace) else { return Ok(accessible) };
     for secret in index.by_creation.iter().filter_map(|uid| state.secret(*uid)) {
@@ -87,7 +88,8 @@ pub(crate) fn may_search(ctx: &RequestContext<'_>) -> bool {
 pub(crate) fn allowed_names(ctx: &RequestContext<'_>) -> Vec<AllowedNames> {
     let own = ctx.state().principal_policies(&ctx.principal).unwrap_or_default();
     let of_session = ctx.session.as_ref().and_then(|session| session.policies(ctx.state())).unwrap_or_default();
-    let (parent, mut found) = (parent_arn(ctx), BTreeMap::new());
+    let parent = parent_arn(ctx);
+    let mut found = BTreeMap::new();
     for action in [Action::GetSecretValue, Action::DescribeSecret] {
         let policies = own.identity.iter().chain(&own.boundary).chain(&of_session);
         let patterns = policies.map_while(|loaded| allowed_resources(ctx, &loaded.policy, action).ok()).flatten();

@@ -38,7 +38,8 @@ pub(crate) fn explain(
     }
     for used in required_key_uses(ctx, action, object).iter().filter(|used| used.key.manager == KeyManager::Customer) {
         let key = key_via_secrets(used.key, &used.context, ctx);
-        let (of_key, arn) = (explain_one(ctx, used.action, &key, given)?, key.arn().unwrap_or_default());
+        let of_key = explain_one(ctx, used.action, &key, given)?;
+        let arn = key.arn().unwrap_or_default();
         if !is_allowed(&of_key) {
             let needed = format!("{} on the secret's KMS key {arn}", used.action.name());
             let reason = format!("because it needs {needed}, which is denied {}", of_key.reason);
@@ -107,7 +108,8 @@ fn explain_one(
         context.set_many(key.as_str(), values.iter().map(String::as_str));
     }
     let policies = ctx.state().principal_policies(&ctx.principal).unwrap_or_default();
-    let (identity, resource) = (named(&policies.identity), resource_layer(ctx, object));
+    let identity = named(&policies.identity);
+    let resource = resource_layer(ctx, object);
     let layers = layers(&identity, &policies, resource.as_ref());
     let explain = |layers| policy::explain(&ctx.work.steps, &subject, action.name(), object.arn(), &context, layers);
     let by_policies = explain(&layers)?;

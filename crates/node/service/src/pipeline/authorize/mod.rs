@@ -434,7 +434,8 @@ fn decide<'v>(
     let policies = ctx.state().principal_policies(&ctx.principal).unwrap_or_default();
     let of_session = ctx.session.as_ref().and_then(|session| session.policies(ctx.state()));
     let resource = resource_layer(ctx, object);
-    let (identity, session) = (named(&policies.identity), of_session.as_deref().map(named));
+    let identity = named(&policies.identity);
+    let session = of_session.as_deref().map(named);
     let layers = Layers { session: session.as_deref(), ..layers(&identity, &policies, resource.as_ref()) };
     let mut context = Context::new();
     // Collecting condition keys costs more than the evaluation, and most policies use none.
@@ -572,7 +573,8 @@ fn resource_layer(ctx: &RequestContext<'_>, object: &Object<'_>) -> Option<Owned
             Some(OwnedResourceLayer { owner: key.account, rule: Rule::KeyPolicy, name: KEY_POLICY, policy })
         }
         Object::Role(object) => {
-            let (owner, policy) = (object.owner(ctx.namespace.account), object.role.map(|role| role.trust.parsed()));
+            let owner = object.owner(ctx.namespace.account);
+            let policy = object.role.map(|role| role.trust.parsed());
             Some(OwnedResourceLayer { owner, rule: Rule::Trust, name: TRUST_POLICY, policy })
         }
         Object::Topic { topic, .. } => {
@@ -654,7 +656,8 @@ impl Grantee {
 }
 
 fn access_denied_error(ctx: &RequestContext<'_>, action: Action, given: Option<&str>, reason: &str) -> ApiError {
-    let (principal, action) = (&ctx.principal, action.name());
+    let principal = &ctx.principal;
+    let action = action.name();
     let on = given.map(|given| format!(" on resource: {given}")).unwrap_or_default();
     // Only a role's owner may learn whether it exists and why it rejects a caller.
     let reason = if action.starts_with("sts:") { "" } else { reason };

@@ -30,7 +30,8 @@ pub(crate) fn authorize_alarm(
 
 fn may_publish(alarm: &Alarm, topic: &Topic, now: Timestamp, spent: &Steps) -> bool {
     let Some(document) = &topic.settings.policy else { return true };
-    let (alarm_arn, topic_arn) = (alarm.arn(), topic.arn());
+    let alarm_arn = alarm.arn();
+    let topic_arn = topic.arn();
     let mut context = Context::new();
     let mut conditions = Conditions::new(&mut context);
     conditions.set_time_keys(now);

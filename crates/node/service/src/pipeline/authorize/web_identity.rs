@@ -48,7 +48,8 @@ pub(crate) fn may_assume_with_web_identity(
     steps: &Steps,
     trace: &mut Option<Decision>,
 ) -> Result<(), Action> {
-    let (trust, arn) = (role.trust.parsed(), role.arn());
+    let trust = role.trust.parsed();
+    let arn = role.arn();
     let attributes = identity.attributes;
     let mut context = Context::with_capacity(16);
     let mut keys = Conditions::new(&mut context);
@@ -62,7 +63,8 @@ pub(crate) fn may_assume_with_web_identity(
     keys.flag("sts:RoleAuthorizedByIdp", identity.is_role_authorized);
     add_claims(&mut context, &trust, identity, state);
 
-    let (subject, layers) = (subject(identity.provider), trust_layers(role.account, Some(&*trust)));
+    let subject = subject(identity.provider);
+    let layers = trust_layers(role.account, Some(&*trust));
     let required = [
         Some(Action::AssumeRoleWithWebIdentity),
         (!attributes.tags.is_empty()).then_some(Action::TagSession),

@@ -200,7 +200,8 @@ impl Constraints {
         length: usize,
         allowed: &RangeInclusive<usize>,
     ) -> bool {
-        let (min, max) = (allowed.start(), allowed.end());
+        let min = allowed.start();
+        let max = allowed.end();
         if length < *min {
             self.fail(shown, path, format_args!("Member must have length greater than or equal to {min}"));
         } else if length > *max {

@@ -145,7 +145,8 @@ pub(super) fn take_replicas(
     force: Option<bool>,
 ) -> RequestedReplicas {
     constraints.list_length("addReplicaRegions", given.as_ref().map(Vec::len), 1..=usize::MAX);
-    let (mut regions, mut seen) = (Vec::new(), HashSet::new());
+    let mut regions = Vec::new();
+    let mut seen = HashSet::new();
     for (position, requested) in given.unwrap_or_default().into_iter().enumerate() {
         let member = format!("addReplicaRegions.{}.member", position + 1);
         let path = format!("{member}.region");

@@ -25,7 +25,8 @@ pub(super) fn describe(request: &WatchRequest, ctx: &RequestContext<'_>, record:
     let mut resources: Vec<_> = request.targets.iter().map(|target| resource(&target.secret, ctx)).collect();
     resources.sort_by(|(exists, one), (other_exists, other)| (other_exists, &one.arn).cmp(&(exists, &other.arn)));
     resources.dedup_by(|(_, one), (_, other)| one.arn == other.arn);
-    let (total, mut bytes) = (resources.len(), 0);
+    let total = resources.len();
+    let mut bytes = 0;
     let fits = |resource: &Resource| {
         bytes += RESOURCE_OVERHEAD_BYTES + resource.arn.len() + resource.name.as_ref().map_or(0, String::len);
         bytes <= limits::PARAMETERS_BYTES
@@ -46,7 +47,8 @@ pub(super) fn describe(request: &WatchRequest, ctx: &RequestContext<'_>, record:
 /// Returns whether a secret exists in the caller's account, along with its entry in the audit record. Secrets in other
 /// accounts are not looked up, because the record must not reveal whether they exist.
 fn resource(target: &SecretTarget, ctx: &RequestContext<'_>) -> (bool, Resource) {
-    let (kind, account) = (SECRET_TYPE.to_owned(), Some(ctx.namespace.account));
+    let kind = SECRET_TYPE.to_owned();
+    let account = Some(ctx.namespace.account);
     match ctx.secret(target) {
         Ok(secret) => {
             (true, Resource { kind, arn: secret.arn.to_string(), name: Some(secret.name.to_string()), account })
@@ -59,7 +61,8 @@ fn resource(target: &SecretTarget, ctx: &RequestContext<'_>) -> (bool, Resource)
 /// receive its value.
 pub(super) async fn record_denial<R: Replicated>(pipeline: &Pipeline<R>, secret: &Secret, ctx: &RequestContext<'_>) {
     let mut record = pipeline.open_record(Action::DescribeSecret, ctx.caller);
-    (record.principal, record.session) = (Some(ctx.principal.clone()), ctx.session.clone());
+    record.principal = Some(ctx.principal.clone());
+    record.session = ctx.session.clone();
     let request = DescribeSecretRequest { secret: target(&secret.arn) };
     let decided = authorize(ctx, Action::DescribeSecret, &request, &mut record.decision).map(drop);
     let _denial = record.end(decided).await;

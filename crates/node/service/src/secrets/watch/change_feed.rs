@@ -44,7 +44,8 @@ async fn mark_changes<R: Replicated>(pipeline: &Pipeline<R>) {
         }
         if has_other_access && decided.is_none_or(|decided| decided.elapsed() >= REAUTHORIZE_INTERVAL) {
             watchers.mark_all();
-            (has_other_access, decided) = (false, Some(Instant::now()));
+            has_other_access = false;
+            decided = Some(Instant::now());
         }
         sleep(MIN_INTERVAL).await;
         if !has_other_access {

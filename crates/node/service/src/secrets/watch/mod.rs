@@ -245,7 +245,8 @@ impl<R: Replicated + 'static> Watch<R> {
         self.caller.arrived = std::time::Instant::now();
         let ctx = view_of(&self.pipeline, &self.caller, state)?;
         let earlier = self.known_through;
-        let (is_first, now) = (self.stage == Stage::Starting, ctx.index());
+        let is_first = self.stage == Stage::Starting;
+        let now = ctx.index();
         if is_first && earlier.is_some() && !may_resume(&self.request, &ctx).await? {
             self.reset();
             return Ok(());

@@ -140,7 +140,9 @@ impl Watchers {
         }
         *inner.shares.entry(share.clone()).or_default() += 1;
         inner.last_number += 1;
-        let (number, barriers, wake) = (inner.last_number, inner.barriers, Arc::new(Notify::new()));
+        let number = inner.last_number;
+        let barriers = inner.barriers;
+        let wake = Arc::new(Notify::new());
         let marks = Marks { all: true, ..Marks::default() };
         inner.watchers.insert(number, Watcher { marks, mark_bytes, barriers, wake: wake.clone() });
         for (namespace, topic) in &topics {
@@ -304,7 +306,8 @@ impl WatcherRegistration {
     /// Takes the marks that accumulated since the last call, with the state that they refer to.
     pub(super) fn take(&self) -> MarkedState {
         let mut inner = self.watchers.lock();
-        let (state, barriers) = (inner.followed.clone(), inner.barriers);
+        let state = inner.followed.clone();
+        let barriers = inner.barriers;
         let Some(watcher) = inner.watchers.get_mut(&self.number) else {
             return MarkedState { state, marks: Marks::default(), is_confirmed: false };
         };

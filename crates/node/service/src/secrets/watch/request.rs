@@ -60,7 +60,8 @@ impl WatchRequest {
         let targets = ids.into_iter().map(|given| crate::pipeline::resource_id::target(given, namespace));
         let targets: Vec<_> =
             targets.map(|target| Ok(DescribeSecretRequest { secret: target? })).collect::<Result<_, ApiError>>()?;
-        let (mut names, mut arns) = (BTreeSet::new(), BTreeSet::new());
+        let mut names = BTreeSet::new();
+        let mut arns = BTreeSet::new();
         for target in &targets {
             match &target.secret.id {
                 SecretId::Name(name) => {
@@ -137,7 +138,8 @@ impl WatchRequest {
         candidates: Option<&Candidates>,
         reservation: &mut Reservation,
     ) -> Result<BTreeSet<SecretUid>, ApiError> {
-        let (state, home) = (ctx.state(), &ctx.namespace);
+        let state = ctx.state();
+        let home = &ctx.namespace;
         let named = self.names.iter().filter_map(|name| state.secret_named(home, name));
         let by_arn = self.arns.iter().filter_map(|arn| state.secret_by_arn(arn));
         let mut found: BTreeSet<SecretUid> = named.chain(by_arn).map(uid_of).collect();

@@ -75,7 +75,8 @@ pub(super) fn view_of<'a, R: Replicated>(
     let account = authenticated.principal.account().or_else(first).ok_or(ErrorCode::ServiceUnavailable)?;
     let namespace = Namespace { account, region: caller.region.clone() };
     let mut ctx = pipeline.system_view(caller, published, namespace);
-    (ctx.principal, ctx.session) = (authenticated.principal, authenticated.session);
+    ctx.principal = authenticated.principal;
+    ctx.session = authenticated.session;
     Ok(ctx)
 }
 

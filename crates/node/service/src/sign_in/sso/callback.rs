@@ -160,7 +160,8 @@ impl<R: Replicated> Pipeline<R> {
         note_provider(record, provider);
         self.check_callback(flow, callback, provider, state)?;
         let code_flow = flow.with(provider, state).ok_or_else(|| rejected(CHANGED))?;
-        let (providers, slot) = (self.extension::<IdentityProviders>(), WaiterSlot::new(caller.peer));
+        let providers = self.extension::<IdentityProviders>();
+        let slot = WaiterSlot::new(caller.peer);
         let (id_token, access_token) = code_flow.redeem(providers, &callback.code, &slot).await?;
         let token = Token::parse(id_token.expose_secret())?;
         let verified = code_flow.verify(providers, &token, self.clock.latest(), &slot).await?;
@@ -267,7 +268,9 @@ impl<R: Replicated> Pipeline<R> {
         claims: &TokenClaims,
         record: &OpenRecord<'_>,
     ) -> Result<Vec<u64>, ApiError> {
-        let (now, steps, mut admitted) = (self.clock.latest(), &record.work.steps, Vec::new());
+        let now = self.clock.latest();
+        let steps = &record.work.steps;
+        let mut admitted = Vec::new();
         let roles: Vec<_> = state.roles(identity.provider.account, None).collect();
         for role in roles {
             steps.take(STEPS_PER_ROLE);

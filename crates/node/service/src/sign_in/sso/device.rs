@@ -122,7 +122,8 @@ impl<R: Replicated> Pipeline<R> {
         let mut query = vec![("account", account_id.as_bytes())];
         query.extend(input.role_arn.as_deref().map(|arn| ("role", arn.as_bytes())));
         let verification_uri = format!("{}/sign-in/device?{}", console.url, *encode_form(&query));
-        let (code, expiration) = (UserCode::generate(), self.clock.latest().plus(limits::SSO_STEP_LIFETIME));
+        let code = UserCode::generate();
+        let expiration = self.clock.latest().plus(limits::SSO_STEP_LIFETIME);
         let device = Device {
             account: account.number(),
             code_hash: code.hash(account),
@@ -216,7 +217,8 @@ impl<R: Replicated> Pipeline<R> {
     ) -> Result<ServiceResponse<PollDeviceSignInOutput>, ApiError> {
         record.check_recordable()?;
         record.account = AccountId::from_number(device.account);
-        let (state, anonymous) = (own.state(), |error| self.reject_anonymous(own.caller.peer, error));
+        let state = own.state();
+        let anonymous = |error| self.reject_anonymous(own.caller.peer, error);
         if own.now.as_millis() >= device.expires_ms {
             return Err(anonymous(ApiError::new(ErrorCode::ExpiredToken, EXPIRED)));
         }

@@ -91,7 +91,8 @@ impl Grant {
 
     /// Returns the usable role with this ARN.
     pub(super) fn role<'s>(&self, state: &'s State, arn: &str) -> Result<&'s Arc<Role>, ApiError> {
-        let (roles, wanted) = (self.usable_roles(state)?, state.role_of_arn(arn).map(|role| role.id));
+        let roles = self.usable_roles(state)?;
+        let wanted = state.role_of_arn(arn).map(|role| role.id);
         roles.into_iter().find(|role| Some(role.id) == wanted).ok_or_else(no_role)
     }
 
@@ -119,7 +120,8 @@ impl Grant {
     pub(super) fn attribute(&self, state: &State, record: &mut OpenRecord<'_>) {
         if let Some((provider, federation)) = self.identity(state) {
             note_provider(record, provider);
-            (record.federation, record.person) = (Some(federation), Some(self.name.clone()));
+            record.federation = Some(federation);
+            record.person = Some(self.name.clone());
         }
     }
 

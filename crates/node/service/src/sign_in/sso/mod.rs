@@ -131,7 +131,8 @@ impl Service {
     /// # Errors
     /// UnrecognizedClient if the grant is invalid, expired or spent; AccessDenied if it has been revoked.
     pub fn sso_grant(&self, token: &Plaintext) -> Result<SsoGrant, ApiError> {
-        let (pipeline, published) = (&self.pipeline, self.pipeline.replicated.local_state());
+        let pipeline = &self.pipeline;
+        let published = self.pipeline.replicated.local_state();
         let now = pipeline.clock.latest();
         let grant = Grant::open(pipeline.barrier(), &published.state, token, now)?;
         grant.check_unspent(&published.state, now)?;

@@ -97,8 +97,10 @@ impl CodeFlow<'_> {
         code: &Plaintext,
         slot: &WaiterSlot,
     ) -> Result<(Plaintext, Option<Plaintext>), ApiError> {
-        let (endpoints, secret) = (self.endpoints(providers, slot).await?, self.client_secret(providers)?);
-        let (entry, egress) = (providers.provider_entry(self.provider), providers.egress_policy());
+        let endpoints = self.endpoints(providers, slot).await?;
+        let secret = self.client_secret(providers)?;
+        let entry = providers.provider_entry(self.provider);
+        let egress = providers.egress_policy();
         let _permit = providers.wait(&entry, self.provider.account, slot).await?;
         let client = ProviderClient::new(&egress, self.allow_loopback).await;
         let mut uses_basic = endpoints.accepts_basic && secret.is_some();
@@ -143,7 +145,8 @@ impl CodeFlow<'_> {
         let Some(url) = endpoints.user_info.as_ref().filter(|_| access_token.is_some()) else {
             return Ok(UserInfo::NotOffered);
         };
-        let (entry, egress) = (providers.provider_entry(self.provider), providers.egress_policy());
+        let entry = providers.provider_entry(self.provider);
+        let egress = providers.egress_policy();
         let _permit = providers.wait(&entry, self.provider.account, slot).await?;
         let request = get_request(url, trust(&self.provider.facts));
         let request = FetchRequest { bearer: access_token, max_bytes: limits::SSO_TOKEN_RESPONSE_BYTES, ..request };
@@ -216,7 +219,8 @@ impl CodeFlow<'_> {
         secret: Option<&Plaintext>,
         uses_basic: bool,
     ) -> Result<PostRequest, ApiError> {
-        let (client_id, verifier) = (self.client.client_id.as_bytes(), Zeroizing::new(derive(self.seed, "verifier")));
+        let client_id = self.client.client_id.as_bytes();
+        let verifier = Zeroizing::new(derive(self.seed, "verifier"));
         let mut fields: Vec<(&str, &[u8])> = vec![
             ("grant_type", b"authorization_code"),
             ("code", code.expose_secret()),

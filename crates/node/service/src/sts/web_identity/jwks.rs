@@ -158,7 +158,8 @@ impl Key {
             Some(bytes.into_iter().skip(first).collect())
         };
         let point = |length: usize| {
-            let (x, y) = (bytes(&jwk.x)?, bytes(&jwk.y)?);
+            let x = bytes(&jwk.x)?;
+            let y = bytes(&jwk.y)?;
             (x.len() == length && y.len() == length).then(|| Material::Curve([&[4][..], &x, &y].concat()))
         };
         let (fit, material): (&[Algorithm], Material) = match (jwk.kty.as_deref()?, jwk.crv.as_deref()) {

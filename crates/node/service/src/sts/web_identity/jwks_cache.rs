@@ -108,7 +108,8 @@ impl CachedKeys {
 impl IdentityProviders {
     pub(crate) fn new(barrier: Arc<Barrier>) -> Self {
         let limits = PoolLimits { capacity: MAX_TOTAL_WAITERS, share_percent: ACCOUNT_SHARE_PERCENT, waiters: 0 };
-        let (providers, waiting) = (Mutex::default(), FairPool::new(limits));
+        let providers = Mutex::default();
+        let waiting = FairPool::new(limits);
         let waiting_by_source = FairPool::new(PoolLimits { share_percent: SOURCE_SHARE_PERCENT, ..limits });
         Self { providers, waiting, waiting_by_source, reach: Live::default(), barrier, reviews: Reviews::default() }
     }
@@ -150,7 +151,8 @@ impl IdentityProviders {
             let rests = known.fetch_started.is_some_and(|at| at.elapsed() < limits::IDENTITY_KEYS_MIN_INTERVAL);
             let should_fetch = !(is_fresh && has_key || rests);
             if should_fetch {
-                (known.fetch_started, known.is_fetch_finished) = (Some(Stopwatch::start()), false);
+                known.fetch_started = Some(Stopwatch::start());
+                known.is_fetch_finished = false;
             }
             if !should_fetch && (has_key || !known.is_fetch_in_flight()) {
                 return known.usable().ok_or_else(unavailable);
@@ -158,7 +160,9 @@ impl IdentityProviders {
             should_fetch
         };
         if should_fetch {
-            let (entry, provider, barrier) = (entry.clone(), provider.clone(), self.barrier.clone());
+            let entry = entry.clone();
+            let provider = provider.clone();
+            let barrier = self.barrier.clone();
             let reach = self.egress_policy();
             tasks::spawn(async move {
                 let calls = ProviderClient::new(&reach, allow_loopback).await;
@@ -262,7 +266,8 @@ impl Provider {
         let keys = fetch(provider, barrier, calls).await;
         let mut known = self.known();
         if known.changed_at == provider.changed_at {
-            (known.is_fetch_finished, known.failed) = (true, keys.is_err().then(Instant::now));
+            known.is_fetch_finished = true;
+            known.failed = keys.is_err().then(Instant::now);
             match keys {
                 Ok(keys) => (known.keys, known.fetched) = (Some(Arc::new(keys)), Some(Stopwatch::start())),
                 // Keep the cached keys, so that a provider outage does not lock out its users.
@@ -322,7 +327,8 @@ impl ProviderClient {
         trust: Trust<'_>,
         request: PostRequest,
     ) -> Result<(StatusCode, Vec<u8>), FetchError> {
-        let (max_bytes, limit) = (limits::SSO_TOKEN_RESPONSE_BYTES, limits::IDENTITY_PROVIDER_TIMEOUT);
+        let max_bytes = limits::SSO_TOKEN_RESPONSE_BYTES;
+        let limit = limits::IDENTITY_PROVIDER_TIMEOUT;
         net::post_and_read(address, trust, request, max_bytes, limit, self.route.clone()).await
     }
 
@@ -351,7 +357,8 @@ pub(super) fn trust(facts: &ProviderFacts) -> Trust<'_> {
 
 /// Builds an unauthenticated GET request.
 pub(super) fn get_request<'a>(address: &'a str, trust: Trust<'a>) -> FetchRequest<'a> {
-    let (max_bytes, limit) = (limits::IDENTITY_DOCUMENT_BYTES, limits::IDENTITY_PROVIDER_TIMEOUT);
+    let max_bytes = limits::IDENTITY_DOCUMENT_BYTES;
+    let limit = limits::IDENTITY_PROVIDER_TIMEOUT;
     FetchRequest { address, trust, bearer: None, message: None, max_bytes, limit }
 }
 
@@ -440,7 +447,8 @@ mod tests {
         let providers = providers();
         let jwks =
             r#"{"keys":[{"kty":"OKP","kid":"old","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}"#;
-        let (keys, fetched) = (Some(Arc::new(Keys::parse(jwks.as_bytes()).unwrap())), Some(Stopwatch::start()));
+        let keys = Some(Arc::new(Keys::parse(jwks.as_bytes()).unwrap()));
+        let fetched = Some(Stopwatch::start());
         *providers.provider_entry(&provider).known() =
             CachedKeys { changed_at: 7, keys, fetched, ..CachedKeys::default() };
         let lookup = async || providers.keys(&provider, Some("old"), true, &slot(1)).await.is_ok();
@@ -455,7 +463,8 @@ mod tests {
 
     #[tokio::test]
     async fn account_cannot_evict_the_keys_of_another() {
-        let ((_listener, provider), providers) = (silent().await, providers());
+        let (_listener, provider) = silent().await;
+        let providers = providers();
         let entry = providers.provider_entry(&provider);
         for uid in 2..3_000 {
             providers.provider_entry(&OidcProvider { uid, account: other_account(), ..provider.clone() });
@@ -466,7 +475,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn source_cannot_take_all_slots_of_a_provider() {
-        let (providers, provider) = (providers(), Provider::new(1));
+        let providers = providers();
+        let provider = Provider::new(1);
         let slots: Vec<_> = (0..MAX_TOTAL_WAITERS).map(|_| slot(1)).collect();
         let held = join_all(slots.iter().map(|slot| providers.wait(&provider, other_account(), slot))).await;
         let mut codes: Vec<_> =
@@ -481,7 +491,8 @@ mod tests {
 
     #[tokio::test]
     async fn one_slot_covers_all_providers() {
-        let (providers, slot) = (providers(), slot(1));
+        let providers = providers();
+        let slot = slot(1);
         for uid in 0..8 {
             assert!(providers.wait(&Provider::new(uid), other_account(), &slot).await.is_ok());
             assert_eq!(providers.waiting.in_use(), 1);
@@ -492,7 +503,8 @@ mod tests {
 
     #[tokio::test]
     async fn hung_providers_do_not_block_other_accounts() {
-        let ((_listener, provider), providers) = (silent().await, providers());
+        let (_listener, provider) = silent().await;
+        let providers = providers();
         let slots: Vec<_> = (0..=255).map(slot).collect();
         let is_waiting = |slot: &&WaiterSlot| {
             tokio::task::unconstrained(providers.keys(&provider, Some("new"), true, slot)).now_or_never().is_none()

@@ -93,7 +93,9 @@ impl<'t> Token<'t> {
 
     fn read(text: &'t [u8]) -> Option<Self> {
         let mut parts = text.split(|byte| *byte == b'.');
-        let (header, body, signature) = (parts.next()?, parts.next()?, parts.next()?);
+        let header = parts.next()?;
+        let body = parts.next()?;
+        let signature = parts.next()?;
         if parts.next().is_some() {
             return None;
         }

@@ -173,7 +173,8 @@ impl<R: Replicated> Pipeline<R> {
         let session = request.session_name(attributes.name.as_ref())?;
 
         let published = self.replicated.read_barrier(deadline(caller)).await.map_err(crate::pipeline::no_quorum)?;
-        let (state, now) = (&published.state, self.clock.latest());
+        let state = &published.state;
+        let now = self.clock.latest();
         let denied = || not_authorized(Action::AssumeRoleWithWebIdentity);
         let is_same = |known: &&Arc<OidcProvider>| known.changed_at == provider.changed_at;
         state.oidc_provider(&provider.facts.arn).filter(is_same).ok_or_else(denied)?;

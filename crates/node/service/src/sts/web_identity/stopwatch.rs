@@ -28,7 +28,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn time_passes_on_either_clock() {
-        let (started, hour) = (Stopwatch::start(), Duration::from_hours(1));
+        let started = Stopwatch::start();
+        let hour = Duration::from_hours(1);
         let suspended = Stopwatch { system: started.system - hour, ..started };
         assert!(suspended.elapsed() >= hour && started.elapsed() < hour);
         let set_back = Stopwatch { system: started.system + 2 * hour, ..started };

@@ -249,7 +249,8 @@ fn pss_is_accepted_only_for_a_key_that_allows_it() {
     let provider = Provider::new();
     let header = json!({"alg": "PS256", "kid": "rsa"});
     let signed = format!("{}.{}", encoded(header.to_string()), encoded(claims().to_string()));
-    let (mut signature, padding) = (vec![0; provider.rsa.public_modulus_len()], &aws_lc_rs::signature::RSA_PSS_SHA256);
+    let mut signature = vec![0; provider.rsa.public_modulus_len()];
+    let padding = &aws_lc_rs::signature::RSA_PSS_SHA256;
     provider.rsa.sign(padding, &SystemRandom::new(), signed.as_bytes(), &mut signature).unwrap();
     let token = format!("{signed}.{}", encoded(signature));
     let for_pss = Keys::parse(provider.jwks().to_string().replace("RS256", "PS256").as_bytes()).unwrap();

@@ -29,7 +29,8 @@ impl UserInfo {
     /// InvalidIdentityToken if the response is about another subject, or a claim cannot be honored.
     pub(crate) fn merge_with(self, token: &Token<'_>) -> Result<(TokenClaims, String), ApiError> {
         let mut claims = parse_payload(token.payload())?;
-        let (session, has_failed) = (SessionClaims::new(&claims)?, matches!(self, Self::Failed));
+        let session = SessionClaims::new(&claims)?;
+        let has_failed = matches!(self, Self::Failed);
         if let Self::Claims(more) = self {
             if more.get("sub") != claims.get("sub") {
                 return Err(invalid(

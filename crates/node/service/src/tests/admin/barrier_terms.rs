@@ -92,7 +92,8 @@ impl Members for Nodes {
 
     async fn compact(&self, member: NodeId) -> Result<(), String> {
         self.compacted.lock().push(member);
-        let (active, purged) = (self.barrier.active_term(), self.cluster.local_state().applied_index);
+        let active = self.barrier.active_term();
+        let purged = self.cluster.local_state().applied_index;
         self.change(member.0, |holdings| (holdings.oldest_term, holdings.purged) = (active, purged));
         Ok(())
     }
@@ -254,9 +255,10 @@ async fn old_term_is_rotated_and_retired_without_data_loss() {
     let mut leader = Leader::new(TermBounds::default());
     leader.world.create("app", Some("value")).await.unwrap();
     leader.world.write::<CreateKey>(CreateKeyInput::default()).await.unwrap();
-    let (rsa, hmac) =
-        (signing::create(&leader.world, "RSA_2048").await, signing::create(&leader.world, "HMAC_512").await);
-    let (signature, mac) = (signing::sign(&leader.world, &rsa).await, signing::mac(&leader.world, &hmac).await);
+    let rsa = signing::create(&leader.world, "RSA_2048").await;
+    let hmac = signing::create(&leader.world, "HMAC_512").await;
+    let signature = signing::sign(&leader.world, &rsa).await;
+    let mac = signing::mac(&leader.world, &hmac).await;
     review_tokens(&leader.world).await;
     leader.world.pass_days(89);
     assert!(!leader.turn().await);
@@ -389,7 +391,8 @@ async fn term_is_kept_while_member_may_need_it() {
 #[tokio::test]
 async fn term_is_kept_until_its_sessions_expire() {
     let mut leader = with_two_terms().await;
-    let (keyring_editor, health) = (leader.keyring_editor.clone(), leader.health.clone());
+    let keyring_editor = leader.keyring_editor.clone();
+    let health = leader.health.clone();
     let longest = Duration::from_secs(129_600);
     leader.turns = TermMaintenance::new(
         keyring_editor,

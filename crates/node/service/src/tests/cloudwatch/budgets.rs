@@ -45,7 +45,8 @@ async fn expensive_pattern_is_rejected() {
 async fn graph_walks_parse_each_rule_once() {
     let world = World::new();
     chain(&world, 20).await;
-    let (state, rules) = (world.state(), RuleCache::default());
+    let state = world.state();
+    let rules = RuleCache::default();
     let base = state.monitoring().alarm(&home(), "base").unwrap();
     let count_parents = |steps| {
         let steps = Steps::new(steps);
@@ -72,7 +73,9 @@ async fn rules_are_checked_for_cycles_and_references() {
     assert_eq!(delete(&["link-01"]).await.unwrap_err().code, ErrorCode::Validation);
     delete(&["link-01", "link-02"]).await.unwrap();
 
-    let (alarm_name, state_value, state_reason) = (text("base"), text("ALARM"), text("test"));
+    let alarm_name = text("base");
+    let state_value = text("ALARM");
+    let state_reason = text("test");
     let input = SetAlarmStateInput { alarm_name, state_value, state_reason, state_reason_data: None };
     world.write::<SetAlarmState>(input).await.unwrap();
     assert!(world.state().monitoring().all_alarms().all(|alarm| alarm.status.value == AlarmState::Alarm));
@@ -84,7 +87,9 @@ async fn state_computed_from_an_outdated_child_is_corrected() {
     put_rule(&world, "child", "TRUE").await.unwrap();
     put_rule(&world, "parent", "ALARM(child)").await.unwrap();
     let evaluate = |name: &str| {
-        let (state, rules, steps) = (world.state(), RuleCache::default(), Steps::default());
+        let state = world.state();
+        let rules = RuleCache::default();
+        let steps = Steps::default();
         let next = AlarmGraph::new(state.monitoring(), &home(), &rules, &steps).evaluate(name, &steps).unwrap()?;
         let value = next.value;
         Some((value, next.edit(state.monitoring().alarm(&home(), name)?, String::new(), START, Vec::new())))
@@ -94,7 +99,9 @@ async fn state_computed_from_an_outdated_child_is_corrected() {
     }
     assert_eq!(evaluate("parent").unwrap().0, AlarmState::Alarm);
 
-    let (alarm_name, state_value, state_reason) = (text("parent"), text("OK"), text("manual"));
+    let alarm_name = text("parent");
+    let state_value = text("OK");
+    let state_reason = text("manual");
     let input = SetAlarmStateInput { alarm_name, state_value, state_reason, state_reason_data: None };
     world.write::<SetAlarmState>(input).await.unwrap();
     assert!(evaluate("parent").is_none());
@@ -111,7 +118,9 @@ async fn stored_cycle_is_not_evaluated() {
     world.cluster.lock().commit(Command::EditAlarms(EditAlarms { home: home(), edits })).unwrap();
     put_rule(&world, "outside", "NOT ALARM(base)").await.unwrap();
 
-    let (state, rules, steps) = (world.state(), RuleCache::default(), Steps::default());
+    let state = world.state();
+    let rules = RuleCache::default();
+    let steps = Steps::default();
     let graph = AlarmGraph::new(state.monitoring(), &home(), &rules, &steps);
     assert_eq!(graph.evaluate("base", &steps), Ok(None));
     assert_eq!(graph.evaluate("outside", &steps).unwrap().unwrap().value, AlarmState::Alarm);
@@ -121,7 +130,9 @@ async fn stored_cycle_is_not_evaluated() {
 #[tokio::test]
 async fn alarm_evicts_only_as_many_messages_as_it_needs() {
     let world = World::new();
-    let (id, protocol, endpoint) = ("id".into(), "email".into(), "ann@example.com".into());
+    let id = "id".into();
+    let protocol = "email".into();
+    let endpoint = "ann@example.com".into();
     let subscription = Subscription { id, protocol, endpoint, is_raw: false, filter_policy: None, filters_body: false };
     let settings = Some(TopicSettings { subscriptions: vec![subscription], ..TopicSettings::default() });
     let decided_on = world.cluster.lock().next_index();
@@ -135,10 +146,13 @@ async fn alarm_evicts_only_as_many_messages_as_it_needs() {
     let sizes = [1, 1, 100_000, 1, limits::NOTIFICATION_BYTES_PER_REGION - 100_003];
     assert!(sizes.into_iter().all(|bytes| publish(bytes).is_ok()) && publish(1).is_err());
 
-    let (alarm_name, alarm_actions) = (text("alarm"), Some(vec![Topic::arn_of(&home(), "topic")]));
+    let alarm_name = text("alarm");
+    let alarm_actions = Some(vec![Topic::arn_of(&home(), "topic")]);
     let input = PutCompositeAlarmInput { alarm_name, alarm_rule: text("TRUE"), alarm_actions, ..Default::default() };
     world.write::<PutCompositeAlarm>(input).await.unwrap();
-    let (alarm_name, state_value, state_reason) = (text("alarm"), text("ALARM"), text("test"));
+    let alarm_name = text("alarm");
+    let state_value = text("ALARM");
+    let state_reason = text("test");
     let input = SetAlarmStateInput { alarm_name, state_value, state_reason, state_reason_data: None };
     world.write::<SetAlarmState>(input).await.unwrap();
     let waiting: Vec<_> = world.state().monitoring().notices().map(|notice| notice.text.bytes()).collect();
@@ -157,7 +171,8 @@ async fn only_percentiles_pay_for_distinct_values() {
     let input = PutMetricDataInput { namespace: text("Shop"), metric_data: Some((0..15).map(datum).collect()) };
     world.write::<PutMetricData>(input).await.unwrap();
     let state = world.state();
-    let (series, range) = (state.monitoring().all_series().next().unwrap(), (Timestamp::ZERO, START.plus_days(1)));
+    let series = state.monitoring().all_series().next().unwrap();
+    let range = (Timestamp::ZERO, START.plus_days(1));
     let query = |for_percentiles| {
         periods(state.monitoring(), series, range, u32::MAX, START, for_percentiles, &Steps::new(50_000))
     };

@@ -94,7 +94,8 @@ async fn role_switch_and_sign_out_are_console_events() {
     let user = sign_in(&people, access_key(USER_SECRET), TIMES).await.unwrap();
     pipeline.sign_out(&user).await.unwrap();
     let user = sign_in(&people, access_key(USER_SECRET), TIMES).await.unwrap();
-    let (role_arn, role_session_name) = (text("arn:aws:iam::123456789012:role/app"), text("ann"));
+    let role_arn = text("arn:aws:iam::123456789012:role/app");
+    let role_session_name = text("ann");
     let input = AssumeRoleInput { role_arn, role_session_name, ..Default::default() };
     let role = pipeline.write::<AssumeRole>(&user, input).await.unwrap().output.credentials;
     let id = role.access_key_id.as_str().to_owned();

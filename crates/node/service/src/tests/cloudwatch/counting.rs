@@ -62,7 +62,9 @@ fn sum(world: &World, name: &str) -> f64 {
 fn located(seconds: u64, request_id: String) -> LocatedRecord {
     let time = Timestamp::from_millis(START.plus_days(10).start_of_day().as_millis() + seconds * 1_000);
     let mut record = Record::new(time, Kind::Call, "secretsmanager:DescribeSecret".to_owned());
-    (record.account, record.region, record.request_id) = (Some(account()), home().region.to_string(), request_id);
+    record.account = Some(account());
+    record.region = home().region.to_string();
+    record.request_id = request_id;
     LocatedRecord { position: RecordPosition { time, node: 1, sequence: 1 }, event_id: String::new(), record }
 }
 
@@ -70,7 +72,8 @@ fn located(seconds: u64, request_id: String) -> LocatedRecord {
 async fn unserved_region_becomes_no_key() {
     let world = World::new();
     for region in ["typo-a", "typo-b", "us-east-1"] {
-        let (caller, input) = (caller(certificate(ROOT_URI), region), DescribeSecretInput { secret_id: text("x") });
+        let caller = caller(certificate(ROOT_URI), region);
+        let input = DescribeSecretInput { secret_id: text("x") };
         world.pipeline.read::<DescribeSecret>(&caller, input).await.unwrap_err();
     }
     count_trail(&world).await;
@@ -108,7 +111,8 @@ async fn dimensions_from_requests_leave_series_for_other_filters() {
     exhaust_series(&world).await;
     put_filter(&world, "by-request", DESCRIBES, Some("$.requestID")).await;
     put_filter(&world, "last", "{ $.requestID = id-999 }", None).await;
-    let (state, mut budgets) = (world.state(), FilterBudgets::default());
+    let state = world.state();
+    let mut budgets = FilterBudgets::default();
     let mut tally = Tally::new(&state, &world.pipeline.configured_regions, &mut budgets);
     (0..1_000).for_each(|number| tally.add(&located(0, format!("id-{number}"))));
     assert_eq!(tally.dropped_points(), BTreeMap::from([((account(), "Quota"), 100)]));
@@ -120,7 +124,8 @@ async fn dimensions_from_requests_leave_series_for_other_filters() {
 async fn expensive_filter_is_cut_off_until_its_budget_refills() {
     let world = World::new();
     put_filter(&world, "expensive", &"e ".repeat(250), None).await;
-    let (state, mut budgets) = (world.state(), FilterBudgets::default());
+    let state = world.state();
+    let mut budgets = FilterBudgets::default();
     let mut dropped_at = |seconds| {
         let mut tally = Tally::new(&state, &world.pipeline.configured_regions, &mut budgets);
         (0..20).for_each(|_| tally.add(&located(seconds, "a".repeat(64 << 10))));

@@ -28,10 +28,13 @@ pub(crate) fn put_topic(world: &World, endpoints: &[&str]) {
 }
 
 async fn fire(world: &World, name: &str) {
-    let (alarm_name, alarm_actions) = (text(name), Some(vec![Topic::arn_of(&home(), "topic")]));
+    let alarm_name = text(name);
+    let alarm_actions = Some(vec![Topic::arn_of(&home(), "topic")]);
     let input = PutCompositeAlarmInput { alarm_name, alarm_rule: text("TRUE"), alarm_actions, ..Default::default() };
     world.write::<PutCompositeAlarm>(input).await.unwrap();
-    let (alarm_name, state_value, state_reason) = (text(name), text("ALARM"), text("test"));
+    let alarm_name = text(name);
+    let state_value = text("ALARM");
+    let state_reason = text("test");
     let input = SetAlarmStateInput { alarm_name, state_value, state_reason, state_reason_data: None };
     world.write::<SetAlarmState>(input).await.unwrap();
 }
@@ -45,7 +48,8 @@ fn report(
     will_retry: bool,
 ) -> NoteDeliveries {
     let notice = world.state().monitoring().notices().nth(position).unwrap().uid;
-    let (subscription, failure) = (subscription.into(), failure.map(Into::into));
+    let subscription = subscription.into();
+    let failure = failure.map(Into::into);
     NoteDeliveries { deliveries: vec![Delivery { home: home(), notice, subscription, failure, will_retry }] }
 }
 
@@ -54,7 +58,8 @@ fn commit(world: &World, report: NoteDeliveries) -> bool {
 }
 
 fn actions(world: &World) -> Vec<String> {
-    let (state, arn) = (world.state(), Topic::arn_of(&home(), "topic"));
+    let state = world.state();
+    let arn = Topic::arn_of(&home(), "topic");
     let events = state.monitoring().alarm_events(&home()).filter(|event| event.kind == AlarmEventKind::Action);
     let is_json = |data: &str| serde_json::from_str::<serde_json::Value>(data).is_ok();
     events.inspect(|event| assert!(is_json(&event.data))).map(|event| event.summary.replace(&arn, "TOPIC")).collect()

@@ -51,8 +51,10 @@ async fn downsampling_preserves_sums_until_expiry() {
     let mut before = usize::MAX;
     for days in [0, 1, 20, 70] {
         tidy_after(&world, days);
-        let (state, all_time) = (world.state(), (Timestamp::ZERO, START.plus_days(1)));
-        let (all, series) = (state.monitoring(), state.monitoring().all_series().next().unwrap());
+        let state = world.state();
+        let all_time = (Timestamp::ZERO, START.plus_days(1));
+        let all = state.monitoring();
+        let series = state.monitoring().all_series().next().unwrap();
         let whole = periods(all, series, all_time, u32::MAX, START, false, &Steps::default()).unwrap();
         assert_eq!(Statistic::Sum.of(&whole[0], &Steps::default()), Ok(Some(50_050.0)), "after {days} days");
         let points = all.points(series.uid, all_time.0, all_time.1).count();
@@ -116,9 +118,11 @@ async fn large_trail_is_read_in_order_without_duplicates() {
         world.describe(&format!("secret-{number}.")).await.unwrap_err();
         world.pass_minutes(u64::from(number >= 1_100));
     }
-    let (mut read, mut next_token) = (Vec::new(), None);
+    let mut read = Vec::new();
+    let mut next_token = None;
     loop {
-        let (log_group_name, filter_pattern) = (text("conclave/cloudtrail"), text("{ $.eventName = DescribeSecret }"));
+        let log_group_name = text("conclave/cloudtrail");
+        let filter_pattern = text("{ $.eventName = DescribeSecret }");
         let input =
             FilterLogEventsInput { log_group_name, filter_pattern, next_token, limit: Some(700), ..Default::default() };
         let mut page = Page::default();

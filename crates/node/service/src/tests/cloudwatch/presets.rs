@@ -187,7 +187,8 @@ async fn run(fixture: &RotationFixture, steps: &[Step]) {
 
 /// Performs a step. Whether a read or a write of the value succeeds depends on the scenario, so its result is ignored.
 async fn perform(fixture: &RotationFixture, step: Step) {
-    let (world, secret_id) = (&fixture.world, text("a"));
+    let world = &fixture.world;
+    let secret_id = text("a");
     let get = GetSecretValueInput { secret_id: text("a"), ..Default::default() };
     match step {
         Step::Replicate => replicate(world, "a").await,
@@ -215,7 +216,8 @@ async fn perform(fixture: &RotationFixture, step: Step) {
             read::<BatchGetSecretValue>(world, region, input).await.unwrap();
         }
         Step::RotatorRead => {
-            let (secret, cluster) = (fixture.secret("a"), Caller::cluster(region(EAST)));
+            let secret = fixture.secret("a");
+            let cluster = Caller::cluster(region(EAST));
             let ctx = world.pipeline.system_view(&cluster, world.cluster.local_state(), secret.namespace.clone());
             let version = VersionId::parse(&token("first")).unwrap();
             drop(read_for(Consumer::Rotator("arn"), &secret, &version, &ctx).await);
@@ -325,11 +327,13 @@ async fn filter_alarm(world: &World, region: &str, namespace: &str, pattern: &st
 /// Does the work of the background tasks, and returns the region of each alarm that fires, [`EAST`] first.
 async fn firing(world: &World) -> Vec<String> {
     count_trail(world).await;
-    let (state, now) = (world.state(), world.pipeline.clock.now());
+    let state = world.state();
+    let now = world.pipeline.clock.now();
     let data = state_gauges(&state, now).changes(&state, now);
     world.cluster.lock().commit(Command::PutPoints(PutPoints { account: account(), data })).unwrap();
     world.pass_minutes(2);
-    let (state, now) = (world.state(), world.pipeline.clock.now());
+    let state = world.state();
+    let now = world.pipeline.clock.now();
     let firing = state.monitoring().all_alarms().filter(|alarm| {
         let Watched::Metric(watch) = &alarm.settings.watched else { return false };
         let next = evaluate(state.monitoring(), alarm, watch, now, &Steps::default()).unwrap();

@@ -196,7 +196,8 @@ async fn alarm_is_authorized_again_when_the_policy_changes_concurrently() {
     };
     world.write::<SetAlarmState>(set_state("OK")).await.unwrap();
     world.before_next_proposal(|cluster| {
-        let (state, deny) = (cluster.committed_state(), document(&[statement("Deny", json!("*"), "sns:Publish")]));
+        let state = cluster.committed_state();
+        let deny = document(&[statement("Deny", json!("*"), "sns:Publish")]);
         let policy = Some(state.topic_policy_document(home().account, deny.into()).unwrap());
         let topic = state.monitoring().topic(&home(), "alerts").unwrap();
         let change = topic.with(Some(TopicSettings { policy, ..topic.settings.clone() }));
@@ -253,7 +254,8 @@ async fn unenforceable_policies_are_rejected_with_the_cause() {
 async fn policy_needs_level_3() {
     let world = people_with_topic().await.world;
     let downgrade = || world.set_level(Level(2));
-    let (default, custom) = (policy(&world).await, document(&[alarms_may_publish()]));
+    let default = policy(&world).await;
+    let custom = document(&[alarms_may_publish()]);
     set_policy(&world, &custom).await.unwrap();
     downgrade().unwrap_err();
     set_policy(&world, &default).await.unwrap();
@@ -267,7 +269,8 @@ async fn policy_needs_level_3() {
 async fn restore_keeps_the_newest_policy() {
     let world = people_with_topic().await.world;
     set_policy(&world, &document(&[statement("Allow", json!({"AWS": ANN}), "sns:Publish")])).await.unwrap();
-    let (earlier, newest) = (world.state(), document(&[alarms_may_publish()]));
+    let earlier = world.state();
+    let newest = document(&[alarms_may_publish()]);
     set_policy(&world, &newest).await.unwrap();
     let restored = world.state().with_secrets_of(&earlier).unwrap();
     let policy = restored.monitoring().topic(&home(), "alerts").unwrap().settings.policy.clone().unwrap();

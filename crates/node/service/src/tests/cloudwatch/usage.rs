@@ -53,7 +53,8 @@ async fn monthly_report_matches_independent_sum() {
     count_twice(&world).await;
 
     world.pass_days(3);
-    let (replicated, region) = (now(&world), ReplicaRegionInput { region: text("eu-central-1"), ..Default::default() });
+    let replicated = now(&world);
+    let region = ReplicaRegionInput { region: text("eu-central-1"), ..Default::default() };
     let replicas = ReplicateSecretToRegionsInput {
         secret_id: text("young"),
         add_replica_regions: Some(vec![region]),

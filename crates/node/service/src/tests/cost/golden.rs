@@ -5,7 +5,7 @@ use std::path::Path;
 use std::{env, fs};
 
 const FILE: &str = "tests/golden/cost.txt";
-const HEADER: &str = "# The cost of each operation, for 256-byte values. See crates/service/src/tests/cost/.\n";
+const HEADER: &str = "# The cost of each operation, for 256-byte values. See crates/node/service/src/tests/cost/.\n";
 const UPDATE: &str = "UPDATE_GOLDEN=1 cargo xtask test -p service cost::";
 const TOLERANCE_PERCENT: f64 = 5.0;
 

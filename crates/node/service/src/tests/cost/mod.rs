@@ -75,7 +75,9 @@ async fn measure_all() -> Vec<(String, f64)> {
     node.archive_audit_log().await;
     let creations = node.log_entries();
 
-    let (mut puts, mut gets, mut archives) = (Vec::new(), Vec::new(), Vec::new());
+    let mut puts = Vec::new();
+    let mut gets = Vec::new();
+    let mut archives = Vec::new();
     for round in 0..ROUNDS {
         let put = async {
             for secret in (round..SECRETS).step_by(ROUNDS) {

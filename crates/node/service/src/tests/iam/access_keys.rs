@@ -79,7 +79,8 @@ async fn last_use_has_hourly_resolution() {
     };
     assert!(last_used().is_none());
     use_key().await;
-    let (first, before) = (last_used().unwrap(), proposals());
+    let first = last_used().unwrap();
+    let before = proposals();
     assert_eq!((&*first.service, first.region.as_str()), ("secretsmanager", "us-east-1"));
     use_key().await;
     assert_eq!(proposals(), before, "it is known well enough");

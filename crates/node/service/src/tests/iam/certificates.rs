@@ -34,7 +34,8 @@ fn unbind(uri: &str) -> UnbindCertificateInput {
 /// Returns an AWS API caller that signs with a session's credentials.
 fn signer(credentials: &Credentials) -> Caller {
     let token = String::from_utf8(credentials.session_token.expose_secret().to_vec()).unwrap();
-    let (id, secret) = (credentials.access_key_id.clone(), credentials.secret_access_key.expose_secret().to_vec());
+    let id = credentials.access_key_id.clone();
+    let secret = credentials.secret_access_key.expose_secret().to_vec();
     caller(Credential::Signature(Arc::new(Signed { id, secret, token: Some(token) })), "us-east-1")
 }
 

@@ -37,7 +37,8 @@ async fn explanation_matches_real_decision() {
     }
     let deny =
         format!(r#"{{"Effect":"Deny","Principal":{{"AWS":"{ANN}"}},"Action":"secretsmanager:*","Resource":"*"}}"#);
-    let (mut served, mut rejected) = (0, 0);
+    let mut served = 0;
+    let mut rejected = 0;
     for denies in [false, true] {
         if denies {
             people.secret_policy("prod/db", &deny).await.unwrap();
@@ -182,7 +183,8 @@ async fn large_simulation_yields_and_paginates() {
         marker,
         ..Default::default()
     };
-    let (mut seen, mut marker) = (Vec::new(), None);
+    let mut seen = Vec::new();
+    let mut marker = None;
     loop {
         let response = people.world.read::<SimulateCustomPolicy>(input(marker)).await.unwrap();
         seen.extend(response.evaluation_results);
@@ -202,7 +204,8 @@ async fn large_simulation_results_end_the_page_early() {
     let world = People::new().world;
     let statements = vec![r#"{"Effect":"Allow","Action":"*","Resource":"*"}"#; 1_000].join(",");
     let actions: Vec<String> = (0..30).map(|number| format!("kms:Action{number}")).collect();
-    let (mut seen, mut marker) = (Vec::new(), None);
+    let mut seen = Vec::new();
+    let mut marker = None;
     loop {
         let input = SimulateCustomPolicyInput {
             policy_input_list: Some(vec![format!(r#"{{"Statement":[{statements}]}}"#)]),

@@ -49,7 +49,8 @@ async fn assert_atomic<U: Write>(
 
 #[tokio::test]
 async fn inline_policy_write_is_atomic() {
-    let (people, theirs) = (People::new(), document("theirs", IDENTITY));
+    let people = People::new();
+    let theirs = document("theirs", IDENTITY);
     let name = PolicyName::parse("new").unwrap();
     let rival = command(IdentityChange::PutInlinePolicy { of: people.user, name, document: theirs.as_str().into() });
     let input = || PutUserPolicyInput {
@@ -62,7 +63,9 @@ async fn inline_policy_write_is_atomic() {
 
 #[tokio::test]
 async fn trust_policy_write_is_atomic() {
-    let (people, base, theirs) = (People::new(), document("base", TRUST), document("theirs", TRUST));
+    let people = People::new();
+    let base = document("base", TRUST);
+    let theirs = document("theirs", TRUST);
     let update = |document: &str| IdentityChange::UpdateTrustPolicy { role: people.role, document: document.into() };
     people.change(update(&base)).unwrap();
     let input =
@@ -72,7 +75,9 @@ async fn trust_policy_write_is_atomic() {
 
 #[tokio::test]
 async fn managed_policy_write_is_atomic() {
-    let (people, base, theirs) = (People::new(), document("base", IDENTITY), document("theirs", IDENTITY));
+    let people = People::new();
+    let base = document("base", IDENTITY);
+    let theirs = document("theirs", IDENTITY);
     let create = CreatePolicyInput { policy_name: text("p"), policy_document: text(&base), ..Default::default() };
     let arn = people.world.write::<CreatePolicy>(create).await.unwrap().policy.arn;
     let policy = people.world.state().managed_policies(account(), None).next().unwrap().id;
@@ -87,7 +92,8 @@ async fn managed_policy_write_is_atomic() {
 
 #[tokio::test]
 async fn key_policy_write_is_atomic() {
-    let (people, theirs) = (People::new(), document("theirs", RESOURCE));
+    let people = People::new();
+    let theirs = document("theirs", RESOURCE);
     let (key, _) = people.key(Some(&statement("base", RESOURCE))).await;
     let change = KeyChange::Policy(theirs.as_str().into());
     let rival = Command::ChangeKey(state::ChangeKey { key: key.parse().unwrap(), change });
@@ -98,7 +104,9 @@ async fn key_policy_write_is_atomic() {
 
 #[tokio::test]
 async fn resource_policy_write_and_deletion_are_atomic() {
-    let (people, mine, theirs) = (People::new(), document("mine", RESOURCE), document("theirs", RESOURCE));
+    let people = People::new();
+    let mine = document("mine", RESOURCE);
+    let theirs = document("theirs", RESOURCE);
     let target = people.world.create("db", Some("v")).await.unwrap().arn;
     let rival = || {
         Command::PutResourcePolicy(state::PutResourcePolicy { target: target.clone(), policy: theirs.as_str().into() })

@@ -57,7 +57,8 @@ async fn call_absent_operation(
 #[tokio::test]
 async fn unsupported_resources_behave_like_empty_aws_account() {
     let people = People::new();
-    let (world, root) = (&people.world, &people.world.caller);
+    let world = &people.world;
+    let root = &people.world.caller;
     for (operation, named, expected) in [
         ("ListInstanceProfilesForRole", &[("RoleName", "app")][..], &["InstanceProfiles", "IsTruncated"][..]),
         ("ListSSHPublicKeys", &[("UserName", "ann")], &["SSHPublicKeys", "IsTruncated"]),
@@ -92,7 +93,8 @@ async fn unsupported_resources_behave_like_empty_aws_account() {
 fn allowing(principal: &str, more: &str) -> Option<String> {
     let statement =
         |principal: &str| format!(r#"{{"Effect":"Allow","Principal":{{"AWS":"{principal}"}},"Action":{more}}}"#);
-    let (root, own) = (statement("123456789012"), statement(principal));
+    let root = statement("123456789012");
+    let own = statement(principal);
     Some(format!(r#"{{"Version":"2012-10-17","Statement":[{root},{own}]}}"#))
 }
 

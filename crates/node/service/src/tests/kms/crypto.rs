@@ -5,7 +5,8 @@ use super::*;
 #[tokio::test]
 async fn decrypt_requires_context_and_fails_opaquely() {
     let world = World::new();
-    let (key, other) = (new_key(&world).await, new_key(&world).await);
+    let key = new_key(&world).await;
+    let other = new_key(&world).await;
     let pairs = [("app", "orders"), ("stage", "prod")];
     let blob = encrypt(&world, &key.key_id, &pairs).await.unwrap();
     let opened = decrypt(&world, None, &blob, &[("stage", "prod"), ("app", "orders")]).await.unwrap();
@@ -37,7 +38,8 @@ async fn decrypt_requires_context_and_fails_opaquely() {
 #[tokio::test]
 async fn re_encrypt_moves_ciphertext_to_new_key() {
     let world = World::new();
-    let (key, other) = (new_key(&world).await, new_key(&world).await);
+    let key = new_key(&world).await;
+    let other = new_key(&world).await;
     let blob = encrypt(&world, &key.key_id, &[]).await.unwrap();
     let moved = re_encrypt(&world, &blob, &other.arn).await.unwrap();
     let opened = decrypt(&world, None, &moved, &[]).await.unwrap();

@@ -54,7 +54,8 @@ async fn grants_filter_by_grantee_and_id() {
         created.push(of(number).await);
     }
     let list = async |grantee: Option<&str>, id: Option<&str>| {
-        let (mut listed, mut marker) = (Vec::new(), None);
+        let mut listed = Vec::new();
+        let mut marker = None;
         loop {
             let input = ListGrantsInput {
                 key_id: text(&key),

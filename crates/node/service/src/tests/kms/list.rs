@@ -15,7 +15,8 @@ async fn key_and_alias_pages_have_no_duplicates() {
     let all = list_keys(&world, None, None).await.unwrap();
     // The sixth key was created at bootstrap.
     assert_eq!((all.keys.len(), all.next_marker), (6, None));
-    let (mut paged, mut marker) = (Vec::new(), None);
+    let mut paged = Vec::new();
+    let mut marker = None;
     loop {
         let page = list_keys(&world, Some(2), marker).await.unwrap();
         paged.extend(page.keys);
@@ -27,7 +28,8 @@ async fn key_and_alias_pages_have_no_duplicates() {
     assert_eq!(paged, all.keys);
 
     let list = async |limit, marker| world.read::<ListAliases>(ListAliasesInput { key_id: None, limit, marker }).await;
-    let (mut names, mut marker) = (Vec::new(), None);
+    let mut names = Vec::new();
+    let mut marker = None;
     loop {
         let page = list(Some(1), marker).await.unwrap();
         names.extend(page.aliases.into_iter().map(|alias| alias.alias_name));
@@ -51,7 +53,8 @@ async fn key_and_alias_pages_have_no_duplicates() {
 #[tokio::test]
 async fn aliases_are_unique_and_aws_prefix_is_reserved() {
     let world = World::new();
-    let (key, other) = (new_key(&world).await.key_id, new_key(&world).await.key_id);
+    let key = new_key(&world).await.key_id;
+    let other = new_key(&world).await.key_id;
     create_alias(&world, ALIAS, &key).await.unwrap();
     let taken = create_alias(&world, ALIAS, &other).await.unwrap_err();
     assert_eq!(

@@ -47,7 +47,8 @@ async fn promote(world: &World, name: &str) -> Result<(), ApiError> {
 /// Creates a secret with three versions under a key in the home region, and a replica under a key in another region.
 async fn replicated() -> (World, KeyMetadata, KeyMetadata) {
     let mut world = world();
-    let (here, there) = (new_key(&world).await, key_in(&mut world, OTHER_REGION).await);
+    let here = new_key(&world).await;
+    let there = key_in(&mut world, OTHER_REGION).await;
     create_secret_with_key(&world, "s", &here.key_id).await.unwrap();
     for version in ["v2", "v3"] {
         world.put("s", &token(version), version, &[]).await.unwrap();
@@ -95,8 +96,9 @@ async fn disabled_key_blocks_only_its_region() {
 #[tokio::test]
 async fn create_wraps_data_key_for_every_replica() {
     let mut world = world();
-    let (here, there, far) =
-        (new_key(&world).await, key_in(&mut world, OTHER_REGION).await, key_in(&mut world, FAR).await);
+    let here = new_key(&world).await;
+    let there = key_in(&mut world, OTHER_REGION).await;
+    let far = key_in(&mut world, FAR).await;
     let to = |at: &str, key: &KeyMetadata| ReplicaRegionInput { region: text(at), kms_key_id: text(&key.arn) };
     let input = CreateSecretInput {
         name: text("s"),
@@ -343,7 +345,8 @@ async fn replica_recovers_from_deleted_key() {
 #[tokio::test]
 async fn undecryptable_versions_do_not_block_replica_key_change() {
     let (mut world, here, _) = replicated().await;
-    let (home, other) = (new_key(&world).await, key_in(&mut world, OTHER_REGION).await);
+    let home = new_key(&world).await;
+    let other = key_in(&mut world, OTHER_REGION).await;
     disable(&world, &here.key_id).await.unwrap();
     let update = UpdateSecretInput {
         secret_id: text("s"),
@@ -369,7 +372,8 @@ async fn undecryptable_versions_do_not_block_replica_key_change() {
 #[tokio::test]
 async fn new_replica_key_covers_versions_wrapped_later() {
     let (mut world, here, there) = replicated().await;
-    let (home, other) = (new_key(&world).await, key_in(&mut world, OTHER_REGION).await);
+    let home = new_key(&world).await;
+    let other = key_in(&mut world, OTHER_REGION).await;
     change_secret_key(&world, "s", &home.key_id).await.unwrap();
     // The unlabelled version is still under this key.
     disable(&world, &here.key_id).await.unwrap();

@@ -9,8 +9,8 @@ async fn old_material_still_decrypts_after_rotation() {
     let old = encrypt(&world, &key.key_id, &[]).await.unwrap();
     rotate(&world, &key.key_id).await.unwrap();
     let new = encrypt(&world, &key.key_id, &[]).await.unwrap();
-    let (of_old, of_new) =
-        (decrypt(&world, None, &old, &[]).await.unwrap(), decrypt(&world, None, &new, &[]).await.unwrap());
+    let of_old = decrypt(&world, None, &old, &[]).await.unwrap();
+    let of_new = decrypt(&world, None, &new, &[]).await.unwrap();
     assert_eq!(Some(of_old.key_material_id), key.current_key_material_id);
     assert_eq!(Some(of_new.key_material_id), metadata(&world, &key.key_id).await.unwrap().current_key_material_id);
     let list = async |material: Option<&str>| {

@@ -76,7 +76,8 @@ async fn secret_access_follows_key_state() {
 #[tokio::test]
 async fn key_change_frees_secret_from_old_key() {
     let world = World::new();
-    let (old, new) = (new_key(&world).await, new_key(&world).await);
+    let old = new_key(&world).await;
+    let new = new_key(&world).await;
     create_secret_with_key(&world, "s", &old.key_id).await.unwrap();
     for version in ["v2", "v3"] {
         world.put("s", &token(version), version, &[]).await.unwrap();
@@ -104,7 +105,8 @@ async fn key_change_frees_secret_from_old_key() {
 #[tokio::test]
 async fn leaving_unusable_key_requires_new_value() {
     let world = World::new();
-    let (old, new) = (new_key(&world).await, new_key(&world).await);
+    let old = new_key(&world).await;
+    let new = new_key(&world).await;
     create_secret_with_key(&world, "s", &old.key_id).await.unwrap();
     disable(&world, &old.key_id).await.unwrap();
     // Otherwise the secret would report a key that does not encrypt its value.
@@ -138,7 +140,9 @@ async fn leaving_unusable_key_requires_new_value() {
 async fn undecryptable_version_does_not_block_rewrapping_others() {
     for is_gone in [false, true] {
         let world = World::new();
-        let (shut, old, new) = (new_key(&world).await, new_key(&world).await, new_key(&world).await);
+        let shut = new_key(&world).await;
+        let old = new_key(&world).await;
+        let new = new_key(&world).await;
         create_secret_with_key(&world, "s", &shut.key_id).await.unwrap();
         disable(&world, &shut.key_id).await.unwrap();
         let update = async |key: &str, version: &str| {
@@ -169,7 +173,8 @@ async fn undecryptable_version_does_not_block_rewrapping_others() {
 #[tokio::test]
 async fn concurrent_key_change_reencrypts_written_value() {
     let world = World::new();
-    let (old, new) = (new_key(&world).await, new_key(&world).await);
+    let old = new_key(&world).await;
+    let new = new_key(&world).await;
     create_secret_with_key(&world, "s", &old.key_id).await.unwrap();
     let state = world.state();
     let target = state.secrets_from(state::SecretUid(0)).last().unwrap().arn.clone();
@@ -217,7 +222,8 @@ async fn first_secret_creates_default_key() {
 #[tokio::test]
 async fn concurrently_moved_alias_is_resolved_again() {
     let world = World::new();
-    let (old, new) = (new_key(&world).await, new_key(&world).await);
+    let old = new_key(&world).await;
+    let new = new_key(&world).await;
     create_alias(&world, ALIAS, &old.key_id).await.unwrap();
     let moves = |world: &World, to: &KeyMetadata| {
         let key = to.key_id.parse().unwrap();

@@ -79,7 +79,8 @@ async fn signature_verifies_only_for_its_message_and_key() {
         ("ECC_NIST_EDWARDS25519", "ED25519_SHA_512"),
         ("RSA_2048", "RSASSA_PKCS1_V1_5_SHA_256"),
     ] {
-        let (key, other) = (create(&world, spec).await, create(&world, spec).await);
+        let key = create(&world, spec).await;
+        let other = create(&world, spec).await;
         assert_eq!((key.key_spec, key.key_usage, key.signing_algorithms[0]), (spec, "SIGN_VERIFY", first));
         assert!(key.encryption_algorithms.is_empty() && key.current_key_material_id.is_none());
         let public = world.read::<GetPublicKey>(public_key_input(&key)).await.unwrap();
@@ -99,7 +100,8 @@ async fn mac_verifies_only_for_its_message_and_key() {
     let world = World::new();
     for bits in [224, 256, 384, 512] {
         let spec = format!("HMAC_{bits}");
-        let (key, other) = (create(&world, &spec).await, create(&world, &spec).await);
+        let key = create(&world, &spec).await;
+        let other = create(&world, &spec).await;
         assert_eq!(key.mac_algorithms, [format!("HMAC_SHA_{bits}")]);
         let mac = mac(&world, &key).await.unwrap();
         assert_eq!(mac.len() * 8, bits);
@@ -115,7 +117,8 @@ async fn mac_verifies_only_for_its_message_and_key() {
 async fn wrong_algorithm_or_digest_is_rejected() {
     use ErrorCode::{InvalidKeyUsage, Validation};
     let world = World::new();
-    let (p256, ed25519) = (create(&world, "ECC_NIST_P256").await, create(&world, "ECC_NIST_EDWARDS25519").await);
+    let p256 = create(&world, "ECC_NIST_P256").await;
+    let ed25519 = create(&world, "ECC_NIST_EDWARDS25519").await;
     for (key, algorithm, kind, code, message) in [
         (
             &p256,
@@ -149,8 +152,9 @@ async fn wrong_algorithm_or_digest_is_rejected() {
 #[tokio::test]
 async fn each_kind_rejects_the_operations_of_the_others() {
     let world = World::new();
-    let (symmetric, signing, hmac) =
-        (new_key(&world).await, create(&world, "ECC_NIST_P256").await, create(&world, "HMAC_256").await);
+    let symmetric = new_key(&world).await;
+    let signing = create(&world, "ECC_NIST_P256").await;
+    let hmac = create(&world, "HMAC_256").await;
     let blob = super::encrypt(&world, &symmetric.arn, &[]).await.unwrap();
     let assert_wrong_usage = |error: Option<ApiError>, key: &KeyMetadata, operation: &str| {
         let message = format!("{} key usage is {} which is not valid for {operation}.", key.arn, key.key_usage);
@@ -235,7 +239,8 @@ async fn alias_recreated_for_a_signing_key_does_not_reach_a_secret() {
     create_alias(&world, ALIAS, &new_key(&world).await.arn).await.unwrap();
     let key = create(&world, "ECC_NIST_P256").await.key_id.parse().unwrap();
     world.before_next_proposal(move |cluster| {
-        let (namespace, name) = (crate::tests::support::world::home(), types::AliasName::parse(ALIAS).unwrap());
+        let namespace = crate::tests::support::world::home();
+        let name = types::AliasName::parse(ALIAS).unwrap();
         let delete = state::DeleteAlias { namespace: namespace.clone(), name: name.clone() };
         cluster.commit(state::Command::DeleteAlias(delete)).unwrap();
         cluster.commit(state::Command::CreateAlias(state::CreateAlias { namespace, name, key })).unwrap();
@@ -247,8 +252,10 @@ async fn alias_recreated_for_a_signing_key_does_not_reach_a_secret() {
 #[tokio::test]
 async fn dry_run_reports_what_the_request_would_do() {
     let world = World::new();
-    let (key, hmac) = (create(&world, "ECC_NIST_P256").await, create(&world, "HMAC_256").await);
-    let (signature, mac) = (sign(&world, &key).await.unwrap(), mac(&world, &hmac).await.unwrap());
+    let key = create(&world, "ECC_NIST_P256").await;
+    let hmac = create(&world, "HMAC_256").await;
+    let signature = sign(&world, &key).await.unwrap();
+    let mac = mac(&world, &hmac).await.unwrap();
     let dry_sign = |key| SignInput { dry_run: Some(true), ..sign_input(key) };
     let dry_mac = || GenerateMacInput { dry_run: Some(true), ..mac_input(&hmac) };
     let would_succeed = [
@@ -269,8 +276,10 @@ async fn grant_allows_only_its_own_operation() {
     for granted in OPERATIONS {
         let people = People::new();
         let world = &people.world;
-        let (key, hmac) = (create(world, "ECC_NIST_P256").await, create(world, "HMAC_256").await);
-        let (signature, mac) = (sign(world, &key).await.unwrap(), mac(world, &hmac).await.unwrap());
+        let key = create(world, "ECC_NIST_P256").await;
+        let hmac = create(world, "HMAC_256").await;
+        let signature = sign(world, &key).await.unwrap();
+        let mac = mac(world, &hmac).await.unwrap();
         let grant = |key: &KeyMetadata| CreateGrantInput {
             key_id: text(&key.arn),
             grantee_principal: text("arn:aws:iam::123456789012:user/ann"),
@@ -294,7 +303,8 @@ async fn grant_allows_only_its_own_operation() {
 #[tokio::test]
 async fn policies_can_test_spec_usage_algorithm_and_message_type() {
     let people = People::new();
-    let (key, hmac) = (create(&people.world, "ECC_NIST_P256").await, create(&people.world, "HMAC_256").await);
+    let key = create(&people.world, "ECC_NIST_P256").await;
+    let hmac = create(&people.world, "HMAC_256").await;
     for (name, value, expected) in [
         ("kms:KeySpec", "ECC_NIST_P256", [true, true, false, true]),
         ("kms:KeySpec", "SYMMETRIC_DEFAULT", [false; 4]),

@@ -35,8 +35,10 @@ fn occupy(workers: &Workers) -> Vec<mpsc::Sender<()>> {
 #[tokio::test]
 async fn unusable_key_does_nothing_even_if_it_is_cached() {
     let world = World::new();
-    let (key, hmac) = (create(&world, "ECC_NIST_P384").await, create(&world, "HMAC_256").await);
-    let (signature, first_mac) = (sign(&world, &key).await.unwrap(), mac(&world, &hmac).await.unwrap());
+    let key = create(&world, "ECC_NIST_P384").await;
+    let hmac = create(&world, "HMAC_256").await;
+    let signature = sign(&world, &key).await.unwrap();
+    let first_mac = mac(&world, &hmac).await.unwrap();
     let codes = async || {
         [
             code(sign(&world, &key).await),
@@ -65,7 +67,8 @@ async fn unusable_key_does_nothing_even_if_it_is_cached() {
 #[tokio::test]
 async fn disabled_and_destroyed_keys_leave_the_cache() {
     let world = World::new();
-    let (key, hmac) = (create(&world, "ECC_NIST_P256").await, create(&world, "HMAC_256").await);
+    let key = create(&world, "ECC_NIST_P256").await;
+    let hmac = create(&world, "HMAC_256").await;
     sign(&world, &key).await.unwrap();
     mac(&world, &hmac).await.unwrap();
     let cached = || {
@@ -87,7 +90,8 @@ async fn replanned_request_does_not_generate_again() {
     world.before_next_proposal(move |cluster| {
         // A second generation would time out. Retiring a barrier key term makes the proposal conflict.
         keep.send(occupy(&signer.generation)).unwrap();
-        let (sealed, terms) = (Arc::from([]), Arc::from([]));
+        let sealed = Arc::from([]);
+        let terms = Arc::from([]);
         cluster
             .commit(Command::SetKeyring(state::SetKeyring {
                 revision: 1,
@@ -149,9 +153,11 @@ async fn slow_operations_queue_without_delaying_others() {
 #[tokio::test]
 async fn keys_work_after_a_restore_and_in_a_clone() {
     let world = World::new();
-    let (key, hmac) = (create(&world, "RSA_2048").await, create(&world, "HMAC_512").await);
+    let key = create(&world, "RSA_2048").await;
+    let hmac = create(&world, "HMAC_512").await;
     let revoked = create(&world, "ECC_NIST_P256").await;
-    let (expected, saved) = ((sign(&world, &key).await, mac(&world, &hmac).await), world.state());
+    let expected = (sign(&world, &key).await, mac(&world, &hmac).await);
+    let saved = world.state();
     assert!(expected.0.is_ok() && expected.1.is_ok());
     disable(&world, &revoked.key_id).await.unwrap();
 

@@ -86,7 +86,8 @@ async fn operations_follow_key_state_table() {
     for (operation, expected) in table {
         for (state, expected) in expected.into_iter().enumerate() {
             let world = World::new();
-            let (key, other) = (new_key(&world).await.key_id, new_key(&world).await.key_id);
+            let key = new_key(&world).await.key_id;
+            let other = new_key(&world).await.key_id;
             create_alias(&world, ALIAS, &key).await.unwrap();
             create_alias(&world, "alias/other", &other).await.unwrap();
             let blob = encrypt(&world, &key, &[]).await.unwrap();

@@ -100,7 +100,8 @@ async fn failed_audit_blocks_reads_and_writes() {
 #[tokio::test]
 async fn failed_audit_withholds_signatures_and_macs() {
     let mut world = World::new();
-    let (key, hmac) = (signing::create(&world, "ECC_NIST_P256").await, signing::create(&world, "HMAC_256").await);
+    let key = signing::create(&world, "ECC_NIST_P256").await;
+    let hmac = signing::create(&world, "HMAC_256").await;
     for is_known in [true, false] {
         world.pipeline.recording.trail = Arc::new(FullTrail { is_known: AtomicBool::new(is_known) });
         for result in [signing::sign(&world, &key).await, signing::mac(&world, &hmac).await] {
@@ -113,7 +114,8 @@ async fn failed_audit_withholds_signatures_and_macs() {
 #[tokio::test]
 async fn signing_records_name_the_key_but_omit_message_and_signature() {
     let world = World::new();
-    let (key, hmac) = (signing::create(&world, "ECC_NIST_P256").await, signing::create(&world, "HMAC_256").await);
+    let key = signing::create(&world, "ECC_NIST_P256").await;
+    let hmac = signing::create(&world, "HMAC_256").await;
     let before = records(&world).len();
     let signed = world.read::<Sign>(signing::sign_input(&key)).await.unwrap();
     let verify = signing::verify_input(signing::sign_input(&key), signed.signature.expose_secret());
@@ -121,7 +123,8 @@ async fn signing_records_name_the_key_but_omit_message_and_signature() {
     let mac = world.read::<GenerateMac>(signing::mac_input(&hmac)).await.unwrap().mac;
     world.read::<VerifyMac>(signing::verify_mac_input(signing::mac_input(&hmac), mac.expose_secret())).await.unwrap();
 
-    let (signing, mac) = (("signingAlgorithm", "ECDSA_SHA_256"), ("macAlgorithm", "HMAC_SHA_256"));
+    let signing = ("signingAlgorithm", "ECDSA_SHA_256");
+    let mac = ("macAlgorithm", "HMAC_SHA_256");
     let expected =
         [("Sign", &key, signing), ("Verify", &key, signing), ("GenerateMac", &hmac, mac), ("VerifyMac", &hmac, mac)];
     let records = records(&world).split_off(before);
@@ -181,7 +184,8 @@ fn on_disk(dir: &Path, world: &World) -> NodeTrail {
 
 #[tokio::test]
 async fn read_interrupted_by_crash_is_audited_once() {
-    let (dir, mut people) = (tempfile::tempdir().unwrap(), People::new());
+    let dir = tempfile::tempdir().unwrap();
+    let mut people = People::new();
     people.world.create("prod/db", Some("one")).await.unwrap();
     people.allow("secretsmanager:GetSecretValue", "*");
     people.world.pipeline.recording.trail = Arc::new(CrashingTrail(on_disk(dir.path(), &people.world)));
@@ -435,7 +439,9 @@ async fn event_pages_are_stable_under_writes() {
         people.get("missing").await.unwrap_err();
     }
     let reads = || by("EventName", "GetSecretValue");
-    let (mut found, mut pages, mut next) = (Vec::new(), Vec::new(), None);
+    let mut found = Vec::new();
+    let mut pages = Vec::new();
+    let mut next = None;
     loop {
         let (ids, token) = look_up(&people, |input| {
             input.lookup_attributes = reads();
@@ -473,7 +479,8 @@ async fn invalid_lookup_returns_cloudtrail_errors() {
     assert_eq!(refusal(|input| input.max_results = Some(0)).await, ErrorCode::InvalidMaxResults);
     assert_eq!(refusal(|input| input.event_category = text("data")).await, ErrorCode::InvalidEventCategory);
     let backwards = |input: &mut LookupEventsInput| {
-        (input.start_time, input.end_time) = (Some(Timestamp::from_millis(2_000)), Some(Timestamp::from_millis(1_000)));
+        input.start_time = Some(Timestamp::from_millis(2_000));
+        input.end_time = Some(Timestamp::from_millis(1_000));
     };
     assert_eq!(refusal(backwards).await, ErrorCode::InvalidTimeRange);
 

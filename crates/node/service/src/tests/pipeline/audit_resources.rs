@@ -61,7 +61,8 @@ async fn denied_record(world: &World, operation: &'static Operation, value: &str
 
 #[tokio::test]
 async fn every_operation_names_or_waives_its_resource() {
-    let (world, mut unnamed) = (World::new(), Vec::new());
+    let world = World::new();
+    let mut unnamed = Vec::new();
     for operation in OPERATIONS {
         let action = action_of(operation).name();
         for value in ["example".to_owned(), "界".repeat(15_000)] {
@@ -128,7 +129,8 @@ async fn client_ca_record_has_fingerprint_and_subject() {
     let pem = authority.to_pem().0;
     let input = SetClientAuthorityInput { certificate: text(pem), trusted: Some(true) };
     people.write::<SetClientAuthority>(input).await.unwrap_err();
-    let (record, (fingerprint, _)) = (last(&people.world), net::pki::fingerprints_and_subjects(pem).remove(0));
+    let record = last(&people.world);
+    let (fingerprint, _) = net::pki::fingerprints_and_subjects(pem).remove(0);
     assert_eq!(record.resources[0].arn, format!("arn:aws:conclave:::client-ca/{fingerprint}"));
     assert!(record.parameters.contains(&("trusted".to_owned(), Value::Bool(true))));
     assert!(format!("{:?}", record.parameters).contains("CN=Intruder CA"), "{record:?}");
@@ -164,7 +166,8 @@ async fn multi_resource_record_names_each_once() {
 #[tokio::test]
 async fn re_encrypt_record_names_both_keys() {
     let people = People::new();
-    let ((source, _), (destination, _)) = (people.key(None).await, people.key(None).await);
+    let (source, _) = people.key(None).await;
+    let (destination, _) = people.key(None).await;
     let plain = EncryptInput { key_id: text(&source), plaintext: bytes("value"), ..Default::default() };
     let ciphertext_blob = Some(people.world.read::<Encrypt>(plain).await.unwrap().ciphertext_blob);
     let input = ReEncryptInput { ciphertext_blob, destination_key_id: text(&destination), ..Default::default() };

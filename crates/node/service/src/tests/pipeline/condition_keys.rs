@@ -38,7 +38,8 @@ async fn removed_tag_does_not_authorize_write() {
     assert!(denied(people.put_value("db", "third").await).is_some());
     // A tag change does not invalidate a write if the caller's policies do not test tags.
     people.allow("secretsmanager:*", "*");
-    let (proposals, blue) = (people.world.cluster.lock().proposals, tag("blue"));
+    let proposals = people.world.cluster.lock().proposals;
+    let blue = tag("blue");
     people.world.before_next_proposal(move |cluster| drop(cluster.commit(blue).unwrap()));
     people.put_value("db", "fourth").await.unwrap();
     assert_eq!(people.world.cluster.lock().proposals, proposals + 1);

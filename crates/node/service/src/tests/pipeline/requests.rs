@@ -226,7 +226,8 @@ async fn changed_access_key_rejects_old_secret() {
         let index = replication.next_index();
         replication.rewrite(|record| match record {
             Record::AccessKey(key) => {
-                let (secret, key) = (other.clone(), key.as_ref().clone());
+                let secret = other.clone();
+                let key = key.as_ref().clone();
                 Record::AccessKey(Arc::new(state::AccessKey { secret, changed_at: index, ..key }))
             }
             unchanged => touch_root(unchanged, index),

@@ -34,7 +34,8 @@ const SECRETS: [(&str, &str); 7] = [
 async fn people() -> People {
     let people = People::new();
     for (name, team) in SECRETS.into_iter().rev() {
-        let (name, tags) = (text(name), Some(vec![TagInput { key: text("team"), value: text(team) }]));
+        let name = text(name);
+        let tags = Some(vec![TagInput { key: text("team"), value: text(team) }]);
         let input = CreateSecretInput { name, tags, client_request_token: text(&token("1")), ..Default::default() };
         people.world.write::<CreateSecret>(input).await.unwrap();
     }
@@ -58,7 +59,9 @@ fn accessible() -> SearchSecretsInput {
 
 /// Returns the names from all pages, and checks that DescribeSecret allows exactly those.
 async fn found_by(people: &People, caller: &Caller) -> String {
-    let (pipeline, mut found, mut next_token) = (&people.world.pipeline, Vec::new(), None);
+    let pipeline = &people.world.pipeline;
+    let mut found = Vec::new();
+    let mut next_token = None;
     loop {
         let input = SearchSecretsInput { max_results: Some(2), next_token, ..accessible() };
         let page = pipeline.read::<SearchSecrets>(caller, input).await.unwrap().output;
@@ -163,7 +166,8 @@ async fn work_is_charged_and_does_not_depend_on_hidden_matches() {
     let people = people().await;
     people.allow_all(&allow("blue/*"));
     let search = async |budget, input| {
-        let (pipeline, mut call) = (&people.world.pipeline, Call::<SearchSecrets>::new(input));
+        let pipeline = &people.world.pipeline;
+        let mut call = Call::<SearchSecrets>::new(input);
         let mut record = pipeline.open_record(Action::ListSecrets, &people.ann);
         let work = Arc::new(RequestBudget::new(Steps::new(budget), Instant::now() + Duration::from_hours(1)));
         record.work = work.clone();

@@ -85,8 +85,10 @@ async fn rotator_test_requires_read_access() {
     people.allow_all(WITHOUT_KEYS);
     let only_test = r#"{"Effect":"Allow","Action":["conclave:*","kms:*"],"Resource":"*"}"#;
     let change = |statements: &str| crate::tests::support::principals::put(people.user, statements);
-    let (without_secret, with_both) = (change(only_test), change(WITH_KEYS));
-    let (cluster, ann) = (people.world.cluster.clone(), people.ann);
+    let without_secret = change(only_test);
+    let with_both = change(WITH_KEYS);
+    let cluster = people.world.cluster.clone();
+    let ann = people.ann;
     let pipeline = Arc::new(people.world.pipeline);
     let tried = async || try_rotator(&pipeline, &ann, "pg", text("db")).await;
 

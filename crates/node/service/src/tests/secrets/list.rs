@@ -128,7 +128,8 @@ async fn page_respects_client_size_limit() {
             world.write::<CreateRole>(input).await.unwrap();
         }
     }
-    let (mut marker, mut lengths) = (None, Vec::new());
+    let mut marker = None;
+    let mut lengths = Vec::new();
     loop {
         let page = ListRolesInput { max_items: Some(1_000), marker, ..ListRolesInput::default() };
         let page = world.read::<ListRoles>(page).await.unwrap();

@@ -36,7 +36,8 @@ async fn list(world: &World, steps: u64, input: ListSecretsInput) -> Result<List
 async fn exhausted_budget_ends_page_early() {
     let world = world().await;
     let mut found = Vec::new();
-    let (mut next_token, mut pages) = (None, 0);
+    let mut next_token = None;
+    let mut pages = 0;
     loop {
         let input = ListSecretsInput { next_token, ..ListSecretsInput::default() };
         let page = list(&world, 5_000, input).await.unwrap();

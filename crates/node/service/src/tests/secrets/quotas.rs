@@ -58,7 +58,8 @@ async fn name_description_and_token_limits_count_characters() {
         secret_string: bytes("one"),
         ..CreateSecretInput::default()
     };
-    let (names, descriptions) = (limits::SECRET_NAME_CHARS, limits::DESCRIPTION_CHARS);
+    let names = limits::SECRET_NAME_CHARS;
+    let descriptions = limits::DESCRIPTION_CHARS;
     let (shortest, longest) = limits::CLIENT_REQUEST_TOKEN_CHARS.into_inner();
     for outside in [
         create(names + 1, 1, shortest),
@@ -152,7 +153,8 @@ async fn tag_quota_applies_to_every_operation() {
     assert!(world.write::<CreateSecret>(create("past", tags(0, max + 1))).await.is_err());
     assert!(world.describe("past").await.is_err());
 
-    let (key, value) = ("k".repeat(limits::TAG_KEY_CHARS), "v".repeat(limits::TAG_VALUE_CHARS));
+    let key = "k".repeat(limits::TAG_KEY_CHARS);
+    let value = "v".repeat(limits::TAG_VALUE_CHARS);
     let one = |key: &str, value: &str| create("one", Some(vec![tag(key, value)]));
     assert_rejected(world.write::<CreateSecret>(one(&(key.clone() + "k"), "")).await, ErrorCode::Validation);
     assert_rejected(world.write::<CreateSecret>(one("k", &(value.clone() + "v"))).await, ErrorCode::Validation);

@@ -67,7 +67,8 @@ proptest! {
             let get = GetSecretValueInput { secret_id: id.clone(), version_id: token_of.clone(), version_stage: label.clone() };
             let _response = world.read::<GetSecretValue>(get).await;
             let _response = world.read::<ListSecrets>(listing).await;
-            let (id, token_of) = (id.unwrap_or_default(), token_of.unwrap_or_default());
+            let id = id.unwrap_or_default();
+            let token_of = token_of.unwrap_or_default();
             let label = label.unwrap_or_default();
             let _response = world.create_with(&id, &token_of, value.as_deref()).await;
             let _response = world.put(&id, &token_of, &value.unwrap_or_default(), &[&label]).await;

@@ -281,7 +281,8 @@ async fn concurrent_policy_change_reauthorizes_write() {
 
     // If the policy keeps changing, the request fails without effect.
     for number in 0..limits::DECISIONS_PER_REQUEST {
-        let (arn, policy) = (arn.clone(), format!("{NARROW}{}", " ".repeat(number + 1)));
+        let arn = arn.clone();
+        let policy = format!("{NARROW}{}", " ".repeat(number + 1));
         world.before_next_proposal(move |cluster| drop(cluster.commit(policy_of_another_node(&arn, &policy)).unwrap()));
     }
     let given_up = world.put("s", &token("v3"), "three", &[]).await.unwrap_err();

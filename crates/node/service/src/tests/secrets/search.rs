@@ -35,7 +35,9 @@ async fn world() -> World {
 
 /// Returns the names from all pages, with a page size of two, and checks that every page reports the full total.
 async fn names(world: &World, search: impl Fn(&mut SearchSecretsInput)) -> String {
-    let (mut names, mut totals, mut next_token) = (Vec::new(), Vec::new(), None);
+    let mut names = Vec::new();
+    let mut totals = Vec::new();
+    let mut next_token = None;
     loop {
         let mut input = SearchSecretsInput { max_results: Some(2), next_token, ..Default::default() };
         search(&mut input);
@@ -104,7 +106,8 @@ async fn previous_token_retraces_the_pages() {
     // The first order reads the name index, and the second one scans.
     for order in ["name", "created"] {
         let page = async |next_token: Option<String>, previous_token: Option<String>| {
-            let (sort_by, max_results) = (text(order), Some(2));
+            let sort_by = text(order);
+            let max_results = Some(2);
             let input = SearchSecretsInput { sort_by, max_results, next_token, previous_token, ..Default::default() };
             let found = world.read::<SearchSecrets>(input).await.unwrap();
             let names: Vec<_> = found.secrets.iter().map(|row| row.secret.name.to_string()).collect();
@@ -162,7 +165,8 @@ async fn folders_end_at_the_next_slash() {
 
 #[tokio::test]
 async fn search_beyond_limits_is_rejected() {
-    let (world, none) = (World::new(), SearchSecretsInput::default);
+    let world = World::new();
+    let none = SearchSecretsInput::default;
     for (input, expected) in [
         (SearchSecretsInput { words: text("1 2 3 4 5 6 7 8 9"), ..none() }, ErrorCode::Validation),
         (SearchSecretsInput { tag: text(&"t".repeat(513)), ..none() }, ErrorCode::Validation),

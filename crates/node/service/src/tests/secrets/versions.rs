@@ -162,7 +162,8 @@ async fn current_label_moves_and_moves_back() {
 async fn invalid_moves_return_aws_errors() {
     let world = four().await;
     let before = world.describe("s").await.unwrap();
-    let (v3, v4) = (token("v3"), token("v4"));
+    let v3 = token("v3");
+    let v4 = token("v4");
     let cases = [
         (
             ("AWSCURRENT", Some("v3"), None),

@@ -29,8 +29,10 @@ const DECRYPT: &str = r#"{"Effect":"Allow","Action":"kms:Decrypt","Resource":"*"
 
 /// Returns another node of the cluster.
 fn node(world: &World) -> Arc<Pipeline<Arc<Cluster>>> {
-    let (regions, clock) = (world.pipeline.regions().to_vec(), world.pipeline.clock.clone());
-    let (limits, reads) = (ServiceLimits::default(), RelaxedReads::default());
+    let regions = world.pipeline.regions().to_vec();
+    let clock = world.pipeline.clock.clone();
+    let limits = ServiceLimits::default();
+    let reads = RelaxedReads::default();
     let cluster = world.cluster.clone();
     Arc::new(new_pipeline(cluster, world.barrier.clone(), regions, clock, world.records.clone(), limits, reads))
 }
@@ -74,7 +76,9 @@ async fn next(watch: &mut Watched) -> String {
 
 /// Returns all messages of the initial sync, and the input that resumes the watch from there.
 async fn synced(watch: &mut Watched) -> (Vec<String>, WatchSecretsInput) {
-    let (mut events, mut history, mut last) = (Vec::new(), Vec::new(), 0);
+    let mut events = Vec::new();
+    let mut history = Vec::new();
+    let mut last = 0;
     loop {
         let message = watch.next().await.unwrap();
         history.extend(message.history.iter().flatten());

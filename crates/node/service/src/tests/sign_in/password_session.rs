@@ -69,7 +69,8 @@ async fn session_expires_or_is_signed_out() {
     for seconds in [-1, 899, 43_201] {
         assert_eq!(code(log_in(&people, lasting(seconds)).await), Some(ErrorCode::Validation));
     }
-    let (short, long) = (log_in(&people, lasting(900)).await.unwrap(), log_in(&people, lasting(3_600)).await.unwrap());
+    let short = log_in(&people, lasting(900)).await.unwrap();
+    let long = log_in(&people, lasting(3_600)).await.unwrap();
     pipeline.read::<GetLoginProfile>(&short, GetLoginProfileInput::default()).await.unwrap();
     people.world.pass_minutes(16);
     let late = pipeline.read::<SearchSecrets>(&short, SearchSecretsInput::default()).await;
@@ -160,7 +161,8 @@ async fn session_lasts_no_longer_than_a_console_session() {
 
 async fn assume_role(people: &People, caller: &Caller) -> Credentials {
     people.change(put(people.role, r#"{"Effect":"Allow","Action":"*","Resource":"*"}"#)).unwrap();
-    let (role_arn, role_session_name) = (text("arn:aws:iam::123456789012:role/app"), text("ann"));
+    let role_arn = text("arn:aws:iam::123456789012:role/app");
+    let role_session_name = text("ann");
     let input = AssumeRoleInput { role_arn, role_session_name, ..Default::default() };
     people.world.pipeline.write::<AssumeRole>(caller, input).await.unwrap().output.credentials
 }

@@ -30,7 +30,8 @@ fn typed(text: &str) -> Plaintext {
 }
 
 pub(crate) fn password(user: &str, password: &str) -> SignIn {
-    let (account, user) = (String::new(), user.to_owned());
+    let account = String::new();
+    let user = user.to_owned();
     SignIn::Password { account, user, password: typed(password), code: typed(""), new_password: typed("") }
 }
 
@@ -123,7 +124,8 @@ async fn session_expires_on_idle_age_or_sign_out() {
 #[tokio::test]
 async fn password_change_revokes_its_sessions() {
     let people = people();
-    let (pipeline, root) = (&people.world.pipeline, &people.world.caller);
+    let pipeline = &people.world.pipeline;
+    let root = &people.world.caller;
     set_password(&people, "ann", PASSWORD).await.unwrap();
     let by_key = sign_in(&people, access_key(USER_SECRET), TIMES).await.unwrap();
 
@@ -156,7 +158,8 @@ async fn five_wrong_passwords_trigger_lockout() {
 #[tokio::test]
 async fn link_is_single_use_and_expires() {
     let people = people();
-    let (used, late) = (link(&people, &people.ann).await, link(&people, &people.ann).await);
+    let used = link(&people, &people.ann).await;
+    let late = link(&people, &people.ann).await;
     let browser = sign_in(&people, used(), TIMES).await.unwrap();
     assert_eq!(code(sign_in(&people, used(), TIMES).await), Some(ErrorCode::UnrecognizedClient));
     people.world.pass_minutes(2);
@@ -175,7 +178,8 @@ async fn switched_role_expires_with_password_or_session() {
     set_password(&people, "ann", PASSWORD).await.unwrap();
     let as_role = async |whole| {
         let user = sign_in(&people, password("ann", PASSWORD), SessionTimeouts { whole, ..TIMES }).await.unwrap();
-        let (role_arn, role_session_name) = (text("arn:aws:iam::123456789012:role/app"), text("ann"));
+        let role_arn = text("arn:aws:iam::123456789012:role/app");
+        let role_session_name = text("ann");
         let input = AssumeRoleInput { role_arn, role_session_name, ..Default::default() };
         let got = pipeline.write::<AssumeRole>(&user, input).await.unwrap().output.credentials;
         let method = SignIn::Role {

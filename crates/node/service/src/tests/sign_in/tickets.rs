@@ -38,7 +38,8 @@ async fn sign_in_by_key(people: &People) -> Caller {
 async fn explicit_deny_blocks_every_sign_in_method() {
     let people = people();
     set_password(&people, "ann", PASSWORD).await.unwrap();
-    let (open, earlier_link) = (sign_in_by_key(&people).await, link(&people, &people.ann).await);
+    let open = sign_in_by_key(&people).await;
+    let earlier_link = link(&people, &people.ann).await;
 
     people.allow_all(&format!(r#"{ALLOW_ALL},{{"Effect":"Deny","Action":"signin:*","Resource":"*"}}"#));
     for method in [access_key(USER_SECRET), password("ann", PASSWORD), earlier_link()] {
@@ -116,7 +117,8 @@ async fn release_0_2_reads_only_level_2_tickets() {
 async fn legacy_ticket_is_revoked_with_any_user_key() {
     let people = people();
     set_levels(&people, &[2]);
-    let (state, begun_on) = (people.world.state(), people.world.cluster.lock().next_index() - 1);
+    let state = people.world.state();
+    let begun_on = people.world.cluster.lock().next_index() - 1;
     let principal = state.user(&people.user).unwrap().principal();
     let claims = Claims::new(&principal, begun_on, START).unwrap();
     let attributes = ConsoleAttributes { idle_expires: START.plus_days(1), person: SignedInUser::of(&claims, false) };

@@ -19,7 +19,8 @@ use crate::tests::support::world::text;
 pub(crate) fn create_role(people: &People, name: &str) -> UniqueId {
     let trust = r#"{"Statement":{"Effect":"Allow","Principal":{"AWS":"*"},"Action":"sts:AssumeRole"}}"#.into();
     let id = UniqueId::new(IdentityKind::Role, key_service::random());
-    let (name, path) = (RoleName::parse(name).unwrap(), IamPath::root());
+    let name = RoleName::parse(name).unwrap();
+    let path = IamPath::root();
     let role =
         NewRole { id, name, path, trust, description: None, max_session_secs: 3_600, boundary: None, tags: Vec::new() };
     people.change(IdentityChange::CreateRole(role)).unwrap();

@@ -92,11 +92,12 @@ impl People {
     }
 
     fn create_user(&self) {
-        let (name, path) = (UserName::parse("ann").unwrap(), IamPath::root());
+        let name = UserName::parse("ann").unwrap();
+        let path = IamPath::root();
         let user = state::NewUser { id: self.user, name, path, boundary: None, tags: Vec::new() };
         self.change(IdentityChange::CreateUser(user)).unwrap();
-        let (id, secret) =
-            (AccessKeyId::parse(USER_KEY).unwrap(), seal_named_key(&self.world.barrier, USER_KEY, USER_SECRET));
+        let id = AccessKeyId::parse(USER_KEY).unwrap();
+        let secret = seal_named_key(&self.world.barrier, USER_KEY, USER_SECRET);
         self.change(IdentityChange::CreateAccessKey { owner: Owner::User(self.user), id, secret }).unwrap();
     }
 
@@ -183,7 +184,8 @@ impl Device {
     }
 
     fn session(&self, seconds: i64) -> GetSessionTokenInput {
-        let (serial_number, token_code) = (text(&self.serial), self.code(seconds));
+        let serial_number = text(&self.serial);
+        let token_code = self.code(seconds);
         GetSessionTokenInput { serial_number, token_code, ..GetSessionTokenInput::default() }
     }
 }
@@ -268,7 +270,8 @@ async fn tampered_or_foreign_session_token_is_rejected() {
     let people = People::new().await;
     let output = people.write::<AssumeRole>(&people.ann, assume()).await.unwrap();
     let Credentials { access_key_id, secret_access_key, session_token, .. } = output.credentials;
-    let (secret, token) = (secret_access_key.expose_secret(), session_token.expose_secret());
+    let secret = secret_access_key.expose_secret();
+    let token = session_token.expose_secret();
     let call = async |people: &People, id: &AccessKeyId, secret: &[u8], token: &[u8]| {
         let token = String::from_utf8(token.to_vec()).unwrap();
         code_of(people.who(&with(id.clone(), secret, token)).await)

@@ -225,7 +225,8 @@ impl RotationFixture {
         let events = Arc::new(Events::default());
         let nodes = [1, 2].map(|id| {
             let member = Member { cluster: world.cluster.clone(), leader: leader.clone(), id };
-            let (regions, clock) = (world.pipeline.regions().to_vec(), world.pipeline.clock.clone());
+            let regions = world.pipeline.regions().to_vec();
+            let clock = world.pipeline.clock.clone();
             let limits = (ServiceLimits::default(), RelaxedReads::default());
             let mut pipeline =
                 new_pipeline(member, world.barrier.clone(), regions, clock, events.clone(), limits.0, limits.1);

@@ -593,7 +593,8 @@ pub(crate) fn seal_named_key(barrier: &Barrier, id: &str, secret: &[u8]) -> Arc<
 
 /// Returns a command that creates a user without permissions, as another node would commit it.
 pub(crate) fn powerless_user(id: UniqueId) -> Command {
-    let (name, path) = (UserName::parse("nobody").unwrap(), IamPath::root());
+    let name = UserName::parse("nobody").unwrap();
+    let path = IamPath::root();
     let user = state::NewUser { id, name, path, boundary: None, tags: Vec::new() };
     Command::ChangeIdentity(state::ChangeIdentity {
         account: account(),

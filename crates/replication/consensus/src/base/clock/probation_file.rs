@@ -49,7 +49,8 @@ impl ProbationFile {
     pub(crate) fn read(&self) -> Option<Probation> {
         let bytes = fs::read(self.path()).ok()?;
         let mut fields = bytes.as_slice();
-        let (trusted_time, remaining) = (fields.try_get_i64_le().ok()?, fields.try_get_i64_le().ok()?);
+        let trusted_time = fields.try_get_i64_le().ok()?;
+        let remaining = fields.try_get_i64_le().ok()?;
         Some(Probation { trusted_time, remaining }).filter(|probation| bytes.starts_with(&encode(*probation)))
     }
 
@@ -84,7 +85,8 @@ mod tests {
     #[test]
     fn file_is_repaired_and_removed() {
         let dir = tempfile::tempdir().unwrap();
-        let (file, probation) = (ProbationFile::new(dir.path()), Some(Probation { trusted_time: 7, remaining: 9 }));
+        let file = ProbationFile::new(dir.path());
+        let probation = Some(Probation { trusted_time: 7, remaining: 9 });
         fs::write(file.path(), [1; 40]).unwrap();
         assert_eq!(file.read(), None);
         file.update(probation).unwrap();

@@ -121,7 +121,8 @@ impl Timeline {
     }
 
     pub(super) fn probation(&self, uptime: i64) -> Option<Probation> {
-        let (trusted_time, remaining) = (self.trusted.saturating_add(uptime), self.probation_ends - uptime);
+        let trusted_time = self.trusted.saturating_add(uptime);
+        let remaining = self.probation_ends - uptime;
         self.delays_deletions.then_some(Probation { trusted_time, remaining })
     }
 
@@ -190,7 +191,8 @@ impl Timeline {
         }
         let is_over = uptime >= self.probation_ends || is_not_before(self.trusted, self.settled);
         if is_over && is_not_before(self.settled, log_time) {
-            (self.trusted, self.delays_deletions) = (self.settled, false);
+            self.trusted = self.settled;
+            self.delays_deletions = false;
         }
     }
 
@@ -267,7 +269,8 @@ mod tests {
     #[test]
     fn brief_jump_of_all_clocks_is_ignored() {
         for (size, jump) in [(1, DECADE), (1, -DECADE), (2, MINUTE), (3, DECADE), (5, -DAY)] {
-            let (right, wrong) = (vec![0; size], vec![jump; size]);
+            let right = vec![0; size];
+            let wrong = vec![jump; size];
             let mut nodes = Nodes::start(&right, 0);
             for _ in 0..3 {
                 assert_eq!(nodes.run(&right, 100), right);
@@ -328,7 +331,8 @@ mod tests {
 
     #[test]
     fn lasting_jump_is_followed_before_it_deletes() {
-        let (mut nodes, resumed) = (Nodes::start(&[0; 3], 0), [8 * DAY; 3]);
+        let mut nodes = Nodes::start(&[0; 3], 0);
+        let resumed = [8 * DAY; 3];
         assert_eq!(nodes.run(&resumed, 62), resumed);
         for (days, earliest) in [(89, 0), (1, 8 * DAY)] {
             nodes.uptime += days * DAY;

@@ -168,7 +168,8 @@ mod tests {
     #[test]
     fn directory_is_incomplete_until_finished() {
         let root = tempfile::tempdir().unwrap();
-        let (data, config) = (root.path().join("data"), root.path().join("config"));
+        let data = root.path().join("data");
+        let config = root.path().join("config");
         let created = IncompleteDirs::begin(&data, &[&config], |_| false).unwrap();
         assert!(is_incomplete_dir(&data).unwrap() && is_incomplete_dir(&config).unwrap());
         fs::write(data.join("db"), "").unwrap();
@@ -184,7 +185,8 @@ mod tests {
     #[test]
     fn interrupted_command_can_be_rerun() {
         let root = tempfile::tempdir().unwrap();
-        let (data, config) = (root.path().join("data"), root.path().join("config"));
+        let data = root.path().join("data");
+        let config = root.path().join("config");
         let begin = || {
             IncompleteDirs::begin(&data, &[&config], |_| false).unwrap();
             fs::create_dir(data.join("log")).unwrap();
@@ -202,7 +204,8 @@ mod tests {
     #[test]
     fn nested_directories_and_example_files_are_allowed() {
         let root = tempfile::tempdir().unwrap();
-        let (config, data) = (root.path().join("config"), root.path().join("config/data"));
+        let config = root.path().join("config");
+        let data = root.path().join("config/data");
         fs::create_dir(&config).unwrap();
         fs::write(config.join("example"), "").unwrap();
         let begin = || IncompleteDirs::begin(&data, &[&config], |path| path.ends_with("example"));
@@ -222,7 +225,8 @@ mod tests {
     #[test]
     fn non_empty_directory_aborts_without_changes() {
         let root = tempfile::tempdir().unwrap();
-        let (data, config) = (root.path().join("data"), root.path().join("config"));
+        let data = root.path().join("data");
+        let config = root.path().join("config");
         fs::create_dir(&config).unwrap();
         fs::write(config.join("mine"), "").unwrap();
         assert!(matches!(IncompleteDirs::begin(&data, &[&config], |_| false), Err(CreateDirError::NotEmpty(_))));

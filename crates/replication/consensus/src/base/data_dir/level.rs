@@ -110,7 +110,8 @@ impl LevelReport {
     pub(crate) fn write(self, to: &mut pb::LocalStatusResponse) {
         let Self { known, state, in_files, steady } = self;
         to.newest_level = known.newest.0;
-        (to.level, to.level_in_files) = (state.0, in_files.0);
+        to.level = state.0;
+        to.level_in_files = in_files.0;
         to.steady_ms = u64::try_from(steady.as_millis()).unwrap_or(u64::MAX);
     }
 

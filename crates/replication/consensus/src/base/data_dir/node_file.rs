@@ -302,7 +302,8 @@ impl Claim {
         let known = Marker::read(dir)?;
         if let Some(marker) = &known {
             if (marker.cluster, marker.node) != (cluster, node) {
-                let (found, cluster) = (marker.node, marker.cluster);
+                let found = marker.node;
+                let cluster = marker.cluster;
                 return Err(DataDirError::Foreign { dir: dir.to_owned(), found, cluster });
             }
             if let Some(reason) = marker.tombstone {
@@ -324,7 +325,8 @@ impl Claim {
             None if holds_data => return Err(DataDirError::Unknown { dir: self.dir }),
             None => {
                 let data = DataId(random_bytes().map_err(failed("generate an ID for", &self.dir))?);
-                let (cluster, node) = (self.cluster, self.node);
+                let cluster = self.cluster;
+                let node = self.node;
                 Marker { cluster, node, data, boots: None, tombstone: None, level: Level::FIRST, loss: None }
             }
         };
@@ -497,7 +499,8 @@ pub fn set_aside(dir: &Path, node: NodeId, stamp: &str) -> Result<Option<PathBuf
     DirBuilder::new().mode(0o700).create(&aside).map_err(failed("make", &aside))?;
     // Move the marker last, so that an interrupted move is detected as missing data.
     for part in parts {
-        let (from, to) = (dir.join(part), aside.join(part));
+        let from = dir.join(part);
+        let to = aside.join(part);
         fs::rename(&from, &to).and_then(|()| sync(&aside)).map_err(failed("move", &from))?;
     }
     sync(dir).map_err(failed("sync", dir))?;
@@ -608,7 +611,8 @@ mod tests {
     #[test]
     fn every_start_records_a_new_nonce() {
         let dir = used();
-        let (second, third) = (boots(&start(dir.path())), boots(&start(dir.path())));
+        let second = boots(&start(dir.path()));
+        let third = boots(&start(dir.path()));
         assert_eq!((second.last().counter, third.last().counter), (2, 3));
         assert_eq!(third.first().counter, 1);
         assert_eq!(third.nonces()[..2], *second.nonces());
@@ -694,7 +698,8 @@ mod tests {
     #[test]
     fn damaged_marker_is_restored_from_its_copy() {
         let dir = used();
-        let (path, loss) = (dir.path().join(MARKER), Some(Loss { last: None, is_exact: false }));
+        let path = dir.path().join(MARKER);
+        let loss = Some(Loss { last: None, is_exact: false });
         let mut first = start(dir.path());
         first.set_loss(loss).unwrap();
         fs::write(&path, "conclave node 3\nlevel 99\n").unwrap();

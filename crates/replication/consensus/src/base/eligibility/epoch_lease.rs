@@ -36,7 +36,8 @@ struct Renewal {
 
 impl EpochLease {
     pub(crate) fn new(election_max: Duration, clock: Arc<dyn Clock>) -> Self {
-        let (length, uptime) = ((election_max * LEASE_ELECTIONS).max(MIN_LEASE), Uptime::new(clock));
+        let length = (election_max * LEASE_ELECTIONS).max(MIN_LEASE);
+        let uptime = Uptime::new(clock);
         Self { length, renewed: Mutex::default(), surveying: Arc::default(), conflicts: Conflicts::default(), uptime }
     }
 

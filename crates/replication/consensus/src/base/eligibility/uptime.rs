@@ -88,7 +88,8 @@ impl Uptime {
 
     fn observe(&self) -> MutexGuard<'_, Observed> {
         let mut observed = self.observed.lock();
-        let (at, now) = (Instant::now(), self.clock.system());
+        let at = Instant::now();
+        let now = self.clock.system();
         let elapsed = at.saturating_duration_since(observed.at);
         let expected = observed.current.to.plus(elapsed);
         let has_woken = now.since(expected) >= MIN_JUMP || elapsed >= MIN_PAUSE;
@@ -96,7 +97,8 @@ impl Uptime {
             observed.start_period(now);
             observed.wakeups += u64::from(has_woken);
         }
-        (observed.at, observed.current.to) = (at, now);
+        observed.at = at;
+        observed.current.to = now;
         observed
     }
 }

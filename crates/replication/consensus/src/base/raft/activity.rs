@@ -43,7 +43,8 @@ impl Activity {
     /// Returns whether data was changed after `moment`. Before the checkpoint that this node started from, only changes
     /// to secrets are known.
     pub(crate) async fn has_changes_since(&self, moment: Timestamp, state: &State, now: Timestamp) -> bool {
-        let (last_change, state) = (self.0.lock().last_change, state.clone());
+        let last_change = self.0.lock().last_change;
+        let state = state.clone();
         let search =
             move || state.secrets_from(SecretUid(0)).any(|secret| wrote_after(secret.last_changed, moment, now));
         wrote_after(last_change, moment, now) || tasks::blocking(search).await.unwrap_or(true)

@@ -80,7 +80,8 @@ impl Checkpoints {
         if let Some(previous) = self.last().filter(|previous| previous.meta.last_log_id >= meta.last_log_id) {
             return Ok(previous);
         }
-        let (store, head) = (self.store.clone(), head_of(&meta)?);
+        let store = self.store.clone();
+        let head = head_of(&meta)?;
         let written = self.write_recording_key_term(&mut turn, move || {
             store.checkpoint(&state, head)?;
             Ok(Arc::new(Checkpointed { meta, state, bytes: store.checkpoint_bytes() }))
@@ -157,7 +158,8 @@ impl Checkpoints {
     pub(crate) async fn rewrite(&self) -> io::Result<()> {
         let mut turn = self.turn.lock().await;
         let Some(last) = self.last() else { return Ok(()) };
-        let (store, head) = (self.store.clone(), head_of(&last.meta)?);
+        let store = self.store.clone();
+        let head = head_of(&last.meta)?;
         self.write_recording_key_term(&mut turn, move || store.checkpoint(&last.state, head)).await
     }
 

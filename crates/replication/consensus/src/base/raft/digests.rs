@@ -21,7 +21,8 @@ pub struct HourlyDigest {
 
 impl HourlyDigest {
     pub(crate) fn write(self, to: &mut pb::LocalStatusResponse) {
-        (to.digest_index, to.digest) = (self.index, self.digest.to_vec().into());
+        to.digest_index = self.index;
+        to.digest = self.digest.to_vec().into();
     }
 
     pub(crate) fn read(from: &pb::LocalStatusResponse) -> Option<Self> {

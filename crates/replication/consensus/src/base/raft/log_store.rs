@@ -173,7 +173,8 @@ impl RaftLogStorage<Config> for Log {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
-        let (vote, (done, saved)) = (vote_to_store(vote), oneshot::channel());
+        let vote = vote_to_store(vote);
+        let (done, saved) = oneshot::channel();
         // The receiver is gone if Raft is shutting down.
         self.submit(move |store| store.save_vote(vote, Box::new(move |result| drop(done.send(result))))).await?;
         saved.await.map_err(|_| io::Error::other("the log writer has stopped"))?

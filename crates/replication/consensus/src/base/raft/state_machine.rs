@@ -224,7 +224,9 @@ impl StateMachine {
 
     async fn apply_command(&mut self, index: u64, command: &SealedCommand) -> io::Result<Applied> {
         let envelope = self.codec.open_command(&command.0).map_err(io::Error::other)?;
-        let (proposal, revision, level) = (envelope.proposal.id, revision_of(&self.state), self.state.level());
+        let proposal = envelope.proposal.id;
+        let revision = revision_of(&self.state);
+        let level = self.state.level();
         let before = self.state.time();
         if !matches!(envelope.proposal.principal, Principal::System)
             || matches!(envelope.proposal.command, Command::ChangeRotation(_))

@@ -253,7 +253,8 @@ pub(crate) fn keyring_to(keyring: &state::Keyring) -> pb::Keyring {
 /// Decodes a keyring. Fields that exist only in the replicated state are set to zero.
 pub(crate) fn keyring_from(keyring: pb::Keyring) -> state::Keyring {
     let pb::Keyring { revision, sealed, terms } = keyring;
-    let (sealed, terms) = (Arc::from(&sealed[..]), Arc::from(&terms[..]));
+    let sealed = Arc::from(&sealed[..]);
+    let terms = Arc::from(&terms[..]);
     state::Keyring {
         revision,
         sealed,

@@ -115,7 +115,9 @@ mod tests {
         let leader = |term, node| LeaderId { term, node_id: NodeId(node) };
         let id = |term, index| LogId::new(leader(term, 1), index);
         let acknowledged = Acknowledged::default();
-        let (follower, first, second) = (NodeId(2), leader(3, 1), leader(5, 1));
+        let follower = NodeId(2);
+        let first = leader(3, 1);
+        let second = leader(5, 1);
         assert_eq!(acknowledged.index(follower, first), None);
         acknowledged.record(follower, first, id(3, 10));
         acknowledged.record(follower, first, id(3, 8));

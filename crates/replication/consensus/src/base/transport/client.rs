@@ -176,8 +176,10 @@ impl Peers {
         boots: BootRecords,
         clock: Arc<dyn Clock>,
     ) -> Self {
-        let (eviction, acknowledged) = (Arc::new(EvictionState::new(boots.waker())), Acknowledged::default());
-        let (dialled, trail) = (ArcSwap::default(), OnceLock::new());
+        let eviction = Arc::new(EvictionState::new(boots.waker()));
+        let acknowledged = Acknowledged::default();
+        let dialled = ArcSwap::default();
+        let trail = OnceLock::new();
         let lease = Arc::new(EpochLease::new(silence, clock));
         Self {
             this,
@@ -241,7 +243,8 @@ impl Peers {
     }
 
     fn interceptor(&self, target: NodeId, expected_node: Option<AsciiMetadataValue>) -> PeerInterceptor {
-        let (known, boots) = (self.boots.known_text(target), self.boots.own_text());
+        let known = self.boots.known_text(target);
+        let boots = self.boots.own_text();
         let lineage = self.publisher.current().state.lineage().and_then(|lineage| lineage.to_string().parse().ok());
         PeerInterceptor { expected_node, known, boots, lineage }
     }
@@ -508,7 +511,9 @@ impl RaftNetworkV2<Config> for Connection {
             };
             let responses = unanswered.watch(self.inspect_response(response)?);
             let _closed = opened.send(());
-            let (mut replies, peers, target) = (replies.with_data_dir(self.data()), self.peers.clone(), self.target);
+            let mut replies = replies.with_data_dir(self.data());
+            let peers = self.peers.clone();
+            let target = self.target;
             let oldest_term = peers.barrier.oldest_term();
             let results = responses.map(move |item| match item {
                 Ok(_) if peers.boots.is_reverted(target) => Err(withheld(Withheld::Reverted)),
@@ -660,7 +665,8 @@ mod tests {
 
     #[test]
     fn late_heartbeat_is_tolerated_and_loss_reported_once() {
-        let (start, silence) = (Instant::now(), Duration::from_millis(800));
+        let start = Instant::now();
+        let silence = Duration::from_millis(800);
         let at = |ms| start + Duration::from_millis(ms);
         let mut contact = PeerLiveness { last_contact: start, silent: false };
         assert_eq!(contact.record(false, at(112), silence), None);

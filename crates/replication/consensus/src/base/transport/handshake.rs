@@ -95,7 +95,9 @@ impl ConnectionEnds {
     /// Returns the message that `side` signs.
     fn message(&self, side: Side, term: u32, binding: &[u8]) -> Vec<u8> {
         let Self { cluster, calling, serving } = self;
-        let (term, calling, serving) = (term.to_le_bytes(), calling.0.to_le_bytes(), serving.0.to_le_bytes());
+        let term = term.to_le_bytes();
+        let calling = calling.0.to_le_bytes();
+        let serving = serving.0.to_le_bytes();
         [LABEL, &cluster.0, &[side as u8], &term, &calling, &serving, binding].concat()
     }
 }

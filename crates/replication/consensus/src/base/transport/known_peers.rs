@@ -41,7 +41,8 @@ mod tests {
 
     #[test]
     fn foreign_terms_pass_only_if_none_known() {
-        let (own, other) = (Barrier::ephemeral(ClusterId([7; 16])), Barrier::ephemeral(ClusterId([7; 16])));
+        let own = Barrier::ephemeral(ClusterId([7; 16]));
+        let other = Barrier::ephemeral(ClusterId([7; 16]));
         let key = own.public_key(1).unwrap();
         let knows = |term| KnownPeers { terms: BTreeMap::from([(term, key)]), ..KnownPeers::default() };
         assert!(knows(1).recognize(&own));

@@ -130,7 +130,10 @@ mod tests {
         ] {
             let quorum = leader.is_some();
             let levels = LevelReport::read(&pb::LocalStatusResponse { newest_level: 3, ..Default::default() });
-            let (last_log, committed, applied, checkpoint) = (9, 8, 8, 5);
+            let last_log = 9;
+            let committed = 8;
+            let applied = 8;
+            let checkpoint = 5;
             let digest = quorum.then_some(HourlyDigest { index: 4, digest: [3; 32] });
             let status = LocalStatus {
                 role,

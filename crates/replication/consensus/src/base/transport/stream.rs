@@ -162,7 +162,8 @@ struct RequestQueue<Q, R> {
 
 impl<Q, R> RequestQueue<Q, R> {
     fn new() -> (Self, Requests<Q>, Waiters<R>) {
-        let ((requests, outgoing), (waiters, waiting)) = (mpsc::channel(MAX_IN_FLIGHT), mpsc::channel(MAX_IN_FLIGHT));
+        let (requests, outgoing) = mpsc::channel(MAX_IN_FLIGHT);
+        let (waiters, waiting) = mpsc::channel(MAX_IN_FLIGHT);
         (Self { requests, waiters }, Requests(outgoing), Waiters(waiting))
     }
 
@@ -298,7 +299,8 @@ mod tests {
     impl Echo {
         fn open() -> Self {
             let (queue, requests, waiters) = RequestQueue::new();
-            let (admissions, handled) = (Arc::new(AtomicU64::new(u64::MAX)), Arc::new(AtomicU64::new(0)));
+            let admissions = Arc::new(AtomicU64::new(u64::MAX));
+            let handled = Arc::new(AtomicU64::new(0));
             let echo = Self {
                 queue,
                 admissions: admissions.clone(),
@@ -342,7 +344,8 @@ mod tests {
     async fn response_to_cancelled_request_is_discarded() {
         let mut echo = Echo::open();
         drop(echo.send(30));
-        let (slow, fast) = (echo.send(20), echo.send(10));
+        let slow = echo.send(20);
+        let fast = echo.send(10);
         assert_eq!((fast.await, slow.await), (Ok(10), Ok(20)));
     }
 
@@ -350,7 +353,9 @@ mod tests {
     async fn rejection_follows_accepted_requests_and_ends_stream() {
         let mut echo = Echo::open();
         echo.admissions.store(1, Ordering::Relaxed);
-        let (accepted, rejected, later) = (echo.send(30), echo.send(1), echo.send(2));
+        let accepted = echo.send(30);
+        let rejected = echo.send(1);
+        let later = echo.send(2);
         assert_eq!(accepted.await, Ok(30));
         assert_eq!((rejected.await, later.await), (Err(Code::PermissionDenied), Err(Code::PermissionDenied)));
         assert_eq!(echo.handled.load(Ordering::Relaxed), 1);
@@ -360,7 +365,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn draining_completes_accepted_requests_only() {
         let mut echo = Echo::open();
-        let (first, accepted) = (echo.send(1), echo.send(30));
+        let first = echo.send(1);
+        let accepted = echo.send(30);
         assert_eq!(first.await, Ok(1));
         echo.leaving.start_draining();
         let late = echo.send(2);
@@ -373,7 +379,8 @@ mod tests {
         let mut echo = Echo::open();
         sleep(Duration::from_secs(3_600)).await;
         assert_eq!(echo.send(1).await, Ok(1));
-        let (hung, behind) = (echo.send(3_600_000), echo.send(1));
+        let hung = echo.send(3_600_000);
+        let behind = echo.send(1);
         assert_eq!((hung.await, behind.await), (Err(Code::DeadlineExceeded), Err(Code::DeadlineExceeded)));
     }
 

@@ -88,7 +88,8 @@ impl Retention {
 
 /// Returns the average size of a log entry, at least 1.
 fn average_bytes(log: &LogState) -> u64 {
-    let (end, begin) = (log.last.map_or(0, |id| id.index + 1), log.purged.map_or(0, |id| id.index + 1));
+    let end = log.last.map_or(0, |id| id.index + 1);
+    let begin = log.purged.map_or(0, |id| id.index + 1);
     log.bytes.checked_div(end.saturating_sub(begin)).unwrap_or(0).max(1)
 }
 
@@ -152,7 +153,8 @@ impl LocalStore {
         let target = metrics.borrow_watched().last_applied;
         let mut requested_from = None;
         let mut attempts = self.checkpoints.failure.subscribe();
-        let (is_retry, mut retry_at) = (self.checkpoints.failure().is_some(), Instant::now());
+        let is_retry = self.checkpoints.failure().is_some();
+        let mut retry_at = Instant::now();
         loop {
             let checkpoint = metrics.borrow_watched().snapshot;
             if checkpoint >= target {
@@ -195,7 +197,8 @@ pub(crate) async fn run(ticker: Ticker<LocalStore>, stored_bytes: impl Fn() -> u
     let mut peak_stored = 0;
     let mut last = None;
     let mut last_at = Instant::now();
-    let (mut percent, mut retry_pause) = (stagger_percent(), RETRY_PAUSE);
+    let mut percent = stagger_percent();
+    let mut retry_pause = RETRY_PAUSE;
     while let Some(store) = ticker.after(POLL_INTERVAL).await {
         store.update_second_copy().await;
         let (checkpoint, applied) = {
@@ -204,7 +207,9 @@ pub(crate) async fn run(ticker: Ticker<LocalStore>, stored_bytes: impl Fn() -> u
             (metrics.snapshot, metrics.last_applied)
         };
         if checkpoint != last {
-            (last, last_at, percent) = (checkpoint, Instant::now(), stagger_percent());
+            last = checkpoint;
+            last_at = Instant::now();
+            percent = stagger_percent();
             // The checkpoint may predate the deletions since the previous poll.
             peak_stored = stored;
         }

@@ -55,9 +55,12 @@ impl Holdings {
 
 impl LocalStore {
     pub(crate) async fn holdings(&self) -> io::Result<Holdings> {
-        let (log, checkpoints, dir) = (self.log.clone(), self.checkpoints.clone(), self.incoming.clone());
+        let log = self.log.clone();
+        let checkpoints = self.checkpoints.clone();
+        let dir = self.incoming.clone();
         let is_receiving = self.receiving.try_lock().is_err() || self.refill.is_pending();
-        let (applied, barrier) = (self.publisher.current().applied_index, self.barrier.clone());
+        let applied = self.publisher.current().applied_index;
+        let barrier = self.barrier.clone();
         let custody = self.custody.clone();
         let looked = tasks::blocking(move || {
             // Read the active term first: anything encrypted later uses this term or a newer one.
@@ -127,8 +130,8 @@ pub(crate) enum CompactionError {
 fn oldest_term_of(log: &dyn LogStore) -> io::Result<Option<u32>> {
     let mut oldest = None;
     let state = log.state();
-    let (mut next, end) =
-        (state.purged.map_or(0, |purged| purged.index + 1), state.last.map_or(0, |last| last.index + 1));
+    let mut next = state.purged.map_or(0, |purged| purged.index + 1);
+    let end = state.last.map_or(0, |last| last.index + 1);
     while next < end {
         let entries = log.read(next..end, limits::LOG_READ_BYTES)?;
         // The remaining entries were purged in the meantime and will not be read again.

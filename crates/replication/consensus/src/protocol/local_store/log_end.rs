@@ -90,7 +90,8 @@ impl LocalStore {
         let membership = (!self.refill.is_pending())
             .then(|| membership_codec::encode(self.view.server.borrow_watched().membership_config.membership()));
         let Some(log) = self.segments.clone() else { return Ok(()) };
-        let (recorder, dir) = (self.end_recorder.clone(), self.dir.clone());
+        let recorder = self.end_recorder.clone();
+        let dir = self.dir.clone();
         let written = tasks::blocking(move || {
             let boot = if is_final { dir.lock().boots().map(|boots| boots.last().counter) } else { None };
             recorder.update(&log, membership, boot)

@@ -26,10 +26,13 @@ const QUIET_PERIOD: Duration = Duration::from_secs(3);
 
 /// Scrubs until Raft stops.
 pub(crate) async fn run(ticker: Ticker<LocalStore>) {
-    let (mut pause, mut postponed, mut was_failing) = (SHORT_PAUSE, Duration::ZERO, false);
+    let mut pause = SHORT_PAUSE;
+    let mut postponed = Duration::ZERO;
+    let mut was_failing = false;
     while let Some(store) = ticker.after(pause).await {
         if postponed < PAUSE && !store.checkpoints.is_idle_for(QUIET_PERIOD) {
-            (pause, postponed) = (QUIET_PERIOD, postponed + QUIET_PERIOD);
+            pause = QUIET_PERIOD;
+            postponed += QUIET_PERIOD;
             continue;
         }
         let began = Instant::now();
@@ -50,7 +53,8 @@ impl LocalStore {
     /// Runs one pass. A failure in one part does not skip the others.
     pub(crate) async fn scrub(&self) -> io::Result<()> {
         let checkpoint = self.checkpoints.scrub().await;
-        let (dir, recorder) = (self.dir.clone(), self.end_recorder.clone());
+        let dir = self.dir.clone();
+        let recorder = self.end_recorder.clone();
         let small_files = tasks::blocking(move || {
             dir.lock().scrub().map_err(io::Error::other)?;
             recorder.scrub().map_err(io::Error::from)

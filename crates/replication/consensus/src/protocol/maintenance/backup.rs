@@ -215,7 +215,9 @@ impl Backups {
         let since = since.and_then(|index| self.retained.at(index)).filter(|full| full.can_be_followed_by(&state));
         let full = since.clone().unwrap_or_else(|| FullBackup { index: head.last.index, state: state.clone() });
         self.retained.retain(full, Duration::from_millis(remember_ms));
-        let (barrier, custody, at) = (self.barrier.clone(), self.custody.clone(), self.clock.settled());
+        let barrier = self.barrier.clone();
+        let custody = self.custody.clone();
+        let at = self.clock.settled();
         let started = tasks::blocking(move || {
             let keyring = keyring_of(&state, &*custody)?;
             BackupWriter::begin(&barrier, keyring, head, &state, since.as_ref(), at).map_err(io::Error::other)
@@ -314,7 +316,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn unused_incremental_base_expires() {
-        let (retained, minute) = (RetainedBase::default(), Duration::from_mins(1));
+        let retained = RetainedBase::default();
+        let minute = Duration::from_mins(1);
         let full = |index| FullBackup { index, state: State::default() };
         retained.retain(full(7), minute);
         retained.retain(full(7), 3 * minute);

@@ -43,7 +43,8 @@ pub(crate) type PurgeObserver = Box<dyn Fn(Purged<'_>) + Send + Sync>;
 
 /// Runs purges periodically until the replica is dropped.
 pub(crate) async fn run(ticker: Ticker<Cleanup>) {
-    let (mut agreements, mut pause) = (0, POLL_INTERVAL);
+    let mut agreements = 0;
+    let mut pause = POLL_INTERVAL;
     while let Some(cleanup) = ticker.after(pause).await {
         pause = if cleanup.purge_due(&mut agreements).await { PAUSE } else { POLL_INTERVAL };
     }
@@ -76,7 +77,8 @@ impl Cleanup {
     /// Runs one purge pass, which does nothing unless this node is the leader. Returns whether more resources are due
     /// and can be purged immediately. `agreements` counts the consecutive passes in which the clocks agreed.
     pub(crate) async fn purge_due(&self, agreements: &mut u32) -> bool {
-        let (published, cutoff) = (self.publisher.current(), self.clock.cutoff());
+        let published = self.publisher.current();
+        let cutoff = self.clock.cutoff();
         let is_due =
             !published.state.is_paused_after_restore() && !plan(&published.state, cutoff.for_deletion()).is_empty();
         let earlier = std::mem::take(agreements);
@@ -97,7 +99,9 @@ impl Cleanup {
     /// whether anything remains to be purged.
     async fn purge_until(&self, now: Timestamp) -> bool {
         let end = Instant::now() + POLL_INTERVAL;
-        let (mut secrets, mut keys, mut accounts) = (0, 0, BTreeSet::new());
+        let mut secrets = 0;
+        let mut keys = 0;
+        let mut accounts = BTreeSet::new();
         let has_more = loop {
             let published = self.publisher.current();
             let due = plan(&published.state, now);

@@ -224,7 +224,8 @@ impl Upgrades {
     /// is not the leader.
     pub(crate) async fn raise_after(&self, steady_time: Duration, reports: &mut BTreeMap<NodeId, LastLevelReport>) {
         let published = self.publisher.current();
-        let (state, level) = (&published.state, published.state.level());
+        let state = &published.state;
+        let level = published.state.level();
         let can_rise = self.level.known().newest > level && state.cluster().is_some();
         if self.view.leader() != Some(self.id) || !can_rise {
             reports.clear();

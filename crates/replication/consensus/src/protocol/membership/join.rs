@@ -58,7 +58,8 @@ async fn complete_joint_changes(mut ticker: Ticker<MembershipChanges>) {
 
 /// Runs joins concurrently, so that a node that never starts delays no other.
 async fn advance_joins(ticker: Ticker<MembershipChanges>) {
-    let (mut active, mut drivers) = (BTreeSet::new(), FuturesUnordered::new());
+    let mut active = BTreeSet::new();
+    let mut drivers = FuturesUnordered::new();
     loop {
         tokio::select! {
             Some(node) = drivers.next() => drop(active.remove(&node)),
@@ -185,7 +186,8 @@ impl MembershipChanges {
 
     /// Records a join's stage. After a failure, the next step starts from whatever the state contains.
     async fn record(&self, join: &Join, to: JoinStage, problem: Option<Arc<str>>) {
-        let (node, from) = (join.node, join.stage);
+        let node = join.node;
+        let from = join.stage;
         let command = Command::AdvanceJoin(AdvanceJoin { node, from, to, problem: problem.clone() });
         let decided_at = self.publisher.current().applied_index;
         let receipt = self.writes.propose_as_system(command, decided_at, limits::REQUEST_DEADLINE).await;

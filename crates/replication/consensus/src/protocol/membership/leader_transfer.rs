@@ -350,7 +350,8 @@ impl Transfers {
 }
 
 fn responsive_voters_in(metrics: &Metrics, silence: Duration) -> Option<Vec<ResponsiveVoter>> {
-    let (heartbeats, replication) = (metrics.heartbeat.as_ref()?, metrics.replication.as_ref()?);
+    let heartbeats = metrics.heartbeat.as_ref()?;
+    let replication = metrics.replication.as_ref()?;
     let responsive = |id: NodeId| {
         if id != metrics.id && heartbeats.get(&id).copied().flatten()?.into_inner().elapsed() > silence {
             return None;

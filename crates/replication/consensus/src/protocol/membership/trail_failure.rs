@@ -14,7 +14,8 @@ const FAILED_PAUSE: Duration = Duration::from_secs(10);
 /// Transfers leadership away whenever this node's audit trail is not accepting records, until the replica is dropped. A
 /// full or failed audit disk usually affects the Raft log too.
 pub(crate) async fn transfer_on_trail_failure(ticker: Ticker<Transfers>) {
-    let (mut was_without, mut pause) = (false, POLL_INTERVAL);
+    let mut was_without = false;
+    let mut pause = POLL_INTERVAL;
     while let Some(transfers) = ticker.after(std::mem::replace(&mut pause, POLL_INTERVAL)).await {
         let is_without = transfers.view.leader() == Some(transfers.id)
             && !transfers.trail.is_trail_ready()

@@ -179,7 +179,8 @@ impl Reads {
             return None;
         }
         let leadership = self.leader_state.inspect(|state| {
-            let (leader, committed) = (state.vote_ref().leader_id, state.local_committed()?);
+            let leader = state.vote_ref().leader_id;
+            let committed = state.local_committed()?;
             let is_established = state.server_state == ServerState::Leader && committed.leader_id == leader;
             let membership = state.membership_state.effective().clone();
             is_established.then_some(Leadership { leader, read_index: committed.index, membership })
@@ -191,7 +192,8 @@ impl Reads {
     pub(crate) async fn collect_votes(&self, leadership: &Leadership) -> bool {
         let request = |follower| self.request_vote_of(follower);
         let preferred = self.confirmations.preferred(Instant::now());
-        let (mut responses, mut supporters) = (FuturesUnordered::new(), Vec::new());
+        let mut responses = FuturesUnordered::new();
+        let mut supporters = Vec::new();
         responses.extend(leadership.followers().filter(|id| preferred.contains(id)).map(request));
         if timeout(HEDGE_DELAY, leadership.count(&mut responses, &mut supporters)).await == Ok(true) {
             return true;
@@ -296,7 +298,8 @@ mod tests {
     fn counting_skips_failures_and_stops_at_a_quorum() {
         let later = Vote { leader_id: LeaderId { term: 8, ..LEADER }, ..VOTE };
         let responses = [None, Some((NodeId(3), later)), Some((NodeId(4), VOTE)), Some((NodeId(5), VOTE))];
-        let (five, mut supporters) = (leadership(&[&[1, 2, 3, 4, 5]]), Vec::new());
+        let five = leadership(&[&[1, 2, 3, 4, 5]]);
+        let mut supporters = Vec::new();
         let mut endless = stream::iter(responses).chain(stream::pending());
         assert_eq!(five.count(&mut endless, &mut supporters).now_or_never(), Some(true));
         assert_eq!(supporters, ids(&[4, 5]));
@@ -305,7 +308,8 @@ mod tests {
 
     #[test]
     fn preference_expires() {
-        let (confirmations, now) = (Confirmations::new(Duration::ZERO), Instant::now());
+        let confirmations = Confirmations::new(Duration::ZERO);
+        let now = Instant::now();
         assert_eq!(confirmations.preferred(now), []);
         confirmations.prefer(ids(&[3]), now);
         assert_eq!(confirmations.preferred(now), ids(&[3]));

@@ -101,7 +101,8 @@ impl Reads {
         if age < PROBE_INTERVAL {
             return PROBE_INTERVAL - age;
         }
-        let (soon, last) = (now + adaptive_clock::stretch(PROBE_TIMEOUT), self.quorum.deadline());
+        let soon = now + adaptive_clock::stretch(PROBE_TIMEOUT);
+        let last = self.quorum.deadline();
         let deadline = if self.quorum.is_lost() { soon } else { soon.min(last) };
         if self.rounds.round(deadline).await.is_ok() {
             return PROBE_INTERVAL;

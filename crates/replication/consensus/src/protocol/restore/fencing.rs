@@ -157,7 +157,8 @@ impl Fencing {
             self.view.members().into_values().map(|member| member.peer_address).collect();
         let mut targets: Vec<_> =
             restore.former.iter().map(|former| (former.node, former.peer_address.to_string())).collect();
-        let (surveyor, mut responses) = (self.epoch_check.surveyor(&published.state), Vec::new());
+        let surveyor = self.epoch_check.surveyor(&published.state);
+        let mut responses = Vec::new();
         // The second pass reaches the members that the first responses name.
         for _ in 0..2 {
             targets.retain(|(_, address)| skipped.insert(address.clone()));
@@ -219,7 +220,8 @@ impl Fencing {
             return false;
         }
         let age = Duration::from_millis(request.age_ms);
-        let (activity, now) = (&self.publisher.activity, self.clock.latest().max(later.at.plus(age)));
+        let activity = &self.publisher.activity;
+        let now = self.clock.latest().max(later.at.plus(age));
         if activity.has_outlived(later, now) {
             return true;
         }
@@ -265,7 +267,8 @@ impl Fencing {
 
 /// Returns whether a node was running when the sender's epoch began. `uptime` is the total on its monotonic clock.
 fn was_running(periods: &[Period], uptime: Duration, request: &pb::SupersedeRequest) -> bool {
-    let (began, age) = (Timestamp::from_millis(request.founded_ms), Duration::from_millis(request.age_ms));
+    let began = Timestamp::from_millis(request.founded_ms);
+    let age = Duration::from_millis(request.age_ms);
     let Some(current) = periods.last() else { return false };
     if periods.iter().any(|period| period.contains(began)) {
         return true;

@@ -198,7 +198,8 @@ mod tests {
 
     #[test]
     fn newer_term_beats_longer_log() {
-        let (long, new) = (survivor(1, (2, 90), FIVE), survivor(2, (3, 50), FIVE));
+        let long = survivor(1, (2, 90), FIVE);
+        let new = survivor(2, (3, 50), FIVE);
         assert_eq!(plan(long.clone(), vec![new.clone()]).obstacle(), Some(Obstacle::BetterSurvivor(NodeId(2))));
         assert_eq!(plan(new.clone(), vec![long]).obstacle(), None);
         assert_eq!(plan(new, vec![survivor(3, (3, 50), FIVE)]).obstacle(), None, "equal logs");
@@ -222,7 +223,8 @@ mod tests {
 
     #[test]
     fn learner_can_be_best_survivor() {
-        let (voter, learner) = (survivor(1, (1, 5), THREE), survivor(6, (1, 9), THREE));
+        let voter = survivor(1, (1, 5), THREE);
+        let learner = survivor(6, (1, 9), THREE);
         assert_eq!(plan(voter.clone(), vec![learner.clone()]).obstacle(), Some(Obstacle::BetterSurvivor(NodeId(6))));
         assert_eq!(plan(learner, vec![voter]).obstacle(), None);
     }
@@ -242,7 +244,8 @@ mod tests {
 
     #[test]
     fn code_changes_with_any_log_or_response() {
-        let (own, other) = (survivor(1, (1, 9), FIVE), survivor(2, (1, 5), FIVE));
+        let own = survivor(1, (1, 9), FIVE);
+        let other = survivor(2, (1, 5), FIVE);
         let plans = [
             plan(own.clone(), vec![other.clone()]),
             plan(own.clone(), Vec::new()),

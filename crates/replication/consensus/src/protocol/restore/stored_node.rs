@@ -187,7 +187,8 @@ impl Replay {
             }
             for entry in entries {
                 self.apply(&entry).map_err(|error| StoredNodeError::Entry(entry.id.index, error))?;
-                (self.last, next) = (Some(entry.id), entry.id.index + 1);
+                self.last = Some(entry.id);
+                next = entry.id.index + 1;
             }
         }
         Ok(())
@@ -198,8 +199,8 @@ impl Replay {
             Payload::Blank => Ok(()),
             Payload::Command(sealed) => {
                 let revision = |state: &State| state.keyring().map(|keyring| keyring.revision);
-                let (before, envelope) =
-                    (revision(&self.state), self.codec.open_command(sealed).map_err(io::Error::other)?);
+                let before = revision(&self.state);
+                let envelope = self.codec.open_command(sealed).map_err(io::Error::other)?;
                 // A rejected command is part of the history too.
                 let _outcome = self.state.apply(entry.id.index, envelope);
                 Levels::SUPPORTED.check_supported(self.state.level()).map_err(io::Error::other)?;
@@ -220,7 +221,8 @@ impl Replay {
             self.voter_sets.clear();
         }
         self.voter_sets.extend(membership.get_joint_config().iter().cloned());
-        (self.membership, self.membership_log_id) = (membership, Some(id));
+        self.membership = membership;
+        self.membership_log_id = Some(id);
     }
 
     /// Adds the state's barrier key terms to the barrier, since the next entry may be encrypted under them.
@@ -251,7 +253,8 @@ fn copy_tree(from: &Path, to: &Path) -> Result<(), DataDirError> {
     fs::create_dir(to).map_err(failed("create", to))?;
     for entry in entries {
         let name = entry.map_err(failed("list", from))?.file_name();
-        let (from, to) = (from.join(&name), to.join(&name));
+        let from = from.join(&name);
+        let to = to.join(&name);
         if from.is_dir() {
             copy_tree(&from, &to)?;
             continue;

@@ -17,7 +17,8 @@ impl Writes {
         let may_timestamp = self.voter_poll.may_timestamp().await;
         // A sole voter commits without its peers, so nothing else stops it once it has been fenced.
         let may_append = may_timestamp && !self.reads.must_wait() && self.eviction.current().is_none();
-        let (mut commands, mut appended) = (Vec::with_capacity(proposals.len()), Vec::with_capacity(proposals.len()));
+        let mut commands = Vec::with_capacity(proposals.len());
+        let mut appended = Vec::with_capacity(proposals.len());
         for Queued { proposal, waiter, .. } in proposals {
             // If the level is too low, either the proposer or this node has not applied a level change yet. The proposer
             // checks again and retries.

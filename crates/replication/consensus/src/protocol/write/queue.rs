@@ -138,10 +138,8 @@ mod tests {
     use super::*;
 
     fn submit(queue: &ProposalQueue) -> impl Future<Output = Attempt> + Unpin {
-        let (id, command) = (
-            ProposalId::new(0, [0; 10]),
-            Command::Purge(state::Purge { secrets: Vec::new(), not_after: types::Timestamp::ZERO }),
-        );
+        let id = ProposalId::new(0, [0; 10]);
+        let command = Command::Purge(state::Purge { secrets: Vec::new(), not_after: types::Timestamp::ZERO });
         Box::pin(queue.submit(Proposal { id, principal: Principal::System, decided_at: 0, command }, Origin::Local))
     }
 

@@ -100,7 +100,8 @@ pub(crate) async fn run(mut ticker: Ticker<Writes>) {
 impl Writes {
     pub(crate) fn storage_status(&self) -> StorageStatus {
         let meter = &self.storage;
-        let (bytes, memory) = (meter.count.load().bytes.clone(), meter.memory.lock().clone());
+        let bytes = meter.count.load().bytes.clone();
+        let memory = meter.memory.lock().clone();
         StorageStatus::new(bytes, &self.publisher.current().state, meter.estimate(), memory)
     }
 
@@ -115,7 +116,8 @@ impl Writes {
 
     /// Updates the count and the estimate. Returns the command that stores it, if this node should propose one.
     async fn update_estimate(&self) -> Option<SetDefaultQuota> {
-        let (meter, published) = (&self.storage, self.publisher.current());
+        let meter = &self.storage;
+        let published = self.publisher.current();
         if meter.count.load().applied_index != published.applied_index {
             self.recount(None).await;
         }
@@ -152,7 +154,8 @@ impl Writes {
     }
 
     fn clearly_fits(&self, proposal: &Proposal) -> bool {
-        let (count, published) = (self.storage.count.load(), self.publisher.current());
+        let count = self.storage.count.load();
+        let published = self.publisher.current();
         let uncounted = published.applied_index.saturating_sub(count.applied_index);
         count.bytes.clearly_fits(proposal, uncounted, published.state.storage_quotas(self.storage.estimate()))
     }
@@ -163,7 +166,8 @@ impl Writes {
         if proposal.is_some_and(|proposal| self.clearly_fits(proposal)) {
             return None;
         }
-        let (before, published) = (self.storage.count.load_full(), self.publisher.current());
+        let before = self.storage.count.load_full();
+        let published = self.publisher.current();
         let quotas = published.state.storage_quotas(self.storage.estimate());
         let envelope = proposal.map(|proposal| Envelope { proposal: proposal.clone(), stamped: self.clock.settled() });
         let counted = tasks::blocking(move || {

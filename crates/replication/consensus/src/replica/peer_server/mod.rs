@@ -161,7 +161,8 @@ impl PeerService {
         R: Send + 'static,
         F: Future<Output = Result<R, Status>> + Send + 'static,
     {
-        let (service, inner) = (self.clone(), self.inner.clone());
+        let service = self.clone();
+        let inner = self.inner.clone();
         let handle = move |caller, request| handle(inner.clone(), caller, request);
         Ok(self.respond(stream::serve(request, move |head| admit(&service, head), handle)?))
     }
@@ -215,7 +216,8 @@ impl Raft for PeerService {
         let sender = self.sender(&request)?;
         self.inner.epoch_check.ensure_epoch_is_current().await?;
         // End the stream at the first message that is malformed or carries another node's vote.
-        let (inner, draining) = (self.inner.clone(), stream::draining(&request));
+        let inner = self.inner.clone();
+        let draining = stream::draining(&request);
         let requests = request.into_inner().take_until(draining).scan((), move |(), message| {
             if inner.handles.eviction.is_fenced()
                 || inner.handles.boots.is_reverted(sender)
@@ -378,8 +380,8 @@ impl Raft for PeerService {
         }
         let status =
             status::status_to(&self.inner.reporter.status(), self.inner.handles.version, self.inner.handles.data);
-        let (stopping, without_trail) =
-            (self.inner.transfers.is_stopping(), !self.inner.handles.trail.is_trail_ready());
+        let stopping = self.inner.transfers.is_stopping();
+        let without_trail = !self.inner.handles.trail.is_trail_ready();
         // Leaders of every release avoid a successor that is stopping.
         let stopping = stopping || self.inner.handles.refill.is_pending();
         let health_report = self.inner.reporter.health_report.encode();
@@ -406,7 +408,8 @@ impl Raft for PeerService {
         request: Request<pb::LocalCheckpointRequest>,
     ) -> Result<Response<pb::LocalCheckpointResponse>, Status> {
         self.member(&request)?;
-        let (compact, level) = (request.get_ref().compact, request.get_ref().level);
+        let compact = request.get_ref().compact;
+        let level = request.get_ref().level;
         let compacted = match (compact, level) {
             (false, _) => Ok(()),
             (true, 0) => Box::pin(self.inner.store.compact()).await,
@@ -579,7 +582,8 @@ impl PeerService {
         if !self.inner.handles.view.members().contains_key(&requester) {
             return Err(Status::permission_denied("not a member"));
         }
-        let (custody, address) = (self.inner.handles.custody.clone(), connection.peer_addr);
+        let custody = self.inner.handles.custody.clone();
+        let address = connection.peer_addr;
         let recorded = tasks::blocking(move || custody.record_transfer(requester, address));
         if !recorded.await.map_err(fatal)?.map_err(fatal)? {
             return Err(Status::resource_exhausted(
@@ -609,14 +613,16 @@ impl PeerService {
         if !self.inner.handles.barrier.lacks_chain_tip(&keyring.terms).map_err(receive_failed)? {
             return Ok(());
         }
-        let (custody, keyring) = (self.inner.handles.custody.clone(), wire::keyring_from(keyring));
+        let custody = self.inner.handles.custody.clone();
+        let keyring = wire::keyring_from(keyring);
         let kept = tasks::blocking(move || custody.persist_keyring(&keyring));
         kept.await.map_err(fatal)?.map_err(receive_failed)
     }
 
     /// Receives a snapshot, decrypting and writing each chunk on a blocking thread.
     async fn receive(&self, mut parts: Streaming<pb::SnapshotRequest>) -> Result<Snapshot, Status> {
-        let (directory, barrier) = (self.inner.store.incoming.clone(), self.inner.handles.barrier.clone());
+        let directory = self.inner.store.incoming.clone();
+        let barrier = self.inner.handles.barrier.clone();
         let receiver = tasks::blocking(move || SnapshotReceiver::new(&directory, barrier)).await.map_err(fatal)?;
         let mut receiver = receiver.map_err(receive_failed)?.with_supported_levels(self.inner.handles.level.known());
         while let Some(part) = next_part(&mut parts).await? {

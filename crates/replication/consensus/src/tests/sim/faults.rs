@@ -78,7 +78,8 @@ impl Simulation {
             sleep(Duration::from_millis(fastrand::choice([0, 0, 2, 4]).unwrap())).await;
         }
         tracing::info!(?fault, node = id, "inject");
-        let (host, replica) = (self.cluster.host(id), self.cluster.node(id));
+        let host = self.cluster.host(id);
+        let replica = self.cluster.node(id);
         let touches = |from, to| from == id || to == id;
         match fault {
             Fault::Crash => self.cluster.crash(id),

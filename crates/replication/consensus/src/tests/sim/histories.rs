@@ -23,7 +23,8 @@ impl Simulation {
     pub(super) async fn recover_and_let_old_nodes_return(&mut self) {
         // Leases are longer until the nodes have noticed that the network is fast again.
         sleep(FAILOVER).await;
-        let (survivor, check_durability) = (self.any_voter(), self.workload.durability_check());
+        let survivor = self.any_voter();
+        let check_durability = self.workload.durability_check();
         self.wait_until_one_serves(&Nodes::from([survivor])).await;
         self.cluster.network.change(|_, _| true, |link| link.is_cut = true);
         let old = &self.voters - &Nodes::from([survivor]);
@@ -78,7 +79,8 @@ impl Simulation {
         if copy > SIMULATED_NODES {
             return;
         }
-        let (old, is_resumed) = (&self.voters - &Nodes::from([copy]), fastrand::bool());
+        let old = &self.voters - &Nodes::from([copy]);
+        let is_resumed = fastrand::bool();
         self.cluster.network.change(|_, _| true, |link| *link = Link::default());
         self.cluster.isolate(copy, true);
         self.start_epoch(source, copy, now()).await;
@@ -182,7 +184,8 @@ impl Simulation {
     async fn start_epoch(&mut self, source: u64, first: u64, at: Timestamp) {
         tracing::info!(source, first, "starting a new epoch");
         let node = self.cluster.node(source);
-        let (published, prior) = (node.local_state(), prior_membership(&node));
+        let published = node.local_state();
+        let prior = prior_membership(&node);
         let mut former = prior.former();
         former.retain(|member| member.node != NodeId(first));
         if first != source && fastrand::bool() {

@@ -34,9 +34,11 @@ impl Invariants {
     }
 
     pub(super) async fn watch(self, replica: Replica) {
-        let (mut changes, mut led) = (replica.inner.handles.raft.metrics(), None);
+        let mut changes = replica.inner.handles.raft.metrics();
+        let mut led = None;
         while changes.changed().await.is_ok() {
-            let (metrics, mut observed) = (changes.borrow_watched(), self.0.lock());
+            let metrics = changes.borrow_watched();
+            let mut observed = self.0.lock();
             let term = metrics.vote.leader_id;
             // The metrics show the last synced vote, which can lag behind the role.
             let leads = metrics.state == ServerState::Leader && metrics.vote.committed && term.node_id == metrics.id;

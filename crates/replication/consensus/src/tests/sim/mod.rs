@@ -59,7 +59,8 @@ fn seeds_hold_all_guarantees() {
         return assert!(run_all(scenario, 1..=FIXED_SEEDS));
     };
     let (first, count) = requested.split_once(' ').unwrap();
-    let (first, count) = (first.parse().unwrap(), count.parse().unwrap());
+    let first = first.parse().unwrap();
+    let count = count.parse().unwrap();
     let has_passed = if count == 1 {
         let run = Run::of(scenario, first);
         eprintln!("{}{run}", run.events);
@@ -82,8 +83,10 @@ fn seed_replays_exactly() {
 
 /// Runs the seeds on all CPUs, prints a report, and returns whether all of them passed.
 fn run_all(scenario: Scenario, seeds: impl Iterator<Item = u64> + Send) -> bool {
-    let (seeds, totals) = (Mutex::new(seeds), Mutex::new((RarePaths::default(), 0, Vec::new())));
-    let (began, faults) = (std::time::Instant::now(), AtomicUsize::new(0));
+    let seeds = Mutex::new(seeds);
+    let totals = Mutex::new((RarePaths::default(), 0, Vec::new()));
+    let began = std::time::Instant::now();
+    let faults = AtomicUsize::new(0);
     let next = || seeds.lock().next();
     let work = || {
         while let Some(run) = next().map(|seed| Run::of(scenario, seed)) {
@@ -116,7 +119,8 @@ struct Run {
 
 impl Run {
     fn of(scenario: Scenario, seed: u64) -> Self {
-        let (dir, mut command) = (storage::scratch::directory(), Command::new(env::current_exe().unwrap()));
+        let dir = storage::scratch::directory();
+        let mut command = Command::new(env::current_exe().unwrap());
         command.args(["--exact", TEST, "--nocapture", "--test-threads=1"]);
         command.env(STANDBYS, (scenario == Scenario::StandbySite).to_string());
         let output = command.env("CONCLAVE_TEST_SEED", seed.to_string()).env(DIRECTORY, dir.path()).output().unwrap();

@@ -61,8 +61,10 @@ impl Simulation {
         if self.change.is_some() || self.impaired.is_some() {
             self.settle().await;
         }
-        let (old, new) = (self.any_voter(), self.last_id + 1);
-        let (has_id, may_grow) = (new <= SIMULATED_NODES, self.voters.len() < MAX_VOTERS);
+        let old = self.any_voter();
+        let new = self.last_id + 1;
+        let has_id = new <= SIMULATED_NODES;
+        let may_grow = self.voters.len() < MAX_VOTERS;
         let change = match fastrand::u8(..4) {
             0 if has_id && may_grow => Change::Add(new),
             1 if has_id && may_grow => Change::Join { new, replaces: None },
@@ -94,7 +96,8 @@ impl Simulation {
     pub(super) async fn settle(&mut self) {
         self.heal(&self.machines.clone()).await;
         if let Some(change) = self.change.take() {
-            let (next, deadline) = (change.apply_to(&self.voters), Instant::now() + RECOVERY_TIMEOUT);
+            let next = change.apply_to(&self.voters);
+            let deadline = Instant::now() + RECOVERY_TIMEOUT;
             while !self.call(*fastrand::choice(&(&self.voters | &next)).unwrap(), |node| change.request(node)).await {
                 assert!(Instant::now() < deadline, "progress: {change:?} cannot be completed");
                 tracing::info!("repeating an interrupted membership change");
@@ -120,7 +123,8 @@ impl Simulation {
         let Some(leader) = self.leader().filter(|_| self.voters.len() >= 3) else { return };
         let mut others: Vec<_> = self.voters.iter().copied().filter(|id| *id != leader).collect();
         fastrand::shuffle(&mut others);
-        let (stale, behind) = (others[0], &others[1..=(self.voters.len() - 1) / 2]);
+        let stale = others[0];
+        let behind = &others[1..=(self.voters.len() - 1) / 2];
         tracing::info!(stale, ?behind, "copying the data directory");
         let copy = self.cluster.memory[&stale].copy();
         // A copy is recognized once the cluster has registered a later boot.

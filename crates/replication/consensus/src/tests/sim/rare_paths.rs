@@ -43,7 +43,8 @@ impl RarePaths {
     pub(super) fn count(&mut self, events: &str) {
         for (path, (seeds, times)) in PATHS.iter().zip(&mut self.0) {
             let found = events.matches(path).count();
-            (*seeds, *times) = (*seeds + usize::from(found > 0), *times + found);
+            *seeds += usize::from(found > 0);
+            *times += found;
         }
     }
 }

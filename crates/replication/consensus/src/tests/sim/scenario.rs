@@ -93,7 +93,8 @@ impl Simulation {
     }
 
     fn observe(&self, id: u64) {
-        let (host, replica) = (self.cluster.host(id), self.cluster.node(id));
+        let host = self.cluster.host(id);
+        let replica = self.cluster.node(id);
         replica.register_trail(Arc::new(DiskMonitor(self.cluster.disks[&id].clone())));
         host.spawn(self.invariants.clone().watch(replica.clone()));
         for _ in 0..self.workload.clients_per_node {
@@ -174,7 +175,8 @@ impl Simulation {
 
     pub(super) async fn check_data(&self, nodes: &Nodes) {
         self.workload.check_linearizability();
-        let (check_durability, deadline) = (self.workload.durability_check(), soon());
+        let check_durability = self.workload.durability_check();
+        let deadline = soon();
         for id in nodes {
             self.wait_until_one_serves(&Nodes::from([*id])).await;
             check_durability(&self.cluster.node(*id).local_state().state);

@@ -29,7 +29,8 @@ pub(super) struct Workload {
 
 impl Workload {
     pub(super) fn random() -> Self {
-        let (clients_per_node, read_percent) = (fastrand::u8(1..=2), fastrand::u8(20..80));
+        let clients_per_node = fastrand::u8(1..=2);
+        let read_percent = fastrand::u8(20..80);
         let max_pause_ms = fastrand::choice([100, 400, 800, 1_500]).unwrap();
         tracing::info!(clients_per_node, read_percent, max_pause_ms, "workload");
         Self { clients_per_node, max_pause_ms, read_percent, history: Recorder::default(), created: Arc::default() }
@@ -56,8 +57,8 @@ impl Workload {
         let mut client = self.history.client(&format!("node {}", replica.id()));
         loop {
             sleep(Duration::from_millis(fastrand::u64(1..self.max_pause_ms))).await;
-            let (key, timeout) =
-                (fastrand::choice(REGISTERS).unwrap(), Duration::from_millis(fastrand::u64(50..2_000)));
+            let key = fastrand::choice(REGISTERS).unwrap();
+            let timeout = Duration::from_millis(fastrand::u64(50..2_000));
             if fastrand::u8(..100) < self.read_percent {
                 let invocation = client.invoke(key, Request::Read);
                 client.complete(invocation, read(&replica, key, timeout).await);
@@ -116,7 +117,8 @@ async fn read(replica: &Replica, key: &str, timeout: Duration) -> Outcome {
 }
 
 async fn propose(replica: &Replica, command: Command, timeout: Duration) -> Outcome {
-    let (decided_at, principal) = (replica.local_state().applied_index, Principal::Root(namespace().account));
+    let decided_at = replica.local_state().applied_index;
+    let principal = Principal::Root(namespace().account);
     let id = ProposalId::new(decided_at, std::array::from_fn(|_| fastrand::u8(..)));
     match replica
         .propose(Proposal { id, principal, decided_at, command }, Instant::now() + timeout)

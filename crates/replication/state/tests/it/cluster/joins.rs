@@ -16,7 +16,8 @@ fn create(node: &mut Node, id: u64, replaces: Option<u64>) -> Outcome {
 }
 
 fn create_with_role(node: &mut Node, id: u64, replaces: Option<u64>, standby: bool) -> Outcome {
-    let (hosts, replaces) = (vec!["host".into()], replaces.map(NodeId));
+    let hosts = vec!["host".into()];
+    let replaces = replaces.map(NodeId);
     node.run(Command::CreateJoin(CreateJoin {
         node: NodeId(id),
         secret_hash: SECRET,
@@ -29,7 +30,8 @@ fn create_with_role(node: &mut Node, id: u64, replaces: Option<u64>, standby: bo
 }
 
 fn redemption(id: u64, key: u8, port: u16) -> RedeemJoin {
-    let (peer_address, client_address) = (format!("host:{port}").into(), format!("host:{}", port + 1).into());
+    let peer_address = format!("host:{port}").into();
+    let client_address = format!("host:{}", port + 1).into();
     let member = JoiningMember { public_key: vec![key; 65], peer_address, client_address, source: "192.0.2.1".into() };
     RedeemJoin { node: NodeId(id), secret_hash: SECRET, member }
 }

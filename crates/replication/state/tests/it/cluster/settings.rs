@@ -116,7 +116,9 @@ fn point_in_time_restore_keeps_newest_settings_and_regions_with_data() {
 fn secrets_are_resealed_and_never_cloned() {
     let mut node = Node::at_newest_level();
     let keys = ["audit.syslog.address", "notify.smtp.address", "notify.allow_hosts", "oidc.allow_hosts"];
-    let (key, from, to): (Arc<str>, Arc<[u8]>, Arc<[u8]>) = ("audit.https.url".into(), [1].into(), [2].into());
+    let key: Arc<str> = "audit.https.url".into();
+    let from: Arc<[u8]> = [1].into();
+    let to: Arc<[u8]> = [2].into();
     let secrets = vec![SealedSetting { key: key.clone(), sealed: from.clone() }];
     node.run(Command::SetSettings(SetSettings { secrets, ..change(&node, &keys, "a home") })).unwrap();
     let key = SealedKey::Setting(key);

@@ -25,7 +25,8 @@ fn count(node: &Node) -> StoredBytes {
 }
 
 fn fits(node: &Node, command: Command, quotas: StorageQuotas) -> bool {
-    let (bytes, proposal) = (count(node), node.proposal(command));
+    let bytes = count(node);
+    let proposal = node.proposal(command);
     let is_clear = bytes.clearly_fits(&proposal, 0, quotas);
     let Err(error) = bytes.check(node.appended(proposal), quotas, &ReserveUsage::default(), encoded_len) else {
         return true;
@@ -65,7 +66,8 @@ fn incremental_count_equals_count_after_reload() {
 fn full_quota_rejects_only_growth() {
     let mut node = Node::at_newest_level();
     node.create("a", "1", Some("v")).unwrap();
-    let (user, policy) = (node.create_user("ann"), PolicyRef::Customer(node.create_policy("p", "kms:*")));
+    let user = node.create_user("ann");
+    let policy = PolicyRef::Customer(node.create_policy("p", "kms:*"));
     let inline = |document| command(IdentityChange::PutInlinePolicy { of: user, name: policy_name("p"), document });
     let target = node.secret("a").arn.clone();
     for (command, expected) in [
@@ -134,7 +136,8 @@ fn deny(node: &Node, account: AccountId) -> Proposal {
 #[test]
 fn each_account_has_its_own_bounded_reserve() {
     for quotas in FULL {
-        let (mut node, mut meter) = (Node::at_newest_level(), Meter::default());
+        let mut node = Node::at_newest_level();
+        let mut meter = Meter::default();
         let tenant = create_tenant(&mut node);
         for owner in [account(), tenant].repeat(6) {
             node.apply(deny(&node, owner)).unwrap();
@@ -152,7 +155,8 @@ fn each_account_has_its_own_bounded_reserve() {
 fn only_the_cluster_starts_a_rotation_above_the_quota() {
     let mut node = Node::new();
     node.create("a", "0", Some("v")).unwrap();
-    let (target, token) = (node.secret("a").arn.clone(), crate::support::node::token("1"));
+    let target = node.secret("a").arn.clone();
+    let token = crate::support::node::token("1");
     let rotate = state::RotateSecret { target, token, function: None, rules: None, immediately: true };
     let of_user = node.proposal(Command::RotateSecret(rotate));
     let of_cluster = Proposal { principal: Principal::System, ..of_user.clone() };
@@ -200,7 +204,8 @@ fn default_quota_follows_a_majority() {
 fn default_quota_leaves_room_above_the_usage_but_never_follows_it_up() {
     let mut node = Node::at_newest_level();
     node.create_policy("p", "*");
-    let (bytes, tiny) = (count(&node), [Some(16)]);
+    let bytes = count(&node);
+    let tiny = [Some(16)];
     let lowered = bytes.default_quota(Some(1 << 30), &tiny);
     assert_eq!((lowered, bytes.default_quota(None, &tiny)), (bytes.total() * 5 / 4, lowered));
     node.create_policy("q", "*");

@@ -147,7 +147,8 @@ fn account_limit_is_enforced() {
         Record::Account(account) => Some(account),
         _ => None,
     });
-    let (mut records, template) = (records_of(&node.state), record.unwrap());
+    let mut records = records_of(&node.state);
+    let template = record.unwrap();
     let first = 1_000_000;
     for number in 0..limits::TENANT_ACCOUNTS as u64 - 1 {
         let id = AccountId::from_number(number + 1).unwrap();
@@ -271,8 +272,10 @@ fn populated_node() -> Node {
     let change: KeyChange = grant(1, &terms(None, "arn:aws:iam::123456789012:user/anna", None));
     node.run_as_tenant(Command::ChangeKey(state::ChangeKey { key: crate::support::kms::key(9), change })).unwrap();
 
-    let (user, group) = (id(IdentityKind::User, 1), id(IdentityKind::Group, 1));
-    let (role, policy) = (id(IdentityKind::Role, 1), id(IdentityKind::Policy, 1));
+    let user = id(IdentityKind::User, 1);
+    let group = id(IdentityKind::Group, 1);
+    let role = id(IdentityKind::Role, 1);
+    let policy = id(IdentityKind::Policy, 1);
     node.change_tenant_identity(IdentityChange::CreateUser(new_user(user, "anna")));
     let group_name = crate::support::iam::group_name("team");
     let path = types::IamPath::root();
@@ -302,7 +305,8 @@ fn account_purge_leaves_only_the_id() {
     for (stamped, not_after) in [(end, early), (early, end)] {
         assert_eq!(node.purge_account(stamped, not_after), AccountState::Closed { ends: end });
     }
-    let (before, mut store) = (node.state.clone(), records_of(&node.state));
+    let before = node.state.clone();
+    let mut store = records_of(&node.state);
     assert_eq!(node.purge_account(end, end), AccountState::Purged);
     write(&mut store, node.state.changes_since(&before).collect());
     assert_eq!(rebuilt(store), Ok(node.state.clone()));
@@ -359,9 +363,10 @@ fn cross_account_principal_existence_is_not_revealed() {
             policy: format!(r#"{{"Statement":{{{statement}}}}}"#).into(),
         })
     };
-    let (there, nowhere) =
-        (policy("arn:aws:iam::210987654321:user/anna"), policy("arn:aws:iam::210987654321:user/bert"));
-    let (own, of_none) = (policy("arn:aws:iam::123456789012:user/bert"), policy("arn:aws:iam::999999999999:user/bert"));
+    let there = policy("arn:aws:iam::210987654321:user/anna");
+    let nowhere = policy("arn:aws:iam::210987654321:user/bert");
+    let own = policy("arn:aws:iam::123456789012:user/bert");
+    let of_none = policy("arn:aws:iam::999999999999:user/bert");
     assert_eq!(refused(&node.run(own)).0, ErrorCode::MalformedPolicyDocument);
     let mut changed = node.secret("a").last_changed;
     for command in [there.clone(), nowhere.clone(), of_none, there, nowhere.clone(), nowhere] {
@@ -400,7 +405,8 @@ fn records_are_sorted_by_key() {
     let kind = RotatorKind::Lambda { url: "http://a".into() };
     let settings = RotatorSettings { kind, ca: None, timeout_ms: 1_000, at_once: 1 };
     node.run(Command::CreateRotator(CreateRotator { namespace: namespace(), name: "mine".into(), settings })).unwrap();
-    let (target, function) = (node.secret("a").arn.clone(), Some("arn:aws:lambda:::function:mine".into()));
+    let target = node.secret("a").arn.clone();
+    let function = Some("arn:aws:lambda:::function:mine".into());
     let rotate = RotateSecret { target, token: token("2"), function, rules: None, immediately: true };
     node.run(Command::RotateSecret(rotate)).unwrap();
     let kinds: BTreeSet<_> = records_of(&node.state).into_keys().map(|key| key.kind).collect();

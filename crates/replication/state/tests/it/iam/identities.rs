@@ -35,8 +35,10 @@ fn names(node: &Node, principal: &Principal) -> (Vec<String>, Option<String>) {
 #[test]
 fn user_has_own_group_and_boundary_policies() {
     let mut node = Node::new();
-    let (anna, readers) = (node.create_user("anna"), node.create_group("readers"));
-    let (own, boundary) = (node.create_policy("own", "s:Own"), node.create_policy("most", "s:Most"));
+    let anna = node.create_user("anna");
+    let readers = node.create_group("readers");
+    let own = node.create_policy("own", "s:Own");
+    let boundary = node.create_policy("most", "s:Most");
     node.put_inline(anna, "inline", document("s:Inline")).unwrap();
     node.attach(anna, PolicyRef::Customer(own)).unwrap();
     node.put_inline(readers, "of-group", document("s:Group")).unwrap();
@@ -191,7 +193,9 @@ fn arn_lookup_is_exact() {
 #[test]
 fn delete_fails_while_dependents_exist() {
     let mut node = Node::new();
-    let (anna, readers, role) = (node.create_user("anna"), node.create_group("readers"), node.create_role("reader"));
+    let anna = node.create_user("anna");
+    let readers = node.create_group("readers");
+    let role = node.create_role("reader");
     let policy = node.create_policy("read", "s:A");
     let customer = PolicyRef::Customer(policy);
     let owner = Owner::User(anna);
@@ -248,7 +252,8 @@ fn delete_fails_while_dependents_exist() {
 #[test]
 fn missing_entities_get_specific_errors() {
     let mut node = Node::new();
-    let (anna, group) = (node.create_user("anna"), node.create_group("readers"));
+    let anna = node.create_user("anna");
+    let group = node.create_group("readers");
     let name = policy_name("none");
     assert_eq!(refusal(&node.change_identity(I::DeleteInlinePolicy { of: anna, name })), R::NoSuchInlinePolicy);
     assert_eq!(refusal(&node.change_identity(I::DetachPolicy { from: anna, policy: BUILT_IN })), R::NoSuchAttachment);
@@ -291,7 +296,9 @@ fn tag_keys_preserve_case_but_match_without() {
 #[test]
 fn quotas_match_aws() {
     let mut node = Node::new();
-    let (anna, group, role) = (node.create_user("anna"), node.create_group("g"), node.create_role("r"));
+    let anna = node.create_user("anna");
+    let group = node.create_group("g");
+    let role = node.create_role("r");
     for number in 0..limits::ACCESS_KEYS_PER_USER {
         node.create_access_key(Owner::User(anna), &format!("AKIA{number}")).unwrap();
     }
@@ -368,7 +375,8 @@ fn per_account_identity_quotas_are_enforced() {
     {
         let mut node = Node::new();
         let create = |number: usize| {
-            let (id, name) = (id(kind, number as u64), format!("n{number}"));
+            let id = id(kind, number as u64);
+            let name = format!("n{number}");
             match kind {
                 IdentityKind::User => I::CreateUser(new_user(id, &name)),
                 IdentityKind::Group => I::CreateGroup(NewGroup { id, name: group_name(&name), path: IamPath::root() }),
@@ -423,7 +431,8 @@ fn last_use_leaves_access_unchanged_and_follows_key() {
 #[test]
 fn credentials_resolve_to_current_principal_name() {
     let mut node = Node::new();
-    let (anna, role) = (node.create_user("anna"), node.create_role("reader"));
+    let anna = node.create_user("anna");
+    let role = node.create_role("reader");
     node.create_access_key(Owner::User(anna), "AKIAANNA").unwrap();
     node.bind("urn:anna", Holder::User(anna)).unwrap();
     node.bind("urn:web", Holder::Role { role, session: session("web") }).unwrap();
@@ -462,8 +471,10 @@ struct DecisionFixture {
 impl DecisionFixture {
     fn new() -> Self {
         let mut node = Node::new();
-        let (anna, other) = (node.create_user("anna"), node.create_user("other"));
-        let (group, free_group) = (node.create_group("g"), node.create_group("free"));
+        let anna = node.create_user("anna");
+        let other = node.create_user("other");
+        let group = node.create_group("g");
+        let free_group = node.create_group("free");
         let role = node.create_role("r");
         let policies =
             ["own", "of-group", "of-role", "most", "most-of-role"].map(|name| node.create_policy(name, "s:A"));

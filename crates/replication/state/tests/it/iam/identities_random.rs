@@ -269,7 +269,8 @@ impl Model {
             I::CreatePolicy(new) => {
                 self.create(index, new.id, new.name.as_str(), new.path.as_str(), None)?;
                 let entity = self.entities.get_mut(&new.id).unwrap();
-                (entity.default, entity.next) = (1, 2);
+                entity.default = 1;
+                entity.next = 2;
                 entity.versions.insert(1, new.document.clone());
                 return Ok(Some(1));
             }
@@ -314,7 +315,8 @@ impl Model {
             I::UpdateAccessKey { id, active } => {
                 let (owner, was, changed) = self.keys.get_mut(id.as_str()).unwrap();
                 if was != active {
-                    (*was, *changed) = (*active, index);
+                    *was = *active;
+                    *changed = index;
                     let owner = *owner;
                     self.lose_credential(index, owner);
                 }
@@ -615,7 +617,8 @@ impl World {
     fn apply_to_a_copy(&self, proposal: &Proposal) {
         let mut one = rebuilt(self.node.state.records()).unwrap();
         let mut two = self.node.state.clone();
-        let (at, envelope) = (self.node.index + 1, self.node.appended(proposal.clone()));
+        let at = self.node.index + 1;
+        let envelope = self.node.appended(proposal.clone());
         assert_eq!(one.apply(at, envelope.clone()), two.apply(at, envelope));
         assert_eq!(one, two);
     }
@@ -627,7 +630,8 @@ impl World {
             expected.sort_by_key(|(_, entity)| entity.name.to_lowercase());
             let expected: Vec<_> =
                 expected.into_iter().map(|(id, entity)| (*id, entity.name.clone(), entity.path.clone())).collect();
-            let (all, root): (Option<&str>, _) = (None, account());
+            let all: Option<&str> = None;
+            let root = account();
             let listed: Vec<_> = match kind {
                 IdentityKind::User => {
                     state.users(root, all).map(|it| (it.id, it.name.to_string(), it.path.to_string())).collect()
@@ -681,7 +685,8 @@ impl World {
 
     /// Checks each principal's policies, and when they last changed.
     fn check_principals(&mut self) {
-        let (state, now) = (&self.node.state, self.node.index);
+        let state = &self.node.state;
+        let now = self.node.index;
         for id in &self.drawn {
             let principal = match id.kind() {
                 IdentityKind::User => state.user(id).map(|user| user.principal()),
@@ -766,7 +771,8 @@ fn random_identity_histories_cover_all_outcomes() {
             let Step::Change { draft, lag, .. } = step else { continue };
             let change = world.change(draft);
             let decided_at = world.node.index.saturating_sub(*lag);
-            let (at, root) = (world.node.index + 1, Principal::Root(account()));
+            let at = world.node.index + 1;
+            let root = Principal::Root(account());
             let mut next = world.model.clone();
             let settled = next.is_settled(&root, decided_at) && next.targets_are_settled(&change, decided_at);
             let outcome = if settled { next.perform(at, &change) } else { Err(Refused::Conflict) };

@@ -11,7 +11,8 @@ use crate::support::node::{Node, account};
 
 /// Adds `count` records, which is much faster than applying as many commands.
 fn load(node: &mut Node, kind: RecordKind, count: usize, record: impl Fn(u64) -> Record) {
-    let (mut records, mut builder) = (Vec::new(), StateBuilder::default());
+    let mut records = Vec::new();
+    let mut builder = StateBuilder::default();
     for (key, known) in node.state.records() {
         if let Record::Counters(counters) = known {
             let next_uid = counters.next_uid + count as u64;
@@ -31,7 +32,8 @@ fn load(node: &mut Node, kind: RecordKind, count: usize, record: impl Fn(u64) ->
 /// Returns a node on which distinct subjects have used up the share of role 1.
 fn with_full_role() -> Node {
     let mut node = Node::at_newest_level();
-    let (until, role) = (node.now, Some(id(IdentityKind::Role, 1)));
+    let until = node.now;
+    let role = Some(id(IdentityKind::Role, 1));
     load(&mut node, RecordKind::EndedSession, limits::REVOKED_SESSIONS_PER_ROLE, |uid| {
         let holder = Some(id(IdentityKind::User, uid));
         Record::EndedSession(

@@ -58,7 +58,8 @@ fn provider(url: &str) -> ProviderFacts {
 #[test]
 fn session_revocation_changes_the_principal() {
     let mut node = Node::new();
-    let (anna, app) = (user(&mut node, "anna"), role(&mut node));
+    let anna = user(&mut node, "anna");
+    let app = role(&mut node);
     let before = node.index;
     let principals =
         [node.state.user(&anna).unwrap().principal(), node.state.role(&app).unwrap().session(session("web"))];
@@ -82,7 +83,8 @@ fn sign_out_and_mfa_deactivation_are_access_changes() {
     node.change_identity(of_device(MfaChange::Enable { user: anna, drift: 0, step: 100 })).unwrap();
 
     let before = node.state.clone();
-    let (account, until) = (crate::support::node::account(), node.now.plus_days(1));
+    let account = crate::support::node::account();
+    let until = node.now.plus_days(1);
     let sign_out =
         EndSession { account, id: key("ASIAANNA"), until, not_after: node.now, holder: Some(anna), role: None };
     node.run(Command::EndSession(sign_out)).unwrap();
@@ -183,7 +185,8 @@ fn wrong_mfa_codes_increase_lockout() {
 #[test]
 fn mfa_device_has_one_user_and_blocks_deletion() {
     let mut node = Node::new();
-    let (anna, bert) = (user(&mut node, "anna"), user(&mut node, "bert"));
+    let anna = user(&mut node, "anna");
+    let bert = user(&mut node, "bert");
     device(&mut node, SERIAL);
     let again = NewMfaDevice { serial: SERIAL.into(), seed: b"x".as_slice().into(), tags: Vec::new() };
     assert_eq!(refusal(&node.change_identity(I::CreateMfaDevice(again))), R::EntityAlreadyExists);

@@ -129,7 +129,8 @@ fn grant_lookup_matches_exactly_the_permitted_uses() {
         [&[Decrypt][..], &[Encrypt, DescribeKey], &[Decrypt, CreateGrant], &[Encrypt, CreateGrant, RetireGrant]];
 
     let mut node = Node::new();
-    let (all, mut created) = (node.create_key(200), Vec::new());
+    let all = node.create_key(200);
+    let mut created = Vec::new();
     let mut number = 0;
     for operations in permitted {
         for constraints in &constraints {

@@ -140,7 +140,8 @@ struct World {
 impl World {
     fn new() -> Self {
         let node = Node::new();
-        let (checkpoint, store) = (node.state.clone(), records_of(&node.state));
+        let checkpoint = node.state.clone();
+        let store = records_of(&node.state);
         let (keys, destroyed, aliases, secrets) = Default::default();
         Self { node, keys, destroyed, aliases, secrets, lag: 0, checkpoint, store }
     }
@@ -228,7 +229,8 @@ impl World {
                 self.change(key, KeyChange::CancelDeletion, &expected, |model| model.state = ModelKeyState::Disabled);
             }
             Step::Rotation(key, days) => {
-                let (expected, now) = (self.allowed(key, false, false), self.node.now);
+                let expected = self.allowed(key, false, false);
+                let now = self.node.now;
                 self.change(key, KeyChange::Rotation(days), &expected, |model| {
                     let counted_from = model.rotation.map_or(now, |(_, from)| from);
                     model.rotation = days.map(|days| (days, counted_from));
@@ -288,7 +290,10 @@ impl World {
             let changed_at = self.node.index;
             let grants = BTreeMap::new();
             let state = ModelKeyState::Enabled;
-            let (materials, on_demand, rotation, narrowed_at) = (1, 0, None, changed_at);
+            let materials = 1;
+            let on_demand = 0;
+            let rotation = None;
+            let narrowed_at = changed_at;
             let model = ModelKey { state, materials, on_demand, rotation, grants, changed_at, narrowed_at };
             self.keys.insert(number, model);
             self.aliases.extend(name.map(|name| (name, (number, changed_at))));
@@ -387,7 +392,8 @@ impl World {
             for entry in secret.versions.iter() {
                 let by = entry.version.value.as_ref().map(|value| value.wrapped_by());
                 if let Some(by) = by.filter(|by| by.key == id && by.material < job.material) {
-                    let (part, wrapped_key) = (entry.version.part, crate::support::kms::bytes("rewrapped"));
+                    let part = entry.version.part;
+                    let wrapped_key = crate::support::kms::bytes("rewrapped");
                     rewraps.push(Rewrap { secret: secret.uid, part, from: by.material, wrapped_key });
                 }
             }
@@ -440,7 +446,8 @@ impl World {
     fn compare(&self) {
         let state = &self.node.state;
         for number in 1..5 {
-            let (found, model) = (state.encryption_key(&key(number)), self.keys.get(&number));
+            let found = state.encryption_key(&key(number));
+            let model = self.keys.get(&number);
             assert_eq!(found.is_some(), model.is_some(), "key {number}");
             assert_eq!(state.destroyed_key(&key(number)).is_some(), self.destroyed.contains(&number));
             let (Some(found), Some(model)) = (found, model) else { continue };

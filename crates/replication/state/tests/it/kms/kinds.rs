@@ -64,8 +64,8 @@ fn secret_cannot_use_signing_or_hmac_key() {
             wraps: None,
             lacks_key: false,
         };
-        let (add_replicas, empty) =
-            (AddReplicas { regions: vec![replica], force: None }, node.create_command("b", "1", None));
+        let add_replicas = AddReplicas { regions: vec![replica], force: None };
+        let empty = node.create_command("b", "1", None);
         for command in [
             Command::CreateSecret(CreateSecret { value: Some(value.clone()), ..empty.clone() }),
             Command::CreateSecret(CreateSecret { kms_key_id: kms_key_id.clone(), ..empty.clone() }),

@@ -503,7 +503,8 @@ fn example() -> Node {
     node.now = START.plus_days(7);
     let end = node.now;
     purge(&mut node, end);
-    let (sealed, terms) = (bytes("keyring"), bytes("terms"));
+    let sealed = bytes("keyring");
+    let terms = bytes("terms");
     node.run(Command::SetKeyring(SetKeyring {
         revision: 1,
         sealed,

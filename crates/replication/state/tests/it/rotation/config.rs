@@ -211,7 +211,8 @@ fn manual_write_keeps_pending_after_set_secret() {
     let mut node = node();
     rotate(&mut node, "2", days(30)).unwrap();
     node.put("a", "2", "v2", "AWSPENDING").unwrap();
-    let (target, change) = (node.secret("a").arn.clone(), RotationChange::Done(RotationStep::CreateSecret));
+    let target = node.secret("a").arn.clone();
+    let change = RotationChange::Done(RotationStep::CreateSecret);
     node.run(Command::ChangeRotation(ChangeRotation { target, token: token("2"), change })).unwrap();
     node.put("a", "3", "v3", "AWSCURRENT").unwrap();
     assert_eq!(["1", "2", "3"].map(|version| node.stages("a", version)), ["AWSPREVIOUS", "AWSPENDING", "AWSCURRENT"]);

@@ -33,7 +33,8 @@ fn rotate(node: &mut Node, version: &str, immediately: bool) -> Outcome {
 }
 
 fn change(node: &mut Node, version: &str, change: RotationChange) -> Outcome {
-    let (target, token) = (node.secret("a").arn.clone(), token(version));
+    let target = node.secret("a").arn.clone();
+    let token = token(version);
     node.run(Command::ChangeRotation(ChangeRotation { target, token, change }))
 }
 

@@ -19,7 +19,8 @@ fn names(order: &DateOrder, state: &State, descending: bool) -> Vec<String> {
 }
 
 fn touch(node: &mut Node, name: &str) {
-    let (secret, day) = (node.secret(name).uid, node.now.start_of_day());
+    let secret = node.secret(name).uid;
+    let day = node.now.start_of_day();
     node.run(Command::Touch(Touch { day, entries: vec![Access { secret, part: 0 }] })).unwrap();
 }
 

@@ -9,7 +9,8 @@ use crate::records::{edited, records_of, write};
 use crate::support::node::{Node, refused, sealed, token, written};
 
 fn in_use(node: &Node, version: &str) -> (ErrorCode, String) {
-    let (token, arn) = (token(version), &node.secret("a").arn);
+    let token = token(version);
+    let arn = &node.secret("a").arn;
     let message = format!(
         "You can't use ClientRequestToken {token} because that value is already in use for a version of secret {arn}."
     );
@@ -126,14 +127,16 @@ fn placeholder_is_filled_by_its_token() {
     node.create("a", "1", Some("v1")).unwrap();
     node.put("a", "2", "v2", "AWSPENDING").unwrap();
     node.state = with_placeholder(&node.state);
-    let (state, before) = (node.state.clone(), node.secret("a").clone());
+    let state = node.state.clone();
+    let before = node.secret("a").clone();
     assert!(before.versions[1].version.value.is_none());
 
     node.pass(1000);
     let (_, version, stages) = written(&node.put("a", "2", "new", "AWSPENDING"));
     assert_eq!((version, stages.as_str()), (Some(token("2")), "AWSPENDING"));
     let secret = node.secret("a").clone();
-    let (old, new) = (&before.versions[1].version, &secret.versions[1].version);
+    let old = &before.versions[1].version;
+    let new = &secret.versions[1].version;
     assert_eq!((new.part, new.created), (old.part, old.created));
     assert!(new.value.is_some());
     assert_eq!((secret.versions.len(), secret.next_part, secret.last_changed), (2, before.next_part, node.now));

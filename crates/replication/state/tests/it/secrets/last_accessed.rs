@@ -54,7 +54,8 @@ fn read_updates_only_access_dates() {
 fn access_dates_are_monotonic_and_capped() {
     let mut node = example();
     node.pass(DAY_MS);
-    let (old, new) = (node.version("a", "1"), node.version("a", "2"));
+    let old = node.version("a", "1");
+    let new = node.version("a", "2");
     node.touch(day(400), &[new]);
     assert_eq!(node.dates("a", "2"), (Some(day(1)), Some(day(1))));
     node.touch(day(0), &[old, new]);
@@ -67,7 +68,8 @@ fn access_dates_are_monotonic_and_capped() {
 #[test]
 fn deleted_secrets_and_versions_are_skipped() {
     let mut node = example();
-    let (gone, kept) = (node.version("b", "1"), node.version("a", "1"));
+    let gone = node.version("b", "1");
+    let kept = node.version("a", "1");
     node.delete("b", DeleteMode::Force).unwrap();
     node.touch(day(0), &[gone, Access { part: 99, ..kept }]);
     assert_eq!(node.dates("a", "1"), (Some(day(0)), None));

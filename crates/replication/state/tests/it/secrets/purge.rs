@@ -39,7 +39,8 @@ impl Node {
 #[test]
 fn purge_needs_leader_and_quorum_clocks() {
     let node = Node::scheduled(7);
-    let (uids, end) = (node.uids(), node.days_later(7));
+    let uids = node.uids();
+    let end = node.days_later(7);
     let before = Timestamp::from_millis(end.as_millis() - 1);
     for (stamped, not_after, left) in [(end, before, 3), (before, end, 3), (before, before, 3), (end, end, 1)] {
         assert_eq!(node.clone().purge(&uids, stamped, not_after), left);
@@ -49,7 +50,8 @@ fn purge_needs_leader_and_quorum_clocks() {
 #[test]
 fn future_log_time_does_not_trigger_purge() {
     let mut node = Node::scheduled(30);
-    let (uids, now) = (node.uids(), node.days_later(8));
+    let uids = node.uids();
+    let now = node.days_later(8);
     node.now = node.days_later(400);
     node.create("d", "1", None).unwrap();
     assert_eq!(node.state.time(), node.now);
@@ -59,7 +61,8 @@ fn future_log_time_does_not_trigger_purge() {
 #[test]
 fn restored_or_rescheduled_secrets_survive_purge() {
     let mut node = Node::scheduled(7);
-    let (uids, end) = (node.uids(), node.days_later(7));
+    let uids = node.uids();
+    let end = node.days_later(7);
     node.restore("a").unwrap();
     node.restore("b").unwrap();
     node.pass(DAY_MS);
@@ -71,7 +74,8 @@ fn restored_or_rescheduled_secrets_survive_purge() {
 #[test]
 fn purge_removes_secret_and_frees_name() {
     let mut node = Node::scheduled(7);
-    let (uids, end) = (node.uids(), node.days_later(7));
+    let uids = node.uids();
+    let end = node.days_later(7);
     let arn = node.secret("a").arn.clone();
     for _ in 0..2 {
         assert_eq!(node.purge(&uids, end, end), 1);

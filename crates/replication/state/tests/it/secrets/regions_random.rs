@@ -150,7 +150,8 @@ impl World {
             (number, ModelKey { enabled: true, materials: 1, changed_at: node.index, narrowed_at: node.index })
         });
         let keys = keys.collect();
-        let (checkpoint, store) = (node.state.clone(), records_of(&node.state));
+        let checkpoint = node.state.clone();
+        let store = records_of(&node.state);
         let (secrets, promoted) = Default::default();
         Self { node, keys, secrets, promoted, lag: 0, checkpoint, store }
     }
@@ -224,7 +225,8 @@ impl World {
         let expected = if self.is_stale(number) { Expected::Conflict } else { Expected::Done };
         let narrows = matches!(change, KeyChange::Disable);
         check(&self.run(Command::ChangeKey(ChangeKey { key: key(number), change })), &expected);
-        let (index, model) = (self.node.index, self.keys.get_mut(&number).unwrap());
+        let index = self.node.index;
+        let model = self.keys.get_mut(&number).unwrap();
         let before = format!("{model:?}");
         if expected == Expected::Done {
             then(model);
@@ -251,7 +253,9 @@ impl World {
         check(&outcome, &expected);
         if expected == Expected::Done {
             let model = self.keys.get_mut(&number).unwrap();
-            (model.materials, model.changed_at, model.narrowed_at) = (next, self.node.index, self.node.index);
+            model.materials = next;
+            model.changed_at = self.node.index;
+            model.narrowed_at = self.node.index;
         }
     }
 
@@ -381,7 +385,8 @@ impl World {
             return;
         }
         let enabled: BTreeSet<u8> = opened().filter(|key| self.is_enabled(*key)).collect();
-        let (index, is_taken) = (self.node.index, self.promoted.contains_key(&(secret, to)));
+        let index = self.node.index;
+        let is_taken = self.promoted.contains_key(&(secret, to));
         let model = self.secrets.get_mut(secret).unwrap();
         if is_taken {
             model.not_made.insert(to);
@@ -466,7 +471,9 @@ impl World {
                     let Some(used) = state.used_wrap(secret, &entry.version) else { continue };
                     let is_own = secret.uid == primary.uid || !used.is_borrowed;
                     if is_own && used.by.key == id && used.by.material < job.material {
-                        let (part, from, wrapped_key) = (entry.version.part, used.by.material, bytes("rewrapped"));
+                        let part = entry.version.part;
+                        let from = used.by.material;
+                        let wrapped_key = bytes("rewrapped");
                         rewraps.push(Rewrap { secret: secret.uid, part, from, wrapped_key });
                     }
                 }

@@ -86,7 +86,8 @@ fn primary_write_reaches_all_regions_atomically() {
     replicate(&mut node, "a", &[EUROPE], false).unwrap();
     node.put("a", "2", "w", "AWSCURRENT blue").unwrap();
     for region in [WEST, EUROPE] {
-        let (primary, replica) = (node.secret("a"), secret(&node, region, "a"));
+        let primary = node.secret("a");
+        let replica = secret(&node, region, "a");
         assert_eq!((&replica.labels, replica.versions.len()), (&primary.labels, 2));
         assert!(replica.versions == primary.versions && replica.last_changed == primary.last_changed);
         assert_eq!(replica.arn.as_str(), primary.arn.as_str().replace("us-east-1", region));
@@ -213,7 +214,8 @@ fn promotion_keeps_versions_wrapped_for_region() {
     for version in 2..5 {
         node.put("a", &version.to_string(), "w", "AWSCURRENT").unwrap();
     }
-    let (arn, policy) = (node.secret("a").arn.clone(), "{}");
+    let arn = node.secret("a").arn.clone();
+    let policy = "{}";
     node.run(Command::PutResourcePolicy(PutResourcePolicy { target: arn.clone(), policy: policy.into() })).unwrap();
     let changed = node.secret("a").last_changed;
     assert_eq!(promote(&mut node, WEST, "a"), Err(Refusal::Conflict), "AWSCURRENT would stay under the primary's key");
@@ -229,7 +231,8 @@ fn promotion_keeps_versions_wrapped_for_region() {
         assert_eq!(promoted.namespace_of_token(&entry.version.id), node.secret("a").namespace);
     }
     // The promoted secret survives with its own copy of the values.
-    let (own, uid) = (promoted.arn.clone(), promoted.uid);
+    let own = promoted.arn.clone();
+    let uid = promoted.uid;
     assert_eq!(refused(&promote(&mut node, WEST, "a")).0, ErrorCode::InvalidParameter);
     let put = state::PutSecretValue {
         target: own.clone(),
@@ -257,7 +260,8 @@ fn access_dates_are_per_region() {
     let access = state::Access { secret: secret(&node, WEST, "a").uid, part: 0 };
     let changed = node.secret("a").last_changed;
     node.run(Command::Touch(Touch { day, entries: vec![access, state::Access { part: 99, ..access }] })).unwrap();
-    let (primary, replica) = (node.secret("a"), secret(&node, WEST, "a"));
+    let primary = node.secret("a");
+    let replica = secret(&node, WEST, "a");
     assert_eq!((replica.last_accessed, replica.versions[0].last_accessed), (Some(day), Some(day)));
     assert_eq!((primary.last_accessed, primary.versions[0].last_accessed), (None, None));
     assert_eq!((primary.last_changed, replica.last_changed), (changed, changed));

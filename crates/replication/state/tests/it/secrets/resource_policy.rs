@@ -77,7 +77,9 @@ fn no_op_is_not_a_change() {
     delete(&mut node).unwrap();
     assert!(node.state.is_authorization_unchanged(&before));
     put(&mut node, "{}").unwrap();
-    let (before, changed, kept) = (node.state.clone(), last_changed(&node), record(&node));
+    let before = node.state.clone();
+    let changed = last_changed(&node);
+    let kept = record(&node);
     put(&mut node, "{}").unwrap();
     assert_eq!((last_changed(&node), record(&node)), (changed, kept));
     assert!(node.state.is_authorization_unchanged(&before));

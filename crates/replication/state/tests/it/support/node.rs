@@ -142,7 +142,8 @@ impl Node {
     /// Randomized tests take their own checkpoints.
     #[track_caller]
     pub(crate) fn apply_without_checkpoint(&mut self, stamped: Timestamp, proposal: Proposal) -> Outcome {
-        let (before, is_repair) = (self.state.time(), matches!(proposal.command, Command::RepairTime(_)));
+        let before = self.state.time();
+        let is_repair = matches!(proposal.command, Command::RepairTime(_));
         self.index += 1;
         let outcome = self.state.apply(self.index, Envelope { proposal, stamped });
         assert_eq!(self.state.invariants(), Ok(()));

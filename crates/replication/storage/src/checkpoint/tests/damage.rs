@@ -107,7 +107,9 @@ fn multi_chunk_load_reports_first_bad_pack() {
         }
     });
     assert!(damaged.len() > 1);
-    let (checkpoint, first, source) = (1, damaged[0], OpenError::NotAuthentic);
+    let checkpoint = 1;
+    let first = damaged[0];
+    let source = OpenError::NotAuthentic;
     assert_eq!(fixture.damage(), Damage::OpenPack { checkpoint, first, source });
 }
 

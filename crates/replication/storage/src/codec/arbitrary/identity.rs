@@ -170,9 +170,12 @@ fn managed_policy() -> impl Strategy<Value = ManagedPolicy> {
     (of, text(), (timestamp(), timestamp()), vec(version, 0..3), numbers, tags()).prop_map(
         |((uid, account, id, path, name), description, (created, updated), versions, numbers, tags)| {
             let mut policy = ManagedPolicy::without_versions(uid, account, id, path, name);
-            (policy.description, policy.created, policy.updated) = (description, created, updated);
+            policy.description = description;
+            policy.created = created;
+            policy.updated = updated;
             (policy.default_version, policy.next_version, policy.changed_at) = numbers;
-            (policy.versions, policy.tags) = (versions, tags);
+            policy.versions = versions;
+            policy.tags = tags;
             policy
         },
     )

@@ -12,10 +12,12 @@ use super::*;
 fn survives_power_loss(seed: u64, crash_at: u64, calls: u64) -> bool {
     let mut random = Random(seed);
     let options = sectors(4 + random.below(8));
-    let (directory, model) = (directory(), MemoryLog::new());
+    let directory = directory();
+    let model = MemoryLog::new();
     let disk = Arc::new(FaultyDisk::default());
     disk.fail_at(crash_at, Fault::PowerLoss(Random(seed ^ crash_at << 32)));
-    let (mut changes, mut acknowledged) = (Vec::new(), 0);
+    let mut changes = Vec::new();
+    let mut acknowledged = 0;
     if let Ok(log) = SegmentLog::open_on(Arc::clone(&disk) as _, directory.path(), CLUSTER, NODE, options) {
         let completions = Completions::new();
         for _ in 0..calls {

@@ -45,7 +45,8 @@ fn every_bit_flip_is_detected_and_located() {
 
 fn assert_bit_flip_rejected(directory: &TempDir, files: &Files, bit: usize) {
     let per_file = files[0].1.len() * 8;
-    let (file, bit) = (bit / per_file, bit % per_file);
+    let file = bit / per_file;
+    let bit = bit % per_file;
     let (name, bytes) = &files[file];
     let log = fs::OpenOptions::new().write(true).open(directory.path().join(name)).unwrap();
     let set = |byte: u8| log.write_all_at(&[byte], (bit / 8) as u64).unwrap();
@@ -85,7 +86,8 @@ fn missing_or_truncated_segment_is_rejected() {
         assert!(matches!(open(&copy(&files), sectors(4)), Err(LogError::Corrupt { .. })), "without {missing}");
     }
     for short in 0..files.len() {
-        let (directory, (name, bytes)) = (copy(&files), &files[short]);
+        let directory = copy(&files);
+        let (name, bytes) = &files[short];
         let log = fs::OpenOptions::new().write(true).open(directory.path().join(name)).unwrap();
         for length in (0..bytes.len()).rev() {
             log.set_len(length as u64).unwrap();

@@ -82,7 +82,8 @@ fn random_changes_and_reopening_match_model() {
             queue_changes: usize::try_from(1 + random.below(20)).unwrap(),
             ..sectors(5 + random.below(20))
         };
-        let (directory, model) = (directory(), MemoryLog::new());
+        let directory = directory();
+        let model = MemoryLog::new();
         let mut log = open(&directory, options).unwrap();
         for _ in 0..150 {
             let call = next_call(&mut random, &model);
@@ -104,7 +105,8 @@ fn random_changes_and_reopening_match_model() {
                 }
             }
             assert_eq!(content(&log), content(&model));
-            let (start, length) = (random.below(100), random.below(20));
+            let start = random.below(100);
+            let length = random.below(20);
             let max_bytes = usize::try_from(random.below(2000)).unwrap();
             let read = |log: &dyn LogStore| log.read(start..start + length, max_bytes).unwrap();
             assert_eq!(read(&log), read(&model));

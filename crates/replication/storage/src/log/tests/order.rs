@@ -23,7 +23,8 @@ fn wait_until_dequeued(log: &SegmentLog) {
 
 #[test]
 fn nothing_is_acknowledged_before_its_sync() {
-    let (disk, directory) = (Arc::new(FaultyDisk::default()), directory());
+    let disk = Arc::new(FaultyDisk::default());
+    let directory = directory();
     let log = open_on(&disk, &directory, sectors(16)).unwrap();
     let completions = Completions::new();
     disk.close_gate();
@@ -39,13 +40,15 @@ fn nothing_is_acknowledged_before_its_sync() {
 
 #[test]
 fn queued_changes_share_one_sync() {
-    let (disk, directory) = (Arc::new(FaultyDisk::default()), directory());
+    let disk = Arc::new(FaultyDisk::default());
+    let directory = directory();
     let log = open_on(&disk, &directory, sectors(256)).unwrap();
     let completions = Completions::new();
     disk.close_gate();
     log.append(entries(0..1), completions.done(0));
     wait_until_dequeued(&log);
-    let (writes, syncs) = (disk.writes().len(), disk.syncs());
+    let writes = disk.writes().len();
+    let syncs = disk.syncs();
     for index in 1..100 {
         log.append(entries(index..index + 1), completions.done(usize::try_from(index).unwrap()));
     }
@@ -63,9 +66,11 @@ fn full_queue_blocks_callers() {
     for bound in
         [LogOptions { queue_changes: 4, ..sectors(64) }, LogOptions { queue_bytes: 3 * frame + 1, ..sectors(64) }]
     {
-        let (disk, directory) = (Arc::new(FaultyDisk::default()), directory());
+        let disk = Arc::new(FaultyDisk::default());
+        let directory = directory();
         let log = open_on(&disk, &directory, bound).unwrap();
-        let (completions, accepted) = (Completions::new(), AtomicUsize::new(0));
+        let completions = Completions::new();
+        let accepted = AtomicUsize::new(0);
         let dones: Vec<_> = (1..10).map(|number| completions.done(number)).collect();
         disk.close_gate();
         log.append(entries(0..1), completions.done(0));
@@ -94,7 +99,8 @@ fn full_queue_blocks_callers() {
 #[test]
 fn failed_sync_permanently_fails_later_changes() {
     for call_after_write in [0, 1] {
-        let (disk, directory) = (Arc::new(FaultyDisk::default()), directory());
+        let disk = Arc::new(FaultyDisk::default());
+        let directory = directory();
         let log = open_on(&disk, &directory, sectors(64)).unwrap();
         append(&log, entries(0..2)).unwrap();
         let completions = Completions::new();

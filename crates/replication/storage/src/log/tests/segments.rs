@@ -71,7 +71,8 @@ fn segment_without_header_or_preamble_is_rejected() {
 
 #[test]
 fn durable_purge_deletes_segments() {
-    let (disk, directory) = (Arc::new(FaultyDisk::default()), directory());
+    let disk = Arc::new(FaultyDisk::default());
+    let directory = directory();
     let log = SegmentLog::open_on(Arc::clone(&disk) as _, directory.path(), CLUSTER, NODE, sectors(4)).unwrap();
     for index in 0..20 {
         append(&log, entries(index..index + 1)).unwrap();
@@ -117,7 +118,8 @@ fn open_finishes_interrupted_purge() {
 
 #[test]
 fn unsynced_purge_deletes_nothing() {
-    let (disk, directory) = (Arc::new(FaultyDisk::default()), directory());
+    let disk = Arc::new(FaultyDisk::default());
+    let directory = directory();
     let options = LogOptions { batch_bytes: 1, ..sectors(4) };
     let log = SegmentLog::open_on(Arc::clone(&disk) as _, directory.path(), CLUSTER, NODE, options).unwrap();
     for index in 0..12 {

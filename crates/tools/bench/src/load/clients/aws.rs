@@ -81,7 +81,8 @@ impl AwsClient {
         let name = name(secret);
         match operation {
             Operation::Put => {
-                let (token, value) = (token(), dataset.value(secret));
+                let token = token();
+                let value = dataset.value(secret);
                 let body =
                     format!(r#"{{"SecretId":"{name}","ClientRequestToken":"{token}","SecretString":"{value}"}}"#);
                 let response = self.connection.send(self.put.request(body)?).await?;
@@ -205,7 +206,9 @@ mod tests {
 
     #[test]
     fn signature_matches_the_aws_signer() {
-        let (host, body, now) = ("127.0.0.1:7400", r#"{"SecretId":"a"}"#, SystemTime::now());
+        let host = "127.0.0.1:7400";
+        let body = r#"{"SecretId":"a"}"#;
+        let now = SystemTime::now();
         let authority = CertificateAuthority::create("test", now).unwrap();
         let long_term = SignedClient::new(host, authority.to_pem().0, "id", "secret", "eu-west-1").unwrap();
         let session = long_term.with_session("id", "secret", "token");

@@ -54,7 +54,8 @@ async fn list_family(pool: &mut GrpcPool, secret: usize, dataset: &Dataset) -> R
     let filter = Filter { key: "name".to_owned(), values: vec![family(secret)] };
     let request = ListSecretsRequest { filters: vec![filter], ..ListSecretsRequest::default() };
     let response: ListSecretsResponse = pool.call(LIST, &request).await?;
-    let (listed, expected) = (response.secret_list.len(), dataset.family_size(secret));
+    let listed = response.secret_list.len();
+    let expected = dataset.family_size(secret);
     ensure!(listed == expected && response.next_token.is_none(), "{listed} secrets are listed instead of {expected}");
     Ok(())
 }

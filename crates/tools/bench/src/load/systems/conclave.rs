@@ -78,7 +78,8 @@ impl Conclave {
 
     /// Returns the gRPC API, authenticated with root's client certificate.
     pub(crate) fn grpc(&self) -> Result<Target> {
-        let (certificate, key) = (self.file("CONCLAVE_CERT")?, PrivateKeyPem::new(self.file("CONCLAVE_KEY")?));
+        let certificate = self.file("CONCLAVE_CERT")?;
+        let key = PrivateKeyPem::new(self.file("CONCLAVE_KEY")?);
         let tls = net::tls::client_config(&self.file("CONCLAVE_CA")?, Some((&certificate, &key)))?;
         Ok(Target { addresses: self.addresses()?, tls, protocol: Protocol::Conclave })
     }

@@ -48,7 +48,8 @@ impl Etcd {
 
     fn member(&self, binary: &Path, number: usize, peers: &[String]) -> Program {
         let [ca, certificate, key] = [CA, CERTIFICATE, KEY].map(|name| self.servers.path(name));
-        let (client, peer) = (format!("https://{}", self.addresses[number]), format!("https://{}", peers[number]));
+        let client = format!("https://{}", self.addresses[number]);
+        let peer = format!("https://{}", peers[number]);
         let members: Vec<_> = (0..).zip(peers).map(|(number, peer)| format!("m{number}=https://{peer}")).collect();
         Program::new(binary, self.servers.dir())
             .args(["--name", &format!("m{number}"), "--data-dir"])

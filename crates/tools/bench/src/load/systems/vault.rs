@@ -73,7 +73,8 @@ impl Vault {
 
     /// Writes a node's configuration and returns its command.
     fn node(&self, binary: &Path, number: usize, peer: &str) -> Result<Program> {
-        let (data, address) = (self.servers.data_dir(number), &self.addresses[number]);
+        let data = self.servers.data_dir(number);
+        let address = &self.addresses[number];
         fs::create_dir(&data)?;
         let config = json!({
             "api_addr": format!("https://{address}"),

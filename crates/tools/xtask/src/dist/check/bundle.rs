@@ -23,7 +23,8 @@ pub(super) fn check(dir: &Path, public_key: &Path) -> Result<()> {
         ensure!(dir.join(&file).is_file(), "{file} is missing; run `cargo xtask dist` with --signing-key");
         fs::copy(dir.join(&file), scratch.path().join(&file))?;
     }
-    let (tar, unpacked) = (scratch.path().join(&name), scratch.path().join(bundle::name()));
+    let tar = scratch.path().join(&name);
+    let unpacked = scratch.path().join(bundle::name());
     let offline = |script: &str, directory: &Path| {
         let step = Step::new("bundle", "unshare").args(["--map-root-user", "--net", "sh", "-c", script]);
         step.args([public_key, &tar]).in_directory(directory)

@@ -11,8 +11,10 @@ use crate::provision::sources;
 use crate::step::{Step, target};
 
 pub(super) fn check(dir: &Path) -> Result<()> {
-    let (target, scratch) = (target()?, tempfile::tempdir()?);
-    let (name, scratch) = (bundle::name(), scratch.path());
+    let target = target()?;
+    let scratch = tempfile::tempdir()?;
+    let name = bundle::name();
+    let scratch = scratch.path();
     Step::new("bundle", "tar")
         .args(["-xf".into(), dir.join(format!("{name}.tar"))])
         .args(["--strip-components=1".to_owned(), format!("{name}/clients"), format!("{name}/{}", clients::PROTO)])
@@ -41,7 +43,8 @@ fn check_wheel(python: &Step, bundle: &Path) -> Result<()> {
 }
 
 fn check_go_module(target: &Path, bundle: &Path) -> Result<()> {
-    let (library, project) = (bundle.join(clients::GO), bundle.join("project"));
+    let library = bundle.join(clients::GO);
+    let project = bundle.join("project");
     fs::create_dir(&project)?;
     fs::copy(library.join(go::EXAMPLE).join("main.go"), project.join("main.go"))?;
     go::module(target, &library, &project)?.args(["build"]).run()

@@ -99,7 +99,8 @@ fn check_glibc(program: &Path) -> Result<()> {
     Requirements::of(program)?.ensure_portable()?;
     let compiler = provision::portable_compiler(&target()?, GLIBC)?;
     let ask = |option| Step::new("glibc", &compiler).args([option]).output().map(PathBuf::from);
-    let (glibc, libgcc) = (ask("-print-sysroot")?.join("lib64"), ask("-print-file-name=libgcc_s.so.1")?);
+    let glibc = ask("-print-sysroot")?.join("lib64");
+    let libgcc = ask("-print-file-name=libgcc_s.so.1")?;
     Step::new("glibc", glibc.join(format!("ld-{GLIBC}.so")))
         .args(["--inhibit-cache", "--library-path"])
         .args([std::env::join_paths([&glibc, libgcc.parent().context("cannot find libgcc")?])?])
@@ -119,7 +120,8 @@ fn check_rebuild(dir: &Path) -> Result<()> {
     let out = scratch.path().join("dist");
     super::build(&DistArgs { out: Some(out.clone()), ..DistArgs::default() }, &scratch.path().join("build"))?;
     let [first, second] = [dir, &out].map(|dir| fs::read_to_string(dir.join(CHECKSUMS)));
-    let (first, second) = (first?, second?);
+    let first = first?;
+    let second = second?;
     if first != second {
         let kept = scratch.keep();
         bail!("the builds differ; the second is in {}\nfirst:\n{first}second:\n{second}", kept.display());

@@ -8,7 +8,8 @@ use crate::step::{Step, root};
 
 pub(super) fn check() -> Result<()> {
     // Outside the repository, so that Cargo finds neither the workspace nor its configuration.
-    let (project, cargo_home) = (tempfile::tempdir()?, tempfile::tempdir()?);
+    let project = tempfile::tempdir()?;
+    let cargo_home = tempfile::tempdir()?;
     let project = project.path();
     let repository = toml::Value::from(format!("file://{}", root().display()));
     let manifest =

@@ -30,7 +30,8 @@ pub(super) fn file_name() -> String {
 }
 
 pub(super) fn build(inventory: &Inventory, release: &Release) -> Result<()> {
-    let (tree, layout) = (Staging::new(release)?, Staging::new(release)?);
+    let tree = Staging::new(release)?;
+    let layout = Staging::new(release)?;
     let packages = base::stage(&tree)?;
     sbom::write_for_image(inventory, &packages, release)?;
     let layer = layout.path("layer.tar")?;
@@ -127,7 +128,8 @@ struct Blob {
 impl Blob {
     /// Moves `file` into the layout.
     fn from_file(layout: &Staging, file: &Path, media_type: &str) -> Result<Self> {
-        let (hash, size) = (archive::sha256(file)?, fs::metadata(file)?.len());
+        let hash = archive::sha256(file)?;
+        let size = fs::metadata(file)?.len();
         let path = format!("blobs/sha256/{hash}");
         fs::rename(file, layout.path(&path)?)?;
         Ok(Self {

@@ -108,7 +108,8 @@ fn describe_step(step: &str) -> String {
 
 /// Returns the result of `job`, or `None` while it is running.
 fn result(report: &RotationReport, progress: &RotationProgress, job: &Job) -> Option<anyhow::Result<String>> {
-    let (name, version) = (&report.name, &job.version_id);
+    let name = &report.name;
+    let version = &job.version_id;
     let command = format!("conclave secret rotation {}", quoted(name));
     let what = format!("the {} of {name}", if job.task == "test" { "connection test" } else { &job.task });
     let failed = |message: String, hint: String| Some(Err(with_hint(anyhow!(message), hint)));

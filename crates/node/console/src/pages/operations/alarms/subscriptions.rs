@@ -33,7 +33,8 @@ pub(crate) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let form = &visit.form;
     match visit.action() {
         "subscribe" => {
-            let (topic, endpoint) = (Topic::parse(visit, form.get("topic"))?, Endpoint::parse(form.get("endpoint"))?);
+            let topic = Topic::parse(visit, form.get("topic"))?;
+            let endpoint = Endpoint::parse(form.get("endpoint"))?;
             let mut created = Created::default();
             topic.ensure_exists(visit, &mut created).await?;
             match topic.subscribe(visit, &endpoint, &mut created).await {

@@ -101,7 +101,8 @@ impl Event {
 
     /// Returns the name of the event's main resource.
     pub(super) fn resource(&self) -> &str {
-        let (arn, requested) = (self.resource_arn(), self.text("/requestParameters/secretId"));
+        let arn = self.resource_arn();
+        let requested = self.text("/requestParameters/secretId");
         // The ARN of a secret that does not exist has no reliable suffix.
         if requested.is_empty() || requested.starts_with("arn:") && self.failure().is_none() {
             short_name(arn)

@@ -32,7 +32,8 @@ const HEADINGS: [&str; 13] = [
 ];
 
 pub(super) async fn download(mut search: Search<'_>) -> Result<Response, ApiError> {
-    let (started, mut rows) = (Instant::now(), 0);
+    let started = Instant::now();
+    let mut rows = 0;
     let mut file = csv::BYTE_ORDER_MARK.to_owned() + &csv::row(HEADINGS);
     'pages: for _ in 0..MAX_API_PAGES {
         for event in search.advance(API_PAGE_SIZE).await? {

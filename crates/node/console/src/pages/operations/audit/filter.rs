@@ -85,8 +85,10 @@ impl Filter {
             "denied" => (vec![(Field::Error, "AccessDenied")], false),
             _ => return Err(form_error("Choose one of the presets.")),
         };
-        let (typed, is_partial) = (Vec::new(), query.get("match") == PARTIAL);
-        let (subject, provider) = (value_of(query, "subject")?, value_of(query, "provider")?);
+        let typed = Vec::new();
+        let is_partial = query.get("match") == PARTIAL;
+        let subject = value_of(query, "subject")?;
+        let provider = value_of(query, "provider")?;
         let mut filter = Self {
             now,
             from: None,
@@ -161,7 +163,8 @@ impl Filter {
     fn split(&self) -> (Conditions<'_>, Conditions<'_>) {
         let known = self.known.iter().map(|(field, text)| (*field, *text, false));
         let typed = self.typed.iter().map(|(field, text)| (*field, text.as_str(), self.is_partial));
-        let (mut remote, mut local): (Conditions<'_>, _) = (Vec::new(), Vec::new());
+        let mut remote: Conditions<'_> = Vec::new();
+        let mut local = Vec::new();
         for (field, text, is_partial) in known.chain(typed) {
             // The API accepts only one error code.
             let is_second_error = field == Field::Error && remote.iter().any(|(known, _)| *known == Field::Error);

@@ -45,7 +45,8 @@ impl<'a> Search<'a> {
 
     /// Fetches up to `size` further events and returns those that match.
     pub(super) async fn advance(&mut self, size: usize) -> Result<Vec<Event>, ApiError> {
-        let (next_token, max_results) = (self.token.take(), i64::try_from(size).ok());
+        let next_token = self.token.take();
+        let max_results = i64::try_from(size).ok();
         let response = self.visit.call(SearchEventsInput { next_token, max_results, ..self.filter.request() }).await?;
         self.token = response["NextToken"].is_present().then(|| response["NextToken"].to_string());
         // The first page's period includes those of the later ones.
@@ -70,7 +71,8 @@ impl<'a> Search<'a> {
     }
 
     async fn page(mut self) -> Result<Results, ApiError> {
-        let (started, mut events) = (Instant::now(), Vec::new());
+        let started = Instant::now();
+        let mut events = Vec::new();
         let sizes: &[usize] = if self.filter.only_activity { &ACTIVITY_SIZES } else { &SCAN_SIZES };
         for &size in sizes {
             // The API may return a short page although more events match.

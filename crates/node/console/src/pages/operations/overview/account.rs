@@ -21,7 +21,8 @@ pub(super) async fn alarms(visit: &Visit<'_>) -> Result<Summary, ApiError> {
         ..Row::new(Status::Problem, alarm.name(), format!("In alarm since {}", alarm.0["StateTransitionedTimestamp"]))
     };
     let rows: Vec<Row> = page.alarms.iter().filter(|alarm| alarm.state() == "ALARM").map(row).collect();
-    let (region, at_least) = (&visit.region, if page.next.is_present() { "At least " } else { "" });
+    let region = &visit.region;
+    let at_least = if page.next.is_present() { "At least " } else { "" };
     let summary = match rows.len() as u64 {
         0 if has_all && page.alarms.is_empty() => {
             Summary::new(Status::Warning, format!("No alarms exist in {region}."))
@@ -61,7 +62,9 @@ pub(super) async fn rotations(visit: &Visit<'_>) -> Result<Summary, ApiError> {
         };
         found["Secrets"].list().iter().map(|secret| row(secret["Name"].text())).collect()
     };
-    let (region, failures, delays) = (&visit.region, failed["TotalCount"].integer(), late["TotalCount"].integer());
+    let region = &visit.region;
+    let failures = failed["TotalCount"].integer();
+    let delays = late["TotalCount"].integer();
     let headline = match (failures, delays) {
         (0, 0) => format!("No rotation has failed or is overdue in {region}."),
         (0, _) => format!("{} in {region}.", counted(delays, "overdue rotation")),

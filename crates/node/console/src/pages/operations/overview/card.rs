@@ -34,7 +34,8 @@ pub(super) struct Row {
 
 impl Summary {
     pub(super) fn new(status: Status, headline: impl Into<String>) -> Self {
-        let (rows, links) = (Vec::new(), Vec::new());
+        let rows = Vec::new();
+        let links = Vec::new();
         Self { status, headline: headline.into(), detail: String::new(), rows, omitted: 0, links }
     }
 

@@ -63,7 +63,8 @@ pub(super) async fn backups(visit: &Visit<'_>, health: &Result<Doc, ApiError>) -
             .detail("Backups that are created manually do not appear here.")
             .link("Schedule backups", "/manual#check-backup-schedule".to_owned()));
     }
-    let (status, destination) = (&backups["Status"], &backups["Schedule"]["Place"]);
+    let status = &backups["Status"];
+    let destination = &backups["Schedule"]["Place"];
     let last = &status["Last"];
     let summary = if last.is_present() {
         let age = visit.ago(Timestamp::from_millis(last["AtMs"].integer()));

@@ -114,7 +114,8 @@ impl HttpsSink {
             feed.confirm(event.sequence);
             return Ok(());
         };
-        let (reason, shortened) = (format!("the collector responded with {status}"), event.shortened(SHORTENED_BYTES));
+        let reason = format!("the collector responded with {status}");
+        let shortened = event.shortened(SHORTENED_BYTES);
         match self.post(std::slice::from_ref(shortened.as_ref().unwrap_or(event))).await? {
             Verdict::Accepted => {
                 if shortened.is_some() {

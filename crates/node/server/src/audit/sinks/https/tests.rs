@@ -21,7 +21,8 @@ struct Fixture {
 
 impl Fixture {
     async fn new(status: impl Fn(&HeaderMap, &str) -> u16 + Clone + Send + Sync + 'static) -> Self {
-        let (trail, (ca, tls)) = (TestTrail::new(), server_tls());
+        let trail = TestTrail::new();
+        let (ca, tls) = server_tls();
         let accepted = Arc::<Mutex<String>>::default();
         let store = accepted.clone();
         let collect = move |headers: HeaderMap, body: String| {
@@ -39,7 +40,8 @@ impl Fixture {
         });
         let app = Router::new().route("/", post(collect));
         let _server = net::serve(listener, Arc::new(tls), app, ListenerLimits::client(), CancellationToken::new());
-        let (sink, feed) = (HttpsSink::new(serde_json::from_value(config).unwrap()).unwrap(), trail.feed());
+        let sink = HttpsSink::new(serde_json::from_value(config).unwrap()).unwrap();
+        let feed = trail.feed();
         Self { trail, sink, feed, accepted }
     }
 

@@ -164,10 +164,13 @@ impl SyslogSink {
     }
 
     async fn connect(&self) -> anyhow::Result<Connection> {
-        let ((host, port), tls, started) = (self.config.endpoint()?, self.tls()?, Instant::now());
+        let (host, port) = self.config.endpoint()?;
+        let tls = self.tls()?;
+        let started = Instant::now();
         let stream = timeout(SEND_TIMEOUT, net::connect_tls(&host, port, tls)).await;
         let stream = stream.context("the connection or its TLS handshake timed out")??;
-        let (now, grace) = (Instant::now(), started.elapsed().max(MIN_GRACE));
+        let now = Instant::now();
+        let grace = started.elapsed().max(MIN_GRACE);
         Ok(Connection { stream, grace, opened_at: now, written_at: now, last_sequence: 0, unsettled: VecDeque::new() })
     }
 
@@ -214,7 +217,8 @@ impl Connection {
             self.expect_silence(Duration::ZERO).await?;
             return Err(error).context("cannot write to the server");
         }
-        (self.written_at, self.last_sequence) = (Instant::now(), last_sequence);
+        self.written_at = Instant::now();
+        self.last_sequence = last_sequence;
         self.unsettled.push_back((self.written_at, last_sequence));
         Ok(())
     }

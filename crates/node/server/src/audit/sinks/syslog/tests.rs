@@ -42,10 +42,12 @@ impl Server {
 
     /// Serves one connection as a conforming server does, and returns its messages.
     async fn receive(&self) -> Vec<String> {
-        let (mut stream, mut text) = (self.accept().await.unwrap(), String::new());
+        let mut stream = self.accept().await.unwrap();
+        let mut text = String::new();
         assert!(stream.get_ref().1.peer_certificates().is_some());
         stream.read_to_string(&mut text).await.unwrap();
-        let (mut rest, mut messages) = (text.as_str(), Vec::new());
+        let mut rest = text.as_str();
+        let mut messages = Vec::new();
         while let Some((length, after)) = rest.split_once(' ') {
             let message;
             (message, rest) = after.split_at(length.parse().unwrap());
@@ -71,8 +73,10 @@ async fn deliver(sink: &mut SyslogSink, feed: &mut Feed, is_stopping: bool) -> a
 
 #[tokio::test]
 async fn clean_close_confirms_records() {
-    let (trail, server) = (TestTrail::new(), Server::new().await);
-    let (mut sink, mut feed) = (server.sink(&trail, &server.ca), trail.feed());
+    let trail = TestTrail::new();
+    let server = Server::new().await;
+    let mut sink = server.sink(&trail, &server.ca);
+    let mut feed = trail.feed();
     trail.add("ä", 0).await;
     trail.add("large", 20_000).await;
     let (delivered, messages) = tokio::join!(deliver(&mut sink, &mut feed, true), server.receive());
@@ -86,8 +90,10 @@ async fn clean_close_confirms_records() {
 
 #[tokio::test]
 async fn unconfirmed_records_are_resent_after_restart() {
-    let (trail, server) = (TestTrail::new(), Server::new().await);
-    let (mut sink, mut feed) = (server.sink(&trail, &server.ca), trail.feed());
+    let trail = TestTrail::new();
+    let server = Server::new().await;
+    let mut sink = server.sink(&trail, &server.ca);
+    let mut feed = trail.feed();
     sink.timing.settle = Duration::ZERO;
     let mut expected = trail.add_many("before", 3).await;
     let (step, stream) = tokio::join!(sink.step(&mut feed, false), server.accept());
@@ -106,9 +112,11 @@ async fn unconfirmed_records_are_resent_after_restart() {
 
 #[tokio::test]
 async fn rejected_certificate_confirms_no_records() {
-    let (trail, server) = (TestTrail::new(), Server::new().await);
+    let trail = TestTrail::new();
+    let server = Server::new().await;
     let other = CertificateAuthority::create("other", SystemTime::now()).unwrap();
-    let (mut sink, mut feed) = (server.sink(&trail, &other), trail.feed());
+    let mut sink = server.sink(&trail, &other);
+    let mut feed = trail.feed();
     let expected = trail.add_many("a", 3).await;
     for _ in 0..=UNSTABLE_AFTER {
         let (delivered, accepted) = tokio::join!(deliver(&mut sink, &mut feed, false), server.accept());
@@ -124,15 +132,18 @@ async fn rejected_certificate_confirms_no_records() {
 
 #[tokio::test]
 async fn stalled_server_confirms_no_records() {
-    let (trail, server) = (TestTrail::new(), Server::new().await);
-    let (mut sink, mut feed) = (server.sink(&trail, &server.ca), trail.feed());
+    let trail = TestTrail::new();
+    let server = Server::new().await;
+    let mut sink = server.sink(&trail, &server.ca);
+    let mut feed = trail.feed();
     sink.timing.close = Duration::from_millis(50);
     trail.add_many("a", 3).await;
     let (delivered, _open) = tokio::join!(deliver(&mut sink, &mut feed, true), server.accept());
     assert!(delivered.unwrap_err().to_string().contains("did not confirm"));
     assert_eq!(feed.progress().lag(&trail.trail), 3);
 
-    (sink.config.confirm_by_close, sink.timing.settle) = (false, Duration::ZERO);
+    sink.config.confirm_by_close = false;
+    sink.timing.settle = Duration::ZERO;
     let (delivered, _open) = tokio::join!(deliver(&mut sink, &mut feed, true), server.accept());
     delivered.unwrap();
     assert_eq!(feed.progress().lag(&trail.trail), 0);

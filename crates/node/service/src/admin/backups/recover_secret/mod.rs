@@ -165,9 +165,11 @@ impl Service {
         let failed = |error: DestinationError| refused(format!("Cannot read {backup}: {}.", error.with_causes()));
         let file = destination.open(&found.file, &Meter::default()).await.map_err(failed)?;
 
-        let (barrier, caller_waits) = (self.pipeline.shared_barrier(), Arc::new(()));
-        let (waits, namespace, id) =
-            (Arc::downgrade(&caller_waits), search.namespace.clone(), search.request.secret.id.clone());
+        let barrier = self.pipeline.shared_barrier();
+        let caller_waits = Arc::new(());
+        let waits = Arc::downgrade(&caller_waits);
+        let namespace = search.namespace.clone();
+        let id = search.request.secret.id.clone();
         let found = tasks::blocking(move || {
             let _turn = turn;
             find_named(file, &barrier, &namespace, &id, &waits)

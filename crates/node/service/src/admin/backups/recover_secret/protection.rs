@@ -45,7 +45,8 @@ impl Protection {
     pub(super) fn must_cover(&self, secret: &Secret, state: &State) -> Result<(), ApiError> {
         self.must_match_tags_and_key(secret, state)?;
         let json = |text: Option<&str>| text.map(|text| serde_json::from_str::<Value>(text).ok());
-        let (wanted, stored) = (self.policy_for(&secret.arn, &secret.name)?, state.displayed_resource_policy(secret));
+        let wanted = self.policy_for(&secret.arn, &secret.name)?;
+        let stored = state.displayed_resource_policy(secret);
         if json(wanted.as_deref()) == json(stored.as_deref()) {
             Ok(())
         } else {
@@ -54,7 +55,8 @@ impl Protection {
     }
 
     pub(super) fn must_match_tags_and_key(&self, secret: &Secret, state: &State) -> Result<(), ApiError> {
-        let (wanted, tags) = (self.of.tags.as_deref().unwrap_or_default(), secret.tags.as_deref().unwrap_or_default());
+        let wanted = self.of.tags.as_deref().unwrap_or_default();
+        let tags = secret.tags.as_deref().unwrap_or_default();
         if wanted.len() != tags.len() || !wanted.iter().all(|tag| tags.contains(tag)) {
             return Err(differs(secret, "tags"));
         }

@@ -144,7 +144,9 @@ impl Recovery {
                 let input = CreateSecretInput { client_request_token, secret_string, secret_binary, ..*input };
                 let ServiceResponse { output, applied_index, .. } =
                     pipeline.write::<CreateSecret>(caller, input).await?;
-                let (arn, name, version_id) = (output.arn, output.name, output.version_id);
+                let arn = output.arn;
+                let name = output.name;
+                let version_id = output.version_id;
                 return Ok(Stored { arn, name, version_id, policy_restored: false, applied_index });
             }
             Destination::New { input, protection } => {
@@ -167,7 +169,9 @@ impl Recovery {
         };
         let ServiceResponse { output, applied_index, .. } =
             pipeline.write::<RestoreValue>(caller, Protected { put, protection }).await?;
-        let (arn, name, version_id) = (output.arn, output.name, Some(output.version_id));
+        let arn = output.arn;
+        let name = output.name;
+        let version_id = Some(output.version_id);
         Ok(Stored { arn, name, version_id, policy_restored, applied_index })
     }
 }
@@ -237,7 +241,8 @@ fn parse_restore_value(
 
 impl Write for RestoreValue {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        let (put, secret) = (&request.put, ctx.live_primary(&request.put.secret)?);
+        let put = &request.put;
+        let secret = ctx.live_primary(&request.put.secret)?;
         if let Some(protection) = &request.protection {
             protection.must_cover(secret, ctx.state())?;
         }

@@ -36,7 +36,8 @@ mod tests {
     fn access_key_id_encodes_account() {
         for text in ["000000000000", "123456789012", "999999999999"] {
             let account = text.parse().unwrap();
-            let (one, other) = (generate_session_key_id(account).unwrap(), generate_session_key_id(account).unwrap());
+            let one = generate_session_key_id(account).unwrap();
+            let other = generate_session_key_id(account).unwrap();
             assert!(one.as_str().starts_with("ASIA") && one.as_str().len() == 20, "{one:?}");
             assert_eq!(account_of(&one), Some(account));
             assert_ne!(one, other);

@@ -98,7 +98,8 @@ impl Origin {
     /// Decodes the output of [`Self::to_bytes`]. Returns `None` for anything else, including a parent of an unknown kind.
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
         let mut lines = str::from_utf8(bytes).ok()?.split('\n');
-        let (since, access_key) = (lines.next()?.parse().ok()?, AccessKeyId::parse(lines.next()?));
+        let since = lines.next()?.parse().ok()?;
+        let access_key = AccessKeyId::parse(lines.next()?);
         Some(Self { since, access_key, parents: lines.map(Parent::decode).collect::<Option<_>>()? })
     }
 }

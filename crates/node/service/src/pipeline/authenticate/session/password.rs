@@ -32,7 +32,8 @@ pub(crate) fn seal_with_origin(
 pub(super) fn open(barrier: &Barrier, lineage: Option<Lineage>, sealed: &[u8]) -> Option<Session> {
     let (opened, term) = decrypt(barrier, SealedKind::SessionToken, &context(lineage), sealed)?;
     let mut parts = opened.splitn(2, |byte| *byte == 0);
-    let (origin, claims) = (Origin::decode(parts.next()?)?, Claims::decode(parts.next()?)?);
+    let origin = Origin::decode(parts.next()?)?;
+    let claims = Claims::decode(parts.next()?)?;
     Some(Session { origin: Some(origin), ..Session::of(claims, term, None)? })
 }
 

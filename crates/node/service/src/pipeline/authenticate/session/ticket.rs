@@ -93,8 +93,8 @@ impl ConsoleAttributes {
     fn decode(bytes: &[u8]) -> Option<(Self, &[u8])> {
         let (idle_expires, rest) = bytes.split_first_chunk()?;
         let (length, rest) = rest.split_first()?;
-        let (idle_expires, (id, rest)) =
-            (Timestamp::from_millis(u64::from_le_bytes(*idle_expires)), rest.split_at_checked((*length).into())?);
+        let idle_expires = Timestamp::from_millis(u64::from_le_bytes(*idle_expires));
+        let (id, rest) = rest.split_at_checked((*length).into())?;
         if id.is_empty() {
             return Some((Self { idle_expires, person: None }, rest));
         }

@@ -97,7 +97,8 @@ async fn review_must_confirm_subject_and_audience() {
             .map(|error| error.code)
     };
 
-    let (rejected, unreachable) = (ErrorCode::InvalidIdentityToken, ErrorCode::IdentityProviderUnreachable);
+    let rejected = ErrorCode::InvalidIdentityToken;
+    let unreachable = ErrorCode::IdentityProviderUnreachable;
     // Every change to the provider triggers a new review.
     for (changed_at, (status, reply, expected)) in (1..).zip([
         (201, accepting(SUBJECT, AUDIENCE), None),

@@ -126,7 +126,8 @@ impl Filler<'_> {
 
     fn field(&mut self, field: &Field, path: &str, index: usize, slot: Slot<'_>) -> Option<()> {
         let shape = self.shape;
-        let (part, prefix) = (&shape.0[path], format!("{path}."));
+        let part = &shape.0[path];
+        let prefix = format!("{path}.");
         self.entries += if part.is_list { part.entries } else { 0 };
         if self.entries > self.max_entries {
             return None;
@@ -150,7 +151,8 @@ impl Filler<'_> {
                 // The key and the value are the last fields below a map.
                 let mut inner =
                     shape.0.iter().filter(|(path, _)| path.starts_with(&prefix)).map(|(_, part)| part).rev();
-                let (value, key) = (inner.next().unwrap(), inner.next().unwrap());
+                let value = inner.next().unwrap();
+                let key = inner.next().unwrap();
                 let pairs = entries.map(|index| Some((self.text(key, index)?, self.text(value, index)?)));
                 *map = Some(pairs.collect::<Option<_>>()?);
             }
@@ -169,12 +171,15 @@ impl Filler<'_> {
     }
 
     fn bytes(&mut self, part: &Part, index: usize) -> Option<Vec<u8>> {
-        let (index, [start, repeated, end]) = (index.to_string(), &*part.segments);
+        let index = index.to_string();
+        let [start, repeated, end] = &*part.segments;
         let join = |segments: &[Vec<u8>]| match segments {
             [only] => only.clone(),
             _ => segments.join(index.as_bytes()),
         };
-        let (mut bytes, repeated, end) = (join(start), join(repeated), join(end));
+        let mut bytes = join(start);
+        let repeated = join(repeated);
+        let end = join(end);
         self.bytes += bytes.len() + repeated.len() * part.growth + end.len();
         if self.bytes > limits::REQUEST_BODY_BYTES {
             return None;

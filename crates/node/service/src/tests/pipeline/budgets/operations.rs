@@ -129,7 +129,8 @@ impl Bench {
         let People { world, ann, .. } = people;
         let mut cases = Cases::default();
         visit_use_cases(&mut cases);
-        let (callers, state) = ([ann, world.caller.with_fresh_deadline()], world.state());
+        let callers = [ann, world.caller.with_fresh_deadline()];
+        let state = world.state();
         let mut bench = Self { world, callers, cases, samples: Samples::load(), state };
         for (label, operation, fields) in bench.samples.setup() {
             bench.set_up(&label, operation, &fields).await;
@@ -190,7 +191,8 @@ impl Bench {
         caller: &Caller,
         steps: u64,
     ) -> (Stage, Result<(), ApiError>) {
-        let (pipeline, caller) = (&self.world.pipeline, caller.with_fresh_deadline());
+        let pipeline = &self.world.pipeline;
+        let caller = caller.with_fresh_deadline();
         let mut record = pipeline.open_record(crate::operations::action_of(operation), &caller);
         let work = Arc::new(RequestBudget::new(Steps::new(steps), Instant::now() + Duration::from_hours(1)));
         record.work = work.clone();
@@ -287,8 +289,8 @@ async fn console_queries_stay_within_the_step_budget() {
     let bench = Bench::new().await;
     let fields: Vec<_> = (0..limits::SECRET_VALUE_BYTES / 10 - 1).map(|number| format!(r#""{number:05}":0"#)).collect();
     let mut input = PutSecretValueInput { secret_id: text("secret"), ..Default::default() };
-    (input.client_request_token, input.secret_string) =
-        (text(&token("wide")), bytes(&format!("{{{}}}", fields.join(","))));
+    input.client_request_token = text(&token("wide"));
+    input.secret_string = bytes(&format!("{{{}}}", fields.join(",")));
     bench.world.write::<PutSecretValue>(input).await.unwrap();
     // More than a page of users, each of whom takes several decisions against a slow policy.
     let commit = |change| drop(bench.world.cluster.lock().commit(command(change)).unwrap());
@@ -321,7 +323,9 @@ async fn worst_case_operations_are_bounded() {
         return;
     }
     let mut bench = Bench::new().await;
-    let (mut largest, mut unreached, mut unserved) = (BTreeMap::new(), Vec::new(), Vec::new());
+    let mut largest = BTreeMap::new();
+    let mut unreached = Vec::new();
+    let mut unserved = Vec::new();
     let mut meter = Meter::default();
     for operation in bench.cases.0.keys().map(|index| &OPERATIONS[*index]).collect::<Vec<_>>() {
         // Drops the records of the previous operation.

@@ -97,7 +97,8 @@ fn backup_search_does_not_block_other_principals() {
 #[tokio::test]
 async fn search_is_charged_for_its_comparisons() {
     let world = World::new();
-    let (name, description) = (text("db"), Some("a".repeat(2_048)));
+    let name = text("db");
+    let description = Some("a".repeat(2_048));
     let secret = CreateSecretInput { name, description, client_request_token: text(&token("1")), ..Default::default() };
     world.write::<CreateSecret>(secret).await.unwrap();
     let search = async |words: String| {

@@ -189,7 +189,8 @@ const REGIONS: Of<Vec<String>> = |_| vec!["eu-central-1".to_owned()];
 const TO_REGIONS: Of<Vec<ReplicaRegionInput>> =
     |_| vec![ReplicaRegionInput { region: Some("eu-central-1".to_owned()), ..Default::default() }];
 const UNDER_KEY: Of<Vec<ReplicaRegionInput>> = |things| {
-    let (region, kms_key_id) = (Some("eu-central-1".to_owned()), Some(things.key.clone()));
+    let region = Some("eu-central-1".to_owned());
+    let kms_key_id = Some(things.key.clone());
     vec![ReplicaRegionInput { region, kms_key_id }]
 };
 const ALLOW: Of<String> =

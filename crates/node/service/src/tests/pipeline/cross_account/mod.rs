@@ -264,7 +264,8 @@ impl Tenants {
             ..Default::default()
         };
         self.write::<iam::BindCertificate>(root, bound).await.unwrap();
-        let (alarm, topic) = ("a-siren".to_owned(), format!("arn:aws:sns:us-east-1:{account}:a-siren"));
+        let alarm = "a-siren".to_owned();
+        let topic = format!("arn:aws:sns:us-east-1:{account}:a-siren");
         let rule = PutCompositeAlarmInput {
             alarm_name: text(&alarm),
             alarm_rule: text("TRUE"),
@@ -336,7 +337,8 @@ async fn foreign_resources_are_indistinguishable_from_missing() {
             let of_nowhere = matrix::call_all(&tenants.world, caller, &nowhere).await;
             assert_eq!(of_there.len(), of_nowhere.len());
             for ((operation, there_response), (_, nowhere_response)) in of_there.iter().zip(&of_nowhere) {
-                let (one, other) = (there.without_names(there_response), nowhere.without_names(nowhere_response));
+                let one = there.without_names(there_response);
+                let other = nowhere.without_names(nowhere_response);
                 assert_eq!(one, other, "{operation} by {who}, tenant asks: {tenant_asks}");
                 called.insert(*operation);
             }
@@ -356,7 +358,8 @@ async fn foreign_resources_are_indistinguishable_from_missing() {
 #[tokio::test]
 async fn names_and_listings_are_per_account() {
     let tenants = Tenants::new().await;
-    let (first, tenant) = (&tenants.world.caller, &tenants.tenant);
+    let first = &tenants.world.caller;
+    let tenant = &tenants.tenant;
     let arns = [tenants.secret(first, "same", None).await, tenants.secret(tenant, "same", None).await];
     assert!(arns[1].contains(TENANT) && !arns[0].contains(TENANT));
     for (caller, arn) in [first, tenant].into_iter().zip(&arns) {
@@ -378,7 +381,8 @@ async fn names_and_listings_are_per_account() {
 #[tokio::test]
 async fn cross_account_read_follows_resource_policy() {
     let tenants = Tenants::new().await;
-    let (owner, outsider) = (&tenants.world.caller, &tenants.tenant);
+    let owner = &tenants.world.caller;
+    let outsider = &tenants.tenant;
     let (_, key) = tenants.key(owner).await;
     let secret = tenants.secret(owner, "shared", Some(key.clone())).await;
     let reader = tenants
@@ -427,7 +431,8 @@ async fn cross_account_read_follows_resource_policy() {
 #[tokio::test]
 async fn default_key_denies_cross_account_use() {
     let tenants = Tenants::new().await;
-    let (owner, outsider) = (&tenants.tenant, &tenants.world.caller);
+    let owner = &tenants.tenant;
+    let outsider = &tenants.world.caller;
     let secret = tenants.secret(owner, "shared", None).await;
     tenants.share_secret(owner, &secret, "123456789012").await;
     let put = PutSecretValueInput {
@@ -451,8 +456,10 @@ async fn default_key_denies_cross_account_use() {
 #[tokio::test]
 async fn foreign_key_is_usable_but_not_administrable() {
     let tenants = Tenants::new().await;
-    let (owner, outsider) = (&tenants.world.caller, &tenants.tenant);
-    let ((_, shared), (_, own)) = (tenants.key(owner).await, tenants.key(outsider).await);
+    let owner = &tenants.world.caller;
+    let outsider = &tenants.tenant;
+    let (_, shared) = tenants.key(owner).await;
+    let (_, own) = tenants.key(outsider).await;
     tenants.share_key(owner, &shared, "123456789012", TENANT).await;
     let encrypt = EncryptInput {
         key_id: text(&shared),
@@ -512,7 +519,8 @@ async fn only_the_named_foreign_principal_retires_a_grant_by_token() {
 #[tokio::test]
 async fn built_in_policy_attachments_are_listed_per_account() {
     let tenants = Tenants::new().await;
-    let (first, tenant) = (&tenants.world.caller, &tenants.tenant);
+    let first = &tenants.world.caller;
+    let tenant = &tenants.tenant;
     tenants.user(first, "anna", r#""Effect":"Allow","Action":"*","Resource":"*""#).await;
     let attach = AttachUserPolicyInput { user_name: text("anna"), policy_arn: text(ADMINISTRATOR) };
     tenants.write::<iam::AttachUserPolicy>(first, attach).await.unwrap();
@@ -550,7 +558,8 @@ async fn tenant_cannot_bind_foreign_certificates() {
 #[tokio::test]
 async fn tenant_uses_only_rotators_assigned_to_it() {
     let tenants = Tenants::new().await;
-    let (first, tenant) = (&tenants.world.caller, &tenants.tenant);
+    let first = &tenants.world.caller;
+    let tenant = &tenants.tenant;
     let master = tenants.secret(first, "master", None).await;
     let create = async |caller: &Caller, account: Option<&str>, masters: &[&String]| {
         let master_secrets = masters.iter().map(|&arn| arn.clone()).collect();
@@ -592,7 +601,8 @@ async fn tenant_uses_only_rotators_assigned_to_it() {
 #[tokio::test]
 async fn cross_account_read_is_audited_in_both_accounts() {
     let tenants = Tenants::new().await;
-    let (first, tenant) = (&tenants.world.caller, &tenants.tenant);
+    let first = &tenants.world.caller;
+    let tenant = &tenants.tenant;
     let (_, key) = tenants.key(tenant).await;
     tenants.share_key(tenant, &key, TENANT, "123456789012").await;
     let secret = tenants.secret(tenant, "shared", Some(key)).await;
@@ -604,7 +614,8 @@ async fn cross_account_read_is_audited_in_both_accounts() {
     tenants.get(first, &secret).await.unwrap();
     let records = tenants.world.trail.records();
     let [.., own, of_owner] = &records[..] else { panic!("{records:?}") };
-    let (own, of_owner) = (&own.record, &of_owner.record);
+    let own = &own.record;
+    let of_owner = &of_owner.record;
     assert_eq!(of_owner.account.map(|account| account.to_string()).as_deref(), Some(TENANT));
     assert_eq!((of_owner.actor.kind, of_owner.actor.name.as_ref()), (audit::ActorKind::OtherAccount, None));
     assert!(own.shared_id.is_some() && own.shared_id == of_owner.shared_id);
@@ -616,7 +627,8 @@ async fn cross_account_read_is_audited_in_both_accounts() {
 #[tokio::test]
 async fn accessible_search_stays_in_own_account() {
     let tenants = Tenants::new().await;
-    let (first, tenant) = (&tenants.world.caller, &tenants.tenant);
+    let first = &tenants.world.caller;
+    let tenant = &tenants.tenant;
     let shared = tenants.secret(first, "shared", None).await;
     tenants.share_secret(first, &shared, TENANT).await;
     tenants.secret(tenant, "own", None).await;
@@ -631,8 +643,8 @@ async fn accessible_search_stays_in_own_account() {
 async fn only_first_account_administers_cluster() {
     let tenants = Tenants::new().await;
     let all = r#""Effect":"Allow","Action":"*","Resource":"*""#;
-    let (anna, mallory) =
-        (tenants.user(&tenants.world.caller, "anna", all).await, tenants.user(&tenants.tenant, "mallory", all).await);
+    let anna = tenants.user(&tenants.world.caller, "anna", all).await;
+    let mallory = tenants.user(&tenants.tenant, "mallory", all).await;
     let published = crate::pipeline::replicated::Replicated::local_state(&tenants.world.cluster);
     for (caller, is_let) in [(&tenants.world.caller, true), (&anna, true), (&tenants.tenant, false), (&mallory, false)]
     {
@@ -666,7 +678,8 @@ async fn only_first_account_administers_cluster() {
 #[tokio::test]
 async fn closed_account_is_inaccessible_until_reopened() {
     let tenants = Tenants::new().await;
-    let (first, tenant) = (&tenants.world.caller, &tenants.tenant);
+    let first = &tenants.world.caller;
+    let tenant = &tenants.tenant;
     let (_, key) = tenants.key(tenant).await;
     tenants.share_key(tenant, &key, TENANT, "123456789012").await;
     let secret = tenants.secret(tenant, "shared", Some(key)).await;
@@ -705,9 +718,11 @@ async fn closed_account_is_inaccessible_until_reopened() {
 #[tokio::test]
 async fn signing_and_hmac_keys_are_usable_across_accounts_only_if_shared() {
     let tenants = Tenants::new().await;
-    let (owner, outsider) = (&tenants.tenant, &tenants.world.caller);
+    let owner = &tenants.tenant;
+    let outsider = &tenants.world.caller;
     let create = async |spec| tenants.write::<kms::CreateKey>(owner, signing::create_input(spec)).await.unwrap();
-    let (key, hmac) = (create("ECC_NIST_P384").await.key_metadata, create("HMAC_256").await.key_metadata);
+    let key = create("ECC_NIST_P384").await.key_metadata;
+    let hmac = create("HMAC_256").await.key_metadata;
     let signature = tenants.read::<kms::Sign>(owner, signing::sign_input(&key)).await.unwrap().signature;
     let mac = tenants.read::<kms::GenerateMac>(owner, signing::mac_input(&hmac)).await.unwrap().mac;
     let allowed = async || {

@@ -125,7 +125,8 @@ fn action_has_the_tier_of_its_most_dangerous_scope() {
 async fn every_absent_operation_has_a_tier() {
     let served: BTreeSet<_> = api::ABSENT.iter().map(|operation| operation.absent.unwrap().action).collect();
     assert_eq!(Action::absent().map(Action::name).collect::<BTreeSet<_>>(), served);
-    let (full, read_only) = (holder_of(BuiltInPolicy::IAMFullAccess), holder_of(BuiltInPolicy::IAMReadOnlyAccess));
+    let full = holder_of(BuiltInPolicy::IAMFullAccess);
+    let read_only = holder_of(BuiltInPolicy::IAMReadOnlyAccess);
     assert!(Action::absent().filter(|action| action.service() == "iam").all(|action| may(&full, action)));
     assert!(may(&read_only, Action::OnAbsent("iam:ListInstanceProfilesForRole")));
     assert!(!may(&read_only, Action::OnAbsent("iam:DeleteInstanceProfile")));

@@ -216,7 +216,8 @@ impl HistoryRunner {
                         Versions::Labelled => &own,
                         Versions::Current => "AWSCURRENT",
                     };
-                    let (token, value) = (token(self.drawn), Some((true, b"x".to_vec())));
+                    let token = token(self.drawn);
+                    let value = Some((true, b"x".to_vec()));
                     self.put(NAMES[0], Some(&token), value, Some(&[label])).await;
                 }
             }
@@ -249,11 +250,13 @@ impl HistoryRunner {
                 assert_same_outcome(response.map(|created| created.version_id.map(|id| id.to_string())), expected);
             }
             Action::Put { id, token: number, value, labels } => {
-                let (id, token) = (self.id(id), number.map(token));
+                let id = self.id(id);
+                let token = number.map(token);
                 self.put(&id, token.as_deref(), value.clone(), labels.as_deref()).await;
             }
             Action::Update { id, token: number, value, description } => {
-                let (id, token) = (self.id(id), number.map(token));
+                let id = self.id(id);
+                let token = number.map(token);
                 let input = UpdateSecretInput {
                     secret_id: text(&id),
                     client_request_token: token.clone(),
@@ -267,7 +270,9 @@ impl HistoryRunner {
                 assert_same_outcome(response.map(|updated| updated.version_id.map(|id| id.to_string())), expected);
             }
             Action::UpdateStage { id, label, to, from } => {
-                let (id, to, from) = (self.id(id), to.map(token), from.map(token));
+                let id = self.id(id);
+                let to = to.map(token);
+                let from = from.map(token);
                 self.update_stage(&id, label, to.as_deref(), from.as_deref()).await;
             }
             Action::Move { name, label, to } => {
@@ -275,7 +280,8 @@ impl HistoryRunner {
                 if secret.versions.is_empty() {
                     return;
                 }
-                let (to, from) = (to.get(&secret.versions).id.clone(), secret.holder(label));
+                let to = to.get(&secret.versions).id.clone();
+                let from = secret.holder(label);
                 self.update_stage(name, label, Some(&to), from.as_deref()).await;
             }
             Action::Delete { id, window, force } => {
@@ -314,7 +320,8 @@ impl HistoryRunner {
                 assert_same_outcome(self.world.write::<UntagResource>(input).await, self.model.untag(&id, &keys));
             }
             Action::Get { id, version, label } => {
-                let (id, version) = (self.id(id), version.map(token));
+                let id = self.id(id);
+                let version = version.map(token);
                 let response = self.world.get_version(&id, version.as_deref(), *label).await;
                 let expected = self.model.get(&id, version.as_deref(), *label, self.today());
                 assert_same_outcome(

@@ -63,7 +63,8 @@ pub(crate) fn invariant_a_value_means_one_current_version(shown: &ObservedSecret
 
 /// When AWSCURRENT moves, its former version gets AWSPREVIOUS.
 pub(crate) fn invariant_previous_is_what_was_current(before: &ObservedSecret, after: &ObservedSecret) {
-    let (from, to) = (before.holders("AWSCURRENT"), after.holders("AWSCURRENT"));
+    let from = before.holders("AWSCURRENT");
+    let to = after.holders("AWSCURRENT");
     if !from.is_empty() && from != to {
         assert_eq!(after.holders("AWSPREVIOUS"), from);
     }
@@ -78,7 +79,8 @@ pub(crate) fn invariant_quotas_hold(shown: &ObservedSecret) {
 
 /// LastChangedDate increases if and only if the secret changed.
 pub(crate) fn invariant_last_changed_date_increases(before: &ObservedSecret, after: &ObservedSecret, changed: bool) {
-    let (earlier, later) = (before.description.last_changed_date, after.description.last_changed_date);
+    let earlier = before.description.last_changed_date;
+    let later = after.description.last_changed_date;
     assert!(if changed { earlier < later } else { earlier == later }, "{earlier:?} {later:?} changed: {changed}");
 }
 

@@ -23,7 +23,8 @@ async fn person_gets_a_session_that_names_them() {
         assert_eq!(sso.last_record().actor.name.as_deref(), Some("Anna Müller"));
 
         let browser = sso.browser(&grant, DEVELOPERS).await.unwrap();
-        let (record, arn) = (sso.last_record(), "arn:aws:sts::123456789012:assumed-role/developers/Anna-M-ller");
+        let record = sso.last_record();
+        let arn = "arn:aws:sts::123456789012:assumed-role/developers/Anna-M-ller";
         assert_eq!((record.name(), record.actor.arn.as_deref()), ("ConsoleLogin", Some(arn)));
         assert_eq!(sso.identity(&browser).await.unwrap(), arn);
         assert_eq!(sso.last_record().actor.session.unwrap().federation.unwrap().subject, "subject-1");
@@ -80,7 +81,8 @@ async fn invalid_id_token_is_refused_and_recorded() {
 async fn foreign_callback_is_refused_and_recorded() {
     let sso = Fixture::new().await;
     let own = async || sso.callback(json!({})).await;
-    let (other, empty) = (own().await, || Plaintext::new(Vec::new()));
+    let other = own().await;
+    let empty = || Plaintext::new(Vec::new());
     let grant = sso.grant(json!({})).await.unwrap();
     for (callback, reason) in [
         (SsoCallback { ticket: empty(), ..own().await }, "no sign-in in progress"),
@@ -133,7 +135,8 @@ async fn provider_with_a_reserved_name_is_refused() {
 #[tokio::test]
 async fn most_roles_and_many_groups_stay_within_the_step_budget() {
     let sso = Fixture::new().await;
-    let (existing, document) = (sso.world.state().roles(account(), None).count(), trust(&sso.arn, "developers"));
+    let existing = sso.world.state().roles(account(), None).count();
+    let document = trust(&sso.arn, "developers");
     for number in existing..limits::ROLES_PER_ACCOUNT {
         let digits = std::array::from_fn(|at| u8::from((number >> at) & 1 == 1));
         let role = new_role(UniqueId::new(IdentityKind::Role, digits), &format!("role-{number}"), &document);
@@ -162,7 +165,8 @@ async fn one_sign_in_yields_one_session() {
         error: String::new(),
         error_description: String::new(),
     };
-    let (one, other) = (sso.complete(replay()).await.unwrap(), sso.complete(replay()).await.unwrap());
+    let one = sso.complete(replay()).await.unwrap();
+    let other = sso.complete(replay()).await.unwrap();
     let results = tokio::join!(sso.browser(&one, DEVELOPERS), sso.browser(&other, DEVELOPERS));
     assert_ne!(results.0.is_ok(), results.1.is_ok());
     assert_eq!(code(sso.browser(&one, DEVELOPERS).await), Some(ErrorCode::UnrecognizedClient));
@@ -174,7 +178,8 @@ async fn one_sign_in_yields_one_session() {
 #[tokio::test]
 async fn every_step_and_the_session_expire() {
     let sso = Fixture::new().await;
-    let (callback, grant) = (sso.callback(json!({})).await, sso.grant(json!({})).await.unwrap());
+    let callback = sso.callback(json!({})).await;
+    let grant = sso.grant(json!({})).await.unwrap();
     let browser = sso.sign_in(json!({})).await;
     sso.world.pass_minutes(10);
     assert_eq!(code(sso.complete(callback).await), Some(ErrorCode::UnrecognizedClient));

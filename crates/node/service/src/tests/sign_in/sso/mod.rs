@@ -45,7 +45,8 @@ impl Fixture {
     }
 
     async fn with_method(method: &'static str) -> Self {
-        let (people, provider) = (people(), Provider::start(method).await);
+        let people = people();
+        let provider = Provider::start(method).await;
         let input = CreateOpenIDConnectProviderInput {
             url: text("https://idp.example"),
             token_issuer: text(&provider.url),

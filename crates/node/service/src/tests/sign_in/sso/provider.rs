@@ -46,7 +46,8 @@ impl Provider {
         let tls = net::tls::client_port_server_config(authority.to_pem().0, &own.certificate, &own.key).unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("https://localhost:{}", listener.local_addr().unwrap().port());
-        let (ca, key) = (authority.to_pem().0.to_owned(), Ed25519KeyPair::generate().unwrap());
+        let ca = authority.to_pem().0.to_owned();
+        let key = Ed25519KeyPair::generate().unwrap();
         let provider = Arc::new(Self { url, ca, user_info: Mutex::default(), key, method, codes: Mutex::default() });
         let app = Router::new()
             .route("/.well-known/openid-configuration", get(discovery))
@@ -66,8 +67,10 @@ impl Provider {
         assert_eq!([&*request["client_id"], &*request["scope"]], [CLIENT_ID, "openid profile email"]);
         let mut all = json!({"nonce": request["nonce"]});
         all.as_object_mut().unwrap().extend(claims.as_object().unwrap().clone());
-        let (state, mut codes) = (request["state"].clone(), self.codes.lock());
-        let (redirect_uri, code) = (request["redirect_uri"].clone(), format!("code/{}", codes.len()));
+        let state = request["state"].clone();
+        let mut codes = self.codes.lock();
+        let redirect_uri = request["redirect_uri"].clone();
+        let code = format!("code/{}", codes.len());
         codes.insert(code.clone(), (request, self.id_token(&all)));
         (redirect_uri, state, code)
     }

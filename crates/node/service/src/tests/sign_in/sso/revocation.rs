@@ -37,7 +37,8 @@ impl Fixture {
     }
 
     fn revocation(&self, subject: &str) -> Command {
-        let (provider, not_after) = (self.arn.as_str().into(), Timestamp::from_millis(u64::MAX));
+        let provider = self.arn.as_str().into();
+        let not_after = Timestamp::from_millis(u64::MAX);
         command(IdentityChange::RevokeSubject(RevokeSubject { provider, subject: subject.into(), not_after }))
     }
 }
@@ -46,15 +47,18 @@ impl Fixture {
 async fn revoking_a_subject_revokes_everything_derived_from_it() {
     let sso = Fixture::new().await;
     let cli = sso.poll(&sso.approved_device(StartDeviceSignInInput::default()).await).await.unwrap().unwrap();
-    let (browser, job) = (sso.sign_in(json!({})).await, sso.web_identity().await);
-    let (chained_cli, chained_job) = (sso.chain(&cli).await, sso.chain(&sso.chain(&job).await).await);
+    let browser = sso.sign_in(json!({})).await;
+    let job = sso.web_identity().await;
+    let chained_cli = sso.chain(&cli).await;
+    let chained_job = sso.chain(&sso.chain(&job).await).await;
     let sessions = [cli, browser, job, chained_cli, chained_job];
     for session in &sessions {
         sso.identity(session).await.unwrap();
         assert_eq!(sso.last_record().actor.session.unwrap().federation.unwrap().subject, "subject-1");
     }
     let colleague = sso.sign_in(json!({"sub": "subject-2"})).await;
-    let (callback, grant) = (sso.callback(json!({})).await, sso.grant(json!({})).await.unwrap());
+    let callback = sso.callback(json!({})).await;
+    let grant = sso.grant(json!({})).await.unwrap();
     let device = sso.approved_device(StartDeviceSignInInput::default()).await;
 
     sso.revoke("subject-1").await;
@@ -106,7 +110,9 @@ async fn sessions_survive_a_new_secret_but_not_a_pause() {
     sso.configure(Some(CLIENT_ID), Some(CLIENT_SECRET)).await.unwrap();
     assert_eq!(code(sso.identity(&browser).await), Some(ErrorCode::UnrecognizedClient));
 
-    let (browser, arn, id) = (sso.sign_in(json!({})).await, || text(&sso.arn), || text(CLIENT_ID));
+    let browser = sso.sign_in(json!({})).await;
+    let arn = || text(&sso.arn);
+    let id = || text(CLIENT_ID);
     let remove = RemoveClientIDFromOpenIDConnectProviderInput { open_id_connect_provider_arn: arn(), client_id: id() };
     sso.world.write::<RemoveClientIDFromOpenIDConnectProvider>(remove).await.unwrap();
     assert_eq!(code(sso.world.pipeline.begin_sso(&anonymous(), sso.request()).await), Some(ErrorCode::NoSuchEntity));
@@ -144,7 +150,8 @@ async fn revoked_subjects_are_bounded_and_expire() {
     let oldest = sso.sign_in(json!({"sub": "subject-0"})).await;
     sso.revoke("subject-0").await;
     // Loading the records is much faster than applying thousands of commands.
-    let (state, mut builder) = (sso.world.state(), state::StateBuilder::default());
+    let state = sso.world.state();
+    let mut builder = state::StateBuilder::default();
     let count = limits::REVOKED_SUBJECTS_PER_ACCOUNT as u64;
     for (key, record) in state.records() {
         match record {
@@ -154,7 +161,8 @@ async fn revoked_subjects_are_bounded_and_expire() {
             }
             state::Record::RevokedSubject(first) => {
                 for number in 0..count {
-                    let (uid, subject) = (first.uid + number, format!("subject-{number}").into());
+                    let uid = first.uid + number;
+                    let subject = format!("subject-{number}").into();
                     let revoked = state::RevokedSubject { uid, subject, ..first.as_ref().clone() };
                     builder
                         .push(state::RecordKey { id: uid, ..key }, state::Record::RevokedSubject(revoked.into()))
@@ -166,7 +174,8 @@ async fn revoked_subjects_are_bounded_and_expire() {
     }
     sso.world.cluster.lock().rewind(builder.finish().unwrap());
     let revoke = |subject| sso.world.cluster.lock().commit(sso.revocation(subject));
-    let (last, colleague) = (sso.sign_in(json!({"sub": "last"})).await, sso.sign_in(json!({"sub": "other"})).await);
+    let last = sso.sign_in(json!({"sub": "last"})).await;
+    let colleague = sso.sign_in(json!({"sub": "other"})).await;
     revoke("last").unwrap();
     for session in [oldest, last] {
         assert_eq!(code(sso.identity(&session).await), Some(ErrorCode::UnrecognizedClient));
@@ -194,7 +203,8 @@ async fn subject_can_be_revoked_after_its_provider_is_deleted() {
 async fn explicit_deny_suspends_command_line_sessions() {
     let sso = Fixture::new().await;
     let cli = sso.poll(&sso.approved_device(StartDeviceSignInInput::default()).await).await.unwrap().unwrap();
-    let (job, role) = (sso.web_identity().await, sso.world.state().role_of_arn(DEVELOPERS).unwrap().id);
+    let job = sso.web_identity().await;
+    let role = sso.world.state().role_of_arn(DEVELOPERS).unwrap().id;
     let deny = put(role, r#"{"Effect":"Deny","Action":"signin:ConsoleLogin","Resource":"*"}"#);
     sso.world.cluster.lock().commit(command(deny)).unwrap();
     assert_eq!(code(sso.identity(&cli).await), Some(ErrorCode::UnrecognizedClient));
@@ -217,7 +227,8 @@ async fn sign_out_with_a_full_list_spares_colleagues() {
         let end = EndSession { account, id, until, not_after: Timestamp::ZERO, holder, role };
         sso.world.cluster.lock().commit(Command::EndSession(end)).unwrap();
     }
-    let (browser, colleague) = (sso.sign_in(json!({})).await, sso.sign_in(json!({"sub": "subject-2"})).await);
+    let browser = sso.sign_in(json!({})).await;
+    let colleague = sso.sign_in(json!({"sub": "subject-2"})).await;
     sso.world.pipeline.sign_out(&browser).await.unwrap();
     assert!(sso.last_record().details.iter().any(|(key, _)| key == "RevokedAllSessionsOf"));
     assert_eq!(code(sso.identity(&browser).await), Some(ErrorCode::UnrecognizedClient));

@@ -114,7 +114,8 @@ async fn tenant_approves_only_its_own_devices_until_it_is_closed() {
     let [None, Some(cli)] = sessions.as_slice() else { panic!("only the tenant's own device gets a session") };
     sso.identity(cli).await.unwrap();
 
-    let (request, grant) = (sso.request(), sso.grant(json!({})).await.unwrap());
+    let request = sso.request();
+    let grant = sso.grant(json!({})).await.unwrap();
     sso.switch_to(&mut other);
     sso.world
         .write::<CloseAccount>(CloseAccountInput { account_id: text(TENANT), window_in_days: None })

@@ -57,7 +57,8 @@ async fn open_github_trust_is_rejected() {
 
 #[tokio::test]
 async fn stored_open_trust_keeps_working() {
-    let (people, github) = (People::new(), Cluster::new("key"));
+    let people = People::new();
+    let github = Cluster::new("key");
     register(&people, &github, GITHUB).await;
     people
         .change(IdentityChange::UpdateTrustPolicy { role: people.role, document: trust(GITHUB, "*").into() })
@@ -81,7 +82,8 @@ async fn stored_open_trust_keeps_working() {
 
 #[tokio::test]
 async fn jwks_with_a_private_key_is_rejected() {
-    let (people, public) = (People::new(), Cluster::new("key").jwks());
+    let people = People::new();
+    let public = Cluster::new("key").jwks();
     for field in ["d", "k"] {
         let provider = CreateOpenIDConnectProviderInput {
             url: text("https://ci.example"),
