@@ -265,7 +265,8 @@ fn write_next_steps(out: &mut dyn Write, cluster: &NewCluster, start_command: Op
         writeln!(out, "  conclave operator unseal {option}")?;
     }
     writeln!(out, "  conclave cluster join-token create --host HOST    # for each further node")?;
-    let copy = if cluster.operator.keyfile().exists() { ", with a temporary copy of the keyfile" } else { "" };
+    let copy =
+        if cluster.operator.keyfile().exists() { ", with a copy of the keyfile that you then delete" } else { "" };
     writeln!(out, "  conclave join - {}    # on that node{copy}", cluster.join_options())?;
     writeln!(out, "  # Mount one share at /mnt/backup on every node, writable by the node's user. Then:")?;
     writeln!(out, "  conclave backup schedule set --to /mnt/backup --full 'cron(0 2 * * ? *)' --every 5m")?;
