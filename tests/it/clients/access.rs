@@ -65,13 +65,14 @@ fn departure_lists_unchanged_secrets(cluster: &Cluster, admin: &Shell) -> String
     let printed = |prefix| added.lines().find_map(|line| line.strip_prefix(prefix)).unwrap();
     let password = printed("One-time password: ");
     let login = printed("  conclave ");
+    write(cluster, "secret put dev/changed", r#"{"PASSWORD":"known"}"#);
     let anna = Shell::empty(cluster, "anna");
     anna.command(login).stdin(format!("{password}\n{OWN_PASSWORD}\n")).run().unwrap().success().unwrap();
     assert!(anna.can_read("dev/kept") && anna.can_read("dev/changed") && !anna.can_read("prod/other"));
     anna.command("secret create dev/written").stdin("known").run().unwrap().success().unwrap();
     anna.command(&format!("{ASSUME_ROLE} --cluster default")).stdin(OWN_PASSWORD).run().unwrap().success().unwrap();
     assert!(anna.can_read("prod/shop"));
-    write(cluster, "secret put dev/changed", "new");
+    write(cluster, "secret set dev/changed LOG_LEVEL", "debug");
     admin.json("iam update-user anna --new-user-name anne");
 
     assert!(admin.fails("access remove anne").contains("--yes"));
@@ -79,9 +80,13 @@ fn departure_lists_unchanged_secrets(cluster: &Cluster, admin: &Shell) -> String
     assert_eq!(admin.json("access remove anne --yes")["complete"], false);
     assert!(!anna.can_read("prod/shop"));
     let report = Shell::root(cluster).json("access remove anne --yes");
-    let names: Vec<_> = report["secrets_to_change"].as_array().unwrap().iter().map(|secret| &secret["name"]).collect();
-    assert_eq!(names, ["dev/kept", "dev/written", "prod/shop"]);
+    let names = |list| report[list].as_array().unwrap().iter().map(|secret| &secret["name"]).collect::<Vec<_>>();
+    assert_eq!(names("secrets_to_change"), ["dev/kept", "dev/written", "prod/shop"]);
     assert_eq!(report["complete"], true);
+    // The new version still has the password that she has read.
+    let text = Shell::root(cluster).text("access remove anne --yes");
+    assert!(text.contains("\ndev/changed ") && !text.contains("dev/unread"), "{text}");
+    assert_eq!(names("secrets_to_review"), ["dev/changed"]);
     password.to_owned()
 }
 

@@ -1,4 +1,4 @@
-//! Finds the secrets whose current values a removed identity has read or written.
+//! Finds the secrets whose values a removed identity has read or written.
 //!
 //! An audit record names only the session that made the request. The identity's role sessions are therefore found by
 //! following its `AssumeRole` records, and are told apart from others of the same name by their access key IDs.
@@ -53,7 +53,10 @@ pub struct RemovedIdentity<'a> {
 
 #[derive(Debug, Default)]
 pub struct Exposure {
+    /// The secrets whose current or pending version the identity knows.
     pub secrets: Vec<ExposedSecret>,
+    /// The secrets of which it knows only earlier versions. A new version can keep values, such as other JSON keys.
+    pub changed: Vec<ExposedSecret>,
     /// When the identity was created. Earlier gaps in the trail do not matter.
     pub since: Timestamp,
     /// Why secrets may be missing.
@@ -85,9 +88,7 @@ pub async fn find<S: Source>(source: &mut S, identity: RemovedIdentity<'_>) -> R
         exposure.gaps.push(format!("reads through {role} are recorded in that role's account, and are not listed"));
     }
     for (arn, versions) in activity.seen {
-        if let Some(secret) = if_unchanged(source, arn, &versions, &mut exposure.warnings).await {
-            exposure.secrets.push(secret);
-        }
+        classify(source, arn, &versions, &mut exposure).await;
     }
     Ok(exposure)
 }
@@ -226,31 +227,29 @@ fn time_of(event: &Value) -> Option<Timestamp> {
     time.as_millisecond().try_into().ok().map(Timestamp::from_millis)
 }
 
-/// Returns the secret unless it has certainly been changed or permanently deleted.
-async fn if_unchanged(
-    source: &impl Source,
-    arn: String,
-    versions: &Versions,
-    warnings: &mut Vec<String>,
-) -> Option<ExposedSecret> {
+/// Adds a secret to the right list, unless it has been permanently deleted.
+async fn classify(source: &impl Source, arn: String, versions: &Versions, exposure: &mut Exposure) {
     let region = arn.split(':').nth(3).unwrap_or_default().to_owned();
     let tail = arn.split_once(":secret:").map_or(arn.as_str(), |(_, tail)| tail);
     let name = tail.rsplit_once('-').map_or(tail, |(name, _)| name).to_owned();
-    let (last_seen, certain) = match describe(source, &arn, &region, &name).await {
-        Ok(secret) => {
+    let Some(latest) = versions.values().max() else { return };
+    let (list, last_seen, certain) = match describe(source, &arn, &region, &name).await {
+        Ok(None) => return,
+        Ok(Some(stored)) => {
             let is_live = |stage: &String| stage == "AWSCURRENT" || stage == "AWSPENDING";
-            let live = secret?.into_iter().filter(|(_, stages)| stages.iter().any(is_live));
-            match live.filter_map(|(id, _)| versions.get(&Some(id))).max() {
-                Some(time) => (time, true),
-                None => (versions.get(&None)?, false),
+            let live = stored.into_iter().filter(|(_, stages)| stages.iter().any(is_live));
+            match (live.filter_map(|(id, _)| versions.get(&Some(id))).max(), versions.get(&None)) {
+                (Some(time), _) => (&mut exposure.secrets, time, true),
+                (None, Some(time)) => (&mut exposure.secrets, time, false),
+                (None, None) => (&mut exposure.changed, latest, true),
             }
         }
         Err(error) => {
-            warnings.push(format!("cannot tell whether {name} has changed: {error:#}"));
-            (versions.values().max()?, false)
+            exposure.warnings.push(format!("cannot tell whether {name} has changed: {error:#}"));
+            (&mut exposure.secrets, latest, false)
         }
     };
-    Some(ExposedSecret { name, region, arn, last_seen: last_seen.clone(), certain })
+    list.push(ExposedSecret { name, region, arn, last_seen: last_seen.clone(), certain });
 }
 
 /// Describes a secret. If it is gone, tries the caller's region, where the primary of a removed replica usually is.

@@ -15,11 +15,12 @@ use crate::period;
 #[derive(Default)]
 pub(super) struct Exposure {
     pub(super) secrets: Vec<ExposedSecret>,
+    pub(super) changed: Vec<ExposedSecret>,
     pub(super) is_complete: bool,
 }
 
 /// Warns about everything that makes the result incomplete.
-pub(super) async fn unchanged_secrets(client: &Client, identity: &RemoveIdentityResponse) -> anyhow::Result<Exposure> {
+pub(super) async fn known_secrets(client: &Client, identity: &RemoveIdentityResponse) -> anyhow::Result<Exposure> {
     let mut cluster = Cluster { client, coverage: Coverage::default() };
     let created = identity.create_date.as_ref().and_then(from_wire_time);
     let found =
@@ -31,7 +32,7 @@ pub(super) async fn unchanged_secrets(client: &Client, identity: &RemoveIdentity
     let mut coverage = Coverage::default();
     coverage.add_since(cluster.coverage, found.since);
     let is_complete = coverage.report(Some(period::now().since(found.since))) && found.gaps.is_empty();
-    Ok(Exposure { secrets: found.secrets, is_complete })
+    Ok(Exposure { secrets: found.secrets, changed: found.changed, is_complete })
 }
 
 struct Cluster<'a> {

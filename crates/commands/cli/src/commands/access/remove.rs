@@ -2,6 +2,7 @@
 
 use std::io::{self, Write};
 
+use access::exposure::ExposedSecret;
 use client::Client;
 use client::access::{RemoveIdentityRequest, RemoveIdentityResponse};
 use serde_json::json;
@@ -36,7 +37,7 @@ pub(super) async fn remove(client: &Client, name: String, yes: bool, output: Out
         warn("the members remain, and their reads are recorded under their own names. See `conclave secret access`");
         Exposure::default()
     } else {
-        reads::unchanged_secrets(client, &preview).await.unwrap_or_else(|error| {
+        reads::known_secrets(client, &preview).await.unwrap_or_else(|error| {
             warn(&format!("cannot tell which secrets {identity} has read, because the audit search failed: {error:#}"));
             Exposure::default()
         })
@@ -46,6 +47,7 @@ pub(super) async fn remove(client: &Client, name: String, yes: bool, output: Out
         "identity": identity,
         "removed": removed,
         "secrets_to_change": exposure.secrets,
+        "secrets_to_review": exposure.changed,
         "complete": exposure.is_complete,
     });
     output.print(&json, |out| write_exposure(out, identity, &exposure))
@@ -64,13 +66,22 @@ fn confirm(preview: &RemoveIdentityResponse) -> anyhow::Result<()> {
 fn write_exposure(out: &mut dyn Write, identity: &str, exposure: &Exposure) -> io::Result<()> {
     if !exposure.secrets.is_empty() {
         writeln!(out, "Change these secrets. {identity} has read or written their current values:")?;
-        let rows = exposure.secrets.iter().map(|secret| {
-            let name = if secret.certain { secret.name.clone() } else { format!("{} (may have changed)", secret.name) };
-            [name, secret.region.clone(), secret.last_seen.clone()]
-        });
-        Table::new(["SECRET", "REGION", "LAST SEEN"]).with(rows).write(out)?;
-    } else if exposure.is_complete {
-        writeln!(out, "{identity} has neither read nor written the current value of any secret.")?;
+        write_secrets(out, &exposure.secrets)?;
+    }
+    if !exposure.changed.is_empty() {
+        writeln!(out, "Review these secrets. Their newer versions may have kept values that {identity} knows:")?;
+        write_secrets(out, &exposure.changed)?;
+    }
+    if exposure.is_complete && exposure.secrets.is_empty() && exposure.changed.is_empty() {
+        writeln!(out, "{identity} has neither read nor written the value of any existing secret.")?;
     }
     Ok(())
+}
+
+fn write_secrets(out: &mut dyn Write, secrets: &[ExposedSecret]) -> io::Result<()> {
+    let rows = secrets.iter().map(|secret| {
+        let name = if secret.certain { secret.name.clone() } else { format!("{} (may have changed)", secret.name) };
+        [name, secret.region.clone(), secret.last_seen.clone()]
+    });
+    Table::new(["SECRET", "REGION", "LAST SEEN"]).with(rows).write(out)
 }
