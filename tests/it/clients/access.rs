@@ -21,6 +21,8 @@ fn identities_work_until_they_are_removed() {
     for name in ["dev/kept", "dev/changed", "dev/unread", "prod/shop", "prod/other"] {
         write(&cluster, &format!("secret create {name}"), name);
     }
+    let added = Shell::root(&cluster).json("access add-person olga --operator");
+    assert!(added["ca_file"].as_str().unwrap().ends_with("/ca.pem"), "{}", added["ca_file"]);
     let trust = r#"{"Statement":{"Effect":"Allow","Principal":{"AWS":"*"},"Action":"sts:AssumeRole"}}"#;
     write(&cluster, &format!("iam create-role oncall --assume-role-policy-document {trust}"), "");
     let admin = Shell::of_service(&cluster, &Shell::root(&cluster), "admin", "");

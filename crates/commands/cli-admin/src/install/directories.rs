@@ -20,7 +20,14 @@ const EXAMPLE: &[u8] = include_bytes!("../../../../../deploy/conclave.toml");
 /// Checks that both directories are empty and writable, as [`create`] requires, without changing them.
 pub(crate) fn check_empty(dir: &Path, data_dir: &Path) -> anyhow::Result<()> {
     IncompleteDirs::check(data_dir, &[dir], is_example)?;
-    [dir, data_dir].into_iter().try_for_each(check_writable)
+    [dir, data_dir].into_iter().try_for_each(check_node_dir)
+}
+
+/// Checks that a node's configuration or data directory can be written to or created.
+pub(super) fn check_node_dir(dir: &Path) -> anyhow::Result<()> {
+    check_writable(dir).map_err(|error| {
+        anyhow::anyhow!("{error:#}. Run the command as root, or choose other directories with --dir and --data-dir")
+    })
 }
 
 /// Runs `write` on two empty directories. If the process is interrupted, they stay marked as incomplete, so that no node

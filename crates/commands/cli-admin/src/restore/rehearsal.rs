@@ -68,12 +68,15 @@ pub(super) async fn run(
         "audit": audit.json(),
     });
     output.print(&json, |out| {
+        let read = match (secrets, &name) {
+            (0, _) => "because the backup has none",
+            (_, Some(_)) => "and one was read",
+            (_, None) => "and none could be read",
+        };
         let secrets = counted(secrets, "secret");
-        let read = if name.is_some() { "one was read" } else { "none could be read" };
         writeln!(
             out,
-            "rehearsal complete: restored {secrets}, and {read}. It took {seconds:.0} s; all temporary \
-             files were removed"
+            "rehearsal complete: restored {secrets}, {read}. It took {seconds:.0} s; all temporary files were removed"
         )
     })
 }

@@ -399,8 +399,8 @@ impl Connection {
                  --cluster NAME"
             }
             None => {
-                "Select a cluster: source the file written by `conclave dev` or `conclave operator init` with `. \
-                 DIR/env`, or save one with `conclave login --cluster NAME`"
+                "Select a cluster: source the file written by `conclave dev` or `conclave init` with `. DIR/env`, \
+                 or save one with `conclave login --cluster NAME`"
             }
         };
         Usage(format!("{} {verb} not set. {advice}", missing.join(" and ")))

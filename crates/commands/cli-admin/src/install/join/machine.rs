@@ -15,7 +15,7 @@ use state::Levels;
 use types::{ClusterId, NodeId};
 
 use crate::install::args::NodeArgs;
-use crate::install::directories::{Owner, check_writable, is_example};
+use crate::install::directories::{Owner, check_node_dir, is_example};
 use crate::operator::{ConfiguredNode, NODE_FILES};
 
 pub(crate) const ASIDE_PREFIX: &str = "aside-";
@@ -43,7 +43,7 @@ impl<'a> Machine<'a> {
         secrets: impl Iterator<Item = &'p Path>,
     ) -> anyhow::Result<Self> {
         for dir in [&node.dir, &node.data_dir] {
-            check_writable(dir)?;
+            check_node_dir(dir)?;
             if is_incomplete_dir(dir)? {
                 return Err(DataDirError::Incomplete(dir.clone()).into());
             }

@@ -77,7 +77,11 @@ async fn find_or_register(
         found => found?.client_id_list,
     };
     if keys.or(keys_url).or(authorities).is_some() {
-        warn("the issuer is already registered, and keeps its keys. See `conclave iam oidc-provider set-keys`");
+        warn(&format!(
+            "the issuer is already registered, and keeps its keys. To change them, pass the same key options to \
+             `conclave iam oidc-provider set-keys {}`",
+            quoted(&arn)
+        ));
     }
     if accepted.contains(&audience) {
         return Ok(Provider { arn, audience });

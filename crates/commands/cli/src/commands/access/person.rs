@@ -20,7 +20,12 @@ const OPERATOR_POLICIES: [&str; 2] = ["ConclaveAuditor", "ConclaveOperator"];
 
 pub(super) async fn add(args: &PersonArgs, connection: &Connection, output: Output) -> anyhow::Result<()> {
     let client = connect(connection)?;
-    let cluster = settings::find(&client, connection).await?;
+    let mut cluster = settings::find(&client, connection).await?;
+    // An operator directory's `env` names `client-ca.pem`, but the manual tells people to use its copy.
+    let copy = cluster.ca_file.with_file_name(settings::CA_FILE);
+    if cluster.ca_file.ends_with("client-ca.pem") && copy.is_file() {
+        cluster.ca_file = copy;
+    }
     let password = access::one_time_password();
     let mut created = Created::default();
     if let Err(error) = create(&client, args, &password, &mut created).await {

@@ -109,9 +109,10 @@ pub fn login(args: LoginArgs, output: Output) -> anyhow::Result<()> {
     if !aws::uses_login_of(&name, environment)
         && Connection::find(ConnectionOptions::default(), environment).details.cluster.as_ref() != Some(&name)
     {
+        let unset = environment.text("CONCLAVE_ENDPOINTS").map_or("", |_| " and unset CONCLAVE_ENDPOINTS");
         warn(&format!(
             "commands in this shell use this login only if you pass `--cluster {name}`, or set \
-             CONCLAVE_CLUSTER={name} and unset CONCLAVE_ENDPOINTS"
+             CONCLAVE_CLUSTER={name}{unset}"
         ));
     }
     let until = session.map(|session| session.expiration.clone());
