@@ -266,7 +266,7 @@ async fn cli_registers_rotators_and_shows_rotations() {
     assert_eq!(run(&["rotator", "delete", "own"]).0, Some(4));
 }
 
-/// Reads one secret through all nodes while `goes_on` returns true, and returns the 99th percentile latency.
+/// Reads one secret through all nodes while `should_continue` returns true, and returns the 99th percentile latency.
 ///
 /// The result is the median of the per-second percentiles, which filters out noise from other processes on the machine.
 async fn p99_read_latency(clients: &[Client], should_continue: impl Fn() -> bool + Clone + Send + 'static) -> Duration {
