@@ -1,4 +1,4 @@
-//! Measures the agent's memory use. The manual's page on the agent has the command that runs this.
+//! Measures the agent's memory use. `tests/benchmarks.md` has the command that runs this.
 
 use std::fs;
 
