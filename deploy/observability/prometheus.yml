@@ -9,7 +9,7 @@ rule_files:
 # alerting:
 #   alertmanagers:
 #     - static_configs:
-#         - targets: [alertmanager.example.com:9093]
+#         - targets: [localhost:9093]
 
 scrape_configs:
   - job_name: conclave
