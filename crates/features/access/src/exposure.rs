@@ -65,7 +65,7 @@ pub struct Exposure {
     pub warnings: Vec<String>,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Default, Serialize)]
 pub struct ExposedSecret {
     pub name: String,
     pub region: String,

@@ -49,11 +49,16 @@ async fn find(visit: &Visit<'_>, identity: RemovedIdentity<'_>) -> Result<Exposu
     if visit.service.now().since(exposure.since).as_secs() > trail.covered_days.saturating_mul(86_400) {
         exposure.gaps.push(format!("the audit trail covers only the last {} days", trail.covered_days));
     }
-    if exposure.secrets.len() > MAX_ROWS {
-        exposure.gaps.push(format!("only {MAX_ROWS} secrets are shown, but the command below lists all"));
-        exposure.secrets.truncate(MAX_ROWS);
-    }
+    limit_rows(&mut exposure);
     Ok(exposure)
+}
+
+fn limit_rows(exposure: &mut Exposure) {
+    if exposure.secrets.len().max(exposure.changed.len()) > MAX_ROWS {
+        exposure.gaps.push(format!("each table shows at most {MAX_ROWS} secrets, but the command below lists all"));
+        exposure.secrets.truncate(MAX_ROWS);
+        exposure.changed.truncate(MAX_ROWS);
+    }
 }
 
 struct Trail<'a> {
@@ -107,5 +112,24 @@ impl Source for Trail<'_> {
                 .map(|(id, stages)| (id.clone(), stages.list().iter().map(Doc::to_string).collect()))
                 .collect(),
         ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use access::exposure::ExposedSecret;
+
+    use super::*;
+
+    #[test]
+    fn each_table_is_limited_with_a_warning() {
+        let rows = |count| std::iter::repeat_with(ExposedSecret::default).take(count).collect();
+        for (given, shown, warnings) in [([500, 500], [500, 500], 0), ([501, 1], [500, 1], 1), ([1, 501], [1, 500], 1)]
+        {
+            let mut exposure = Exposure { secrets: rows(given[0]), changed: rows(given[1]), ..Exposure::default() };
+            limit_rows(&mut exposure);
+            assert_eq!([exposure.secrets.len(), exposure.changed.len()], shown);
+            assert_eq!(exposure.gaps.len(), warnings);
+        }
     }
 }
