@@ -43,8 +43,9 @@ pub enum AccessCommand {
     },
     /// Revoke all sessions of a person, service or group, delete it, and list the secrets to change.
     ///
-    /// The list has the secrets that the identity has read or written and that have not changed since. The command
-    /// can be interrupted and repeated, also to see that list again.
+    /// The list has the secrets whose current value the identity has read or written. Those that have changed since are
+    /// listed separately for review, because a new version can keep some values. The command can be interrupted and
+    /// repeated, also to see the lists again.
     Remove {
         /// User, group or role. If the name is ambiguous, write user/NAME, group/NAME or role/NAME.
         name: String,
