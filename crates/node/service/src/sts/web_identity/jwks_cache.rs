@@ -289,7 +289,8 @@ fn too_many_waiters() -> ApiError {
 fn unreachable() -> ApiError {
     ApiError::new(
         ErrorCode::IdentityProviderUnreachable,
-        "The identity provider's signing keys could not be retrieved. Try again later.",
+        "The identity provider's signing keys could not be retrieved. Try again later. If this persists, an operator \
+         can find the cause in the node's log.",
     )
 }
 
