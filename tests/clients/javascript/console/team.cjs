@@ -112,6 +112,11 @@ async function teamWorkflow(root, explore) {
   await member.goto(`${COMPARE}&env=dev&env=prod&env=qa`);
   await row(member, "shop 2 keys No access No access");
 
+  await secrets.createSecret({ Name: "dev/changed", SecretString: JSON.stringify({ TOKEN: "known" }) });
+  await member.goto("/us-east-1/secret?name=dev/changed");
+  assert.match(await runCommands(member), /^TOKEN=known$/m);
+  await secrets.putSecretValue({ SecretId: "dev/changed", SecretString: JSON.stringify({ TOKEN: "known", LEVEL: "debug" }) });
+
   await root.send("Revoke dev/ from group/shop-team");
   await root.send("Revoke access");
   await member.goto("/");
@@ -119,7 +124,9 @@ async function teamWorkflow(root, explore) {
   await root.send("Delete user");
   await root.textbox("Type “maria” to confirm").fill("maria");
   await root.send("Delete user");
-  assert.deepEqual(await root.getByRole("table").getByRole("link").allInnerTexts(), ["dev/shop"]);
+  const listed = (table) => root.getByRole("table").nth(table).getByRole("link").allInnerTexts();
+  assert.deepEqual([await listed(0), await listed(1)], [["dev/shop"], ["dev/changed"]]);
+  await root.sees("Review these secrets.");
 }
 
 module.exports = { teamWorkflow };
