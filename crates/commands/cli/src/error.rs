@@ -74,6 +74,16 @@ impl Credential {
         };
         hint.to_owned()
     }
+
+    /// Returns the hint to show when the cluster reports this credential as expired, which a restore also causes.
+    fn expiry_hint(&self) -> Option<String> {
+        let (credential, advice) = match self {
+            Self::LoginSession { advice } => ("the login session", advice.as_str()),
+            Self::SessionToken => ("the session token (AWS_SESSION_TOKEN, or the profile)", "request a new one"),
+            Self::Certificate | Self::AccessKey | Self::WebIdentity => return None,
+        };
+        Some(format!("{credential} has expired, or the cluster has ended all sessions, as a restore does: {advice}"))
+    }
 }
 
 /// Records the credential in use, so that authentication errors get the right hint.
@@ -237,8 +247,10 @@ impl ErrorReport {
             _ => None,
         };
         let reason = client.and_then(client::Error::reason);
+        let code = client.and_then(client::Error::code);
         let grant = || grant::for_error(client?, Need::DeniedAction);
         let hint = own.or_else(grant).or_else(|| match reason {
+            _ if code == Some(ErrorCode::ExpiredToken) => CREDENTIAL.lock().expiry_hint(),
             Some(reason) => hint(reason, &CREDENTIAL.lock()),
             None if refusal.is_some() => None,
             None => TlsFailure::from_description(&text)?.hint().map(str::to_owned),
@@ -247,7 +259,7 @@ impl ErrorReport {
             text,
             reason,
             hint: hint.as_deref().map(redacted),
-            code: client.and_then(client::Error::code),
+            code,
             refusal,
             request_id: client.and_then(client::Error::request_id).map(str::to_owned),
             is_usage: error.is::<Usage>(),
@@ -342,6 +354,14 @@ mod tests {
         assert!(hint(revoked, &session).unwrap().contains("conclave login"));
         let of_key = hint(revoked, &Credential::AccessKey).unwrap();
         assert!(of_key.contains("was deleted") && !of_key.contains("login"), "{of_key}");
+    }
+
+    #[test]
+    fn expired_login_session_suggests_logging_in() {
+        set_credential(Credential::LoginSession { advice: "run `conclave login`".to_owned() });
+        let hint = ErrorReport::of(&refused(ErrorCode::ExpiredToken)).hint.unwrap();
+        assert!(hint.contains("restore") && hint.ends_with("run `conclave login`"), "{hint}");
+        assert_eq!(Credential::WebIdentity.expiry_hint(), None, "the client renews such a session by itself");
     }
 
     #[test]
