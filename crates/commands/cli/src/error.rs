@@ -75,14 +75,14 @@ impl Credential {
         hint.to_owned()
     }
 
-    /// Returns the hint to show when the cluster reports this credential as expired, which a restore also causes.
+    /// Returns the hint for `ExpiredToken`. The cluster also returns that error after a restore or `--revoke-sessions`.
     fn expiry_hint(&self) -> Option<String> {
         let (credential, advice) = match self {
             Self::LoginSession { advice } => ("the login session", advice.as_str()),
             Self::SessionToken => ("the session token (AWS_SESSION_TOKEN, or the profile)", "request a new one"),
             Self::Certificate | Self::AccessKey | Self::WebIdentity => return None,
         };
-        Some(format!("{credential} has expired, or the cluster has ended all sessions, as a restore does: {advice}"))
+        Some(format!("{credential} has expired, was revoked or predates a restore: {advice}"))
     }
 }
 
