@@ -18,7 +18,7 @@ use types::{AccountId, ClusterId, NodeId};
 use zeroize::Zeroizing;
 
 use crate::backup::keyring::BackupUnsealArgs;
-use crate::operator::args::ClusterArgs;
+use crate::operator::args::{ClusterArgs, ensure_distinct_ports};
 use crate::operator::{
     self, Credentials, ExternalKeys, KeyfileProtection, NodeAddresses, NodeOptions, StagedDir, Tuning, bracketed,
     members,
@@ -65,11 +65,7 @@ pub(crate) struct NodeArgs {
 impl NodeArgs {
     /// Validates the options and makes the paths absolute.
     pub(crate) fn resolve(&self) -> anyhow::Result<Self> {
-        if self.client_port == self.peer_port {
-            return Err(
-                Usage(format!("--client-port and --peer-port must differ, but both are {}", self.peer_port)).into()
-            );
-        }
+        ensure_distinct_ports(self.client_port, self.peer_port)?;
         if self.console_port.is_some_and(|port| port == self.client_port || port == self.peer_port) {
             return Err(Usage("--console-port must differ from --client-port and --peer-port".to_owned()).into());
         }

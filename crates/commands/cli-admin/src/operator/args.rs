@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
+use types::report::Usage;
 
 use crate::seal::args::{LiveCommand, PassphraseArgs, ProviderChoice, TokenArgs};
 
@@ -153,4 +154,12 @@ pub struct IssueRootArgs {
     /// Output directory for `root.pem` and `root.key`; must be empty if it exists.
     #[arg(long, value_name = "DIR")]
     pub(crate) out: PathBuf,
+}
+
+/// Rejects ports with which the node could not start.
+pub(crate) fn ensure_distinct_ports(client: u16, peer: u16) -> Result<(), Usage> {
+    if client == peer {
+        return Err(Usage(format!("--client-port and --peer-port must differ, but both are {peer}")));
+    }
+    Ok(())
 }

@@ -25,7 +25,7 @@ use types::edit_distance::edit_distance;
 use types::report::Usage;
 use types::{AccountId, shell};
 
-use self::args::{ClusterArgs, OperatorCommand};
+use self::args::{ClusterArgs, OperatorCommand, ensure_distinct_ports};
 use crate::seal::args::ProviderChoice;
 use crate::seal::write_shares;
 
@@ -123,10 +123,7 @@ pub fn run(command: OperatorCommand, output: Output) -> anyhow::Result<()> {
                     return Err(Usage(text).into());
                 }
             }
-            if args.client_port == args.peer_port {
-                let text = format!("--client-port and --peer-port must differ, but both are {}", args.client_port);
-                return Err(Usage(text).into());
-            }
+            ensure_distinct_ports(args.client_port, args.peer_port)?;
             let options = NodeOptions {
                 id: types::NodeId(args.id),
                 hosts: args.hosts,
