@@ -42,10 +42,12 @@ use self::revocation::Revoked;
 use self::selection::Sources;
 use self::summary::Summary;
 use crate::install::systemd::Launcher;
+use crate::operator::args::ensure_distinct_ports;
 use crate::restore::args::RestoreArgs;
 
 /// Restores a cluster, or checks or rehearses a restore.
 pub fn run(args: &RestoreArgs, output: Output) -> anyhow::Result<()> {
+    ensure_distinct_ports(args.client_port, args.peer_port)?;
     tokio::runtime::Runtime::new()?.block_on(Box::pin(restore(args, output)))
 }
 

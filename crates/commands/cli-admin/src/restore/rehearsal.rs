@@ -83,11 +83,14 @@ pub(super) async fn run(
 
 /// Returns the arguments for a node that listens only on loopback.
 fn loopback_args(args: &RestoreArgs, directory: &Path) -> anyhow::Result<RestoreArgs> {
-    let free = || Ok::<_, std::io::Error>(TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.port());
+    // Both listeners stay open, or the kernel could assign the same port twice.
+    let client = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+    let peer = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
     let mut own = args.clone();
     own.hosts = vec![Ipv4Addr::LOCALHOST.to_string()];
     own.bind = IpAddr::V4(Ipv4Addr::LOCALHOST);
-    (own.client_port, own.peer_port) = (free()?, free()?);
+    own.client_port = client.local_addr()?.port();
+    own.peer_port = peer.local_addr()?.port();
     own.dir = directory.join("node");
     own.data_dir = directory.join("data");
     Ok(own)

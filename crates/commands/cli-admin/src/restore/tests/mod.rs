@@ -16,6 +16,7 @@ use storage::backup::BackupWriter;
 use storage::codec::decode_proposal;
 use storage::log::LogId;
 use tempfile::TempDir;
+use types::report::Usage;
 use types::{ClusterId, NodeId, Region, Timestamp};
 
 use super::*;
@@ -183,6 +184,18 @@ async fn unreadable_backup_changes_nothing() {
         let rejected = format!("{:#}", lost.restore(backup, keyfile, &[]).await.err().unwrap());
         assert!(rejected.contains(why), "{rejected}");
         assert!(files(lost.directory.path()) == before && !lost.path("data").exists());
+    }
+}
+
+#[test]
+fn equal_ports_are_rejected_before_anything_is_written() {
+    let lost = LostCluster::new();
+    let before = files(lost.directory.path());
+    for options in [&["--client-port", "7401"][..], &["--peer-port", "7400", "--check"]] {
+        let args = lost.args(&lost.backup, &lost.operator.keyfile(), options);
+        let error = run(&args, Output::Json).unwrap_err();
+        assert!(error.is::<Usage>() && error.to_string().contains("must differ"), "{error:#}");
+        assert!(files(lost.directory.path()) == before);
     }
 }
 
