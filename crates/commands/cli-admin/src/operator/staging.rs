@@ -19,7 +19,7 @@ pub(crate) struct StagedDir {
     pub(super) is_retry: bool,
     existed: bool,
     is_committed: bool,
-    _lock: File,
+    lock: File,
 }
 
 impl StagedDir {
@@ -51,7 +51,7 @@ impl StagedDir {
         } else {
             files::create(&dir.0.join(MARKER), Access::Public, b"")?;
         }
-        Ok(Self { dir: dir.clone(), is_retry, existed, is_committed: false, _lock: lock })
+        Ok(Self { dir: dir.clone(), is_retry, existed, is_committed: false, lock })
     }
 
     /// Durably marks the directory as complete.
@@ -74,6 +74,8 @@ impl Drop for StagedDir {
         if !self.is_committed && clear(&self.dir.0).is_ok() {
             discard(&self.dir.0, self.existed);
         }
+        // Closing the file is not enough: a child process that another thread is starting shares the lock until `exec`.
+        _ = self.lock.unlock();
     }
 }
 
@@ -88,6 +90,17 @@ fn clear(dir: &Path) -> std::io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn inherited_descriptor_does_not_keep_the_directory_locked() {
+        let temp = tempfile::tempdir().unwrap();
+        let dir = OperatorDir(temp.path().to_owned());
+        let staged = StagedDir::begin(&dir).unwrap();
+        let _inherited = staged.lock.try_clone().unwrap();
+        assert!(StagedDir::begin(&dir).unwrap_err().to_string().contains("another command"));
+        drop(staged);
+        StagedDir::begin(&dir).unwrap();
+    }
 
     #[test]
     fn only_leftovers_are_cleared() {
