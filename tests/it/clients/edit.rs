@@ -121,6 +121,10 @@ fn set_and_copy_keep_values_exact() {
     assert_eq!(stdout(&cluster, "secret get db").matches("new").count(), 8);
     assert_eq!(conclave(&cluster, "secret set db k=v").run().unwrap().code, Some(2));
 
+    let too_large = conclave(&cluster, "secret set db k0").stdin("x".repeat(65_500).as_str()).run().unwrap();
+    assert!(too_large.code == Some(1) && too_large.stderr.contains("ValidationException"), "{too_large:?}");
+    assert!(too_large.stderr.contains("all keys together") && !too_large.stderr.contains("xxx"), "{too_large:?}");
+
     write(&cluster, "secret set db k0 --remove", "");
     assert_eq!(stdout(&cluster, "secret get db").matches("new").count(), 7);
     write(&cluster, "secret copy db stage/", "");

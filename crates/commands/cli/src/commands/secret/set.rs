@@ -6,6 +6,7 @@ use client::{Client, ErrorCode, PutSecretValue, Reason, Secret, SecretDescriptio
 use inject::variables;
 use serde_json::json;
 use sha2::{Digest, Sha256};
+use types::limits::SECRET_VALUE_BYTES;
 use types::report::Usage;
 use types::shell::quoted;
 
@@ -69,7 +70,7 @@ pub(super) async fn set(args: SetArgs, connection: &Connection, output: Output) 
         if *document == before {
             return base.print_unchanged(output);
         }
-        if let Some(version) = base.replace(&client, &document).await? {
+        if let Some(version) = base.replace(&client, &document).await.map_err(|error| explain_size(error, &document))? {
             if let Some(old) = lost_type {
                 warn(&format!("{:?} was {old}, and is now a string", args.field));
             }
@@ -85,6 +86,16 @@ pub(super) async fn set(args: SetArgs, connection: &Connection, output: Output) 
 
 fn suggest_json(error: anyhow::Error) -> anyhow::Error {
     if error.is::<EmptyValue>() { with_hint(error, EMPTY_HINT.to_owned()) } else { error }
+}
+
+/// The cluster's message names only the limit, which the new value alone does not exceed.
+fn explain_size(error: anyhow::Error, document: &str) -> anyhow::Error {
+    let size = document.len();
+    let code = error.downcast_ref().and_then(client::Error::code);
+    if code != Some(ErrorCode::Validation) || size <= SECRET_VALUE_BYTES {
+        return error;
+    }
+    with_hint(error, format!("all keys together would take {size} bytes. Store this value in a separate secret"))
 }
 
 /// The state of a secret that a change is based on.
