@@ -108,7 +108,7 @@ impl NodeArgs {
 #[derive(Debug, Args)]
 pub struct InitArgs {
     /// Host name or IP address of this machine (repeatable); the first is the node's advertised address. The others, such
-    /// as a load balancer's name, are shared by all nodes.
+    /// as a load balancer's name, are shared by all nodes, except for loopback names.
     #[arg(long = "host", value_name = "H", required = true)]
     pub(crate) hosts: Vec<String>,
     /// Operator directory to create, for the keyfile, the CAs and root's credentials; must be empty if it exists.
