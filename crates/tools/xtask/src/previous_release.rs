@@ -13,8 +13,8 @@ use crate::step::{Step, target};
 
 /// The step name in messages.
 const NAME: &str = "previous release";
-/// The commit of release 0.5.0.
-pub(crate) const LAST_RELEASE: &str = "514b62e2";
+/// The commit of release 0.6.0.
+pub(crate) const LAST_RELEASE: &str = "7ddce19b";
 
 #[derive(Debug, Args)]
 pub(crate) struct PreviousArgs {
