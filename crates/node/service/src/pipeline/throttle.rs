@@ -68,7 +68,7 @@ pub(crate) struct Throttle {
     principals: Buckets<Share>,
     failures: Buckets<Bucket>,
     /// Web identity claims that have been verified before.
-    vouched: Buckets<VerifiedClaims>,
+    verified: Buckets<VerifiedClaims>,
 }
 
 /// Hash of a web identity token's claims and its source address.
@@ -95,7 +95,7 @@ impl Throttle {
             active: ActivePrincipals::default(),
             principals: Buckets::new(limits::PRINCIPAL_BUCKETS),
             failures: Buckets::new(limits::FAILURE_BUCKETS),
-            vouched: Buckets::new(limits::FAILURE_BUCKETS),
+            verified: Buckets::new(limits::FAILURE_BUCKETS),
         }
     }
 
@@ -152,7 +152,7 @@ impl Throttle {
     /// Throttling after too many failures.
     pub(crate) fn enter_claim(&self, caller: &Caller, claimed: &impl Hash) -> Result<ClaimsHash, ApiError> {
         let name = self.failures.name(&(caller.peer.map(Source::from), claimed));
-        self.check_failure_budget(caller, || name, || self.vouched.check_entry(name, |_| true))?;
+        self.check_failure_budget(caller, || name, || self.verified.check_entry(name, |_| true))?;
         Ok(ClaimsHash(name))
     }
 
@@ -164,7 +164,7 @@ impl Throttle {
     /// Remembers verified claims, so that other callers' failures from the same address do not lock them out.
     pub(crate) fn claim_verified(&self, caller: &Caller, ClaimsHash(name): ClaimsHash) {
         let now = self.clock(caller.arrived);
-        self.vouched.with(name, |vouched| vouched.at = now);
+        self.verified.with(name, |verified| verified.at = now);
     }
 
     /// Charges a request to its authenticated principal.

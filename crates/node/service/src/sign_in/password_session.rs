@@ -58,21 +58,26 @@ impl<R: Replicated> Pipeline<R> {
             .ok_or_else(|| ApiError::new(ErrorCode::InvalidRequest, NO_CONSOLE))
             .and_then(|console| lifetime(input.duration_seconds, console))
             .map_err(|error| self.reject_anonymous(caller.peer, error))?;
-        let own = self.system_view_in_first_account(caller, self.state_for_sign_in(caller).await?)?;
-        if own.state().level() < SINCE {
+        let system_context = self.system_view_in_first_account(caller, self.state_for_sign_in(caller).await?)?;
+        if system_context.state().level() < SINCE {
             return Err(self.reject_anonymous(caller.peer, ApiError::new(ErrorCode::InvalidRequest, NOT_FINAL)));
         }
         let account = input.account.unwrap_or_default();
         let user = input.user_name.unwrap_or_default();
         let secrets = [input.password, input.token_code, input.new_password]
             .map(|secret| secret.unwrap_or_else(|| Plaintext::new(Vec::new())));
-        let (claims, origin) = self.by_password(&own, (&account, &user), secrets, record).await?;
+        let (claims, origin) = self.by_password(&system_context, (&account, &user), secrets, record).await?;
 
-        let claims = Claims { secret: generate_secret_access_key(), expires: own.now.plus(lifetime), ..claims };
-        let origin = origin.with_sign_out_list(own.state())?;
-        let lineage = own.state().lineage();
+        let claims =
+            Claims { secret: generate_secret_access_key(), expires: system_context.now.plus(lifetime), ..claims };
+        let origin = origin.with_sign_out_list(system_context.state())?;
+        let lineage = system_context.state().lineage();
         let (token, _) = seal_with_origin(self.barrier(), lineage, &claims, &origin);
-        admit(&own, Session::open(self.barrier(), lineage, &token).ok_or(ErrorCode::InternalService)?, record)?;
+        admit(
+            &system_context,
+            Session::open(self.barrier(), lineage, &token).ok_or(ErrorCode::InternalService)?,
+            record,
+        )?;
         let applied_index = claims.begun_on;
         let output = GetSessionTokenOutput { credentials: Credentials::new(claims, token) };
         Ok(ServiceResponse { output, applied_index, age: None })

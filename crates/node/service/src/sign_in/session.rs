@@ -197,37 +197,41 @@ impl<R: Replicated> Pipeline<R> {
         let _turn = self.enter(caller)?;
         record.check_recordable()?;
         let published = self.state_for_sign_in(caller).await?;
-        let own = self.system_view_in_first_account(caller, published.clone())?;
+        let system_context = self.system_view_in_first_account(caller, published.clone())?;
         let by_password = matches!(method, SignIn::Password { .. });
         let mut person = None;
         let (mut claims, origin) = match method {
-            SignIn::Link(token) => self.by_link(&own, &token, record).await?,
-            SignIn::AccessKey { code, .. } => self.by_key(&own, published, &code, record).await?,
+            SignIn::Link(token) => self.by_link(&system_context, &token, record).await?,
+            SignIn::AccessKey { code, .. } => self.by_key(&system_context, published, &code, record).await?,
             SignIn::Role { .. } => {
                 let Authenticated { principal, session } =
-                    self.authenticator.authenticate(cookie, own.state(), own.now)?;
+                    self.authenticator.authenticate(cookie, system_context.state(), system_context.now)?;
                 let before = session.ok_or(ErrorCode::UnrecognizedClient)?;
                 record.details.push(("SwitchFrom".to_owned(), audit::Value::Text(principal.arn())));
                 let origin = before.origin.clone().ok_or(ErrorCode::UnrecognizedClient)?;
-                let (claims, of_role) = self.by_key(&own, published, &Plaintext::new(Vec::new()), record).await?;
+                let (claims, of_role) =
+                    self.by_key(&system_context, published, &Plaintext::new(Vec::new()), record).await?;
                 person = before.console.and_then(|attributes| attributes.person);
                 // Both were authenticated at this index, so all their parents were valid until then.
-                let origin = of_role.parents.into_iter().fold(Origin { since: own.index(), ..origin }, Origin::with);
-                let ancestors =
-                    before.ancestors.clone().with(before.identities().chain(claims.ancestors.iter()), own.state())?;
+                let origin =
+                    of_role.parents.into_iter().fold(Origin { since: system_context.index(), ..origin }, Origin::with);
+                let ancestors = before
+                    .ancestors
+                    .clone()
+                    .with(before.identities().chain(claims.ancestors.iter()), system_context.state())?;
                 (Claims { expires: claims.expires.min(before.expires), ancestors, ..claims }, origin)
             }
             SignIn::Password { account, user, password, code, new_password } => {
-                self.by_password(&own, (&account, &user), [password, code, new_password], record).await?
+                self.by_password(&system_context, (&account, &user), [password, code, new_password], record).await?
             }
         };
-        claims.expires = claims.expires.min(own.now.plus(times.whole));
-        claims.secret = origin.encode(own.state())?;
+        claims.expires = claims.expires.min(system_context.now.plus(times.whole));
+        claims.secret = origin.encode(system_context.state())?;
         let person = person.or_else(|| SignedInUser::of(&claims, by_password));
-        let attributes = ConsoleAttributes { idle_expires: own.now.plus(times.idle), person };
-        let cookie = claims.ticket(self.barrier(), own.state(), Purpose::Cookie, attributes)?;
-        let session = Session::of_ticket(self.barrier(), own.state(), Purpose::Cookie, &cookie);
-        admit(&own, session.ok_or(ErrorCode::InternalService)?, record)?;
+        let attributes = ConsoleAttributes { idle_expires: system_context.now.plus(times.idle), person };
+        let cookie = claims.ticket(self.barrier(), system_context.state(), Purpose::Cookie, attributes)?;
+        let session = Session::of_ticket(self.barrier(), system_context.state(), Purpose::Cookie, &cookie);
+        admit(&system_context, session.ok_or(ErrorCode::InternalService)?, record)?;
         Ok(cookie)
     }
 
@@ -236,13 +240,13 @@ impl<R: Replicated> Pipeline<R> {
     pub(super) async fn state_for_sign_in(&self, caller: &Caller) -> Result<Arc<Published>, ApiError> {
         let unavailable = |_| ApiError::from(ErrorCode::ServiceUnavailable);
         let published = self.replicated.read_barrier(deadline(caller)).await.map_err(unavailable)?;
-        let own = self.system_view_in_first_account(caller, published.clone())?;
-        must_be_final(own.state())?;
-        if own.state().sign_out_list().is_some() {
+        let system_context = self.system_view_in_first_account(caller, published.clone())?;
+        must_be_final(system_context.state())?;
+        if system_context.state().sign_out_list().is_some() {
             return Ok(published);
         }
         // A conflict means that another request has created the list.
-        let _outcome = self.propose(&own, Command::EndSession(EndSession::create_list())).await?;
+        let _outcome = self.propose(&system_context, Command::EndSession(EndSession::create_list())).await?;
         self.replicated.read_barrier(deadline(caller)).await.map_err(unavailable)
     }
 
@@ -259,7 +263,7 @@ impl<R: Replicated> Pipeline<R> {
     /// Authenticates the caller's access key, and the MFA code if one was entered.
     async fn by_key(
         &self,
-        own: &RequestContext<'_>,
+        system_context: &RequestContext<'_>,
         published: Arc<Published>,
         code: &Plaintext,
         record: &mut OpenRecord<'_>,
@@ -267,8 +271,8 @@ impl<R: Replicated> Pipeline<R> {
         let wrong = |error: ApiError| {
             if error.code == ErrorCode::ServiceUnavailable { error } else { unauthenticated_error(WRONG_KEY) }
         };
-        let ctx = self.current_view(own.caller, published, record).map_err(wrong)?;
-        self.throttle.charge(&ctx.principal, own.caller.arrived)?;
+        let ctx = self.current_view(system_context.caller, published, record).map_err(wrong)?;
+        self.throttle.charge(&ctx.principal, system_context.caller.arrived)?;
         // This rejects sessions that may never sign in. `admit` evaluates the policies.
         authorize(&ctx, Action::ConsoleLogin, &AnyCaller(()), &mut record.decision)?;
         let Derived { mut claims, mut origin } = Derived::from_caller(&ctx)?;
@@ -281,22 +285,29 @@ impl<R: Replicated> Pipeline<R> {
 
     async fn by_link(
         &self,
-        own: &RequestContext<'_>,
+        system_context: &RequestContext<'_>,
         token: &Plaintext,
         record: &mut OpenRecord<'_>,
     ) -> Result<(Claims, Origin), ApiError> {
-        let link = Session::of_ticket(self.barrier(), own.state(), Purpose::Link, token);
-        let authenticated =
-            link.and_then(|link| Authenticated::in_session(Arc::new(link), own.barrier, own.state(), own.now).ok());
+        let link = Session::of_ticket(self.barrier(), system_context.state(), Purpose::Link, token);
+        let authenticated = link.and_then(|link| {
+            Authenticated::in_session(
+                Arc::new(link),
+                system_context.barrier,
+                system_context.state(),
+                system_context.now,
+            )
+            .ok()
+        });
         let Some(Authenticated { principal, session: Some(link) }) = authenticated else {
-            return Err(self.reject_anonymous(own.caller.peer, unauthenticated_error(USED_LINK)));
+            return Err(self.reject_anonymous(system_context.caller.peer, unauthenticated_error(USED_LINK)));
         };
         record.principal = Some(principal.clone());
         record.session = Some(link.clone());
-        if !self.consume_ticket(own, &link, own.now.plus(LINK_LIFETIME)).await? {
+        if !self.consume_ticket(system_context, &link, system_context.now.plus(LINK_LIFETIME)).await? {
             return Err(unauthenticated_error(USED_LINK));
         }
-        let mut ctx = own.as_principal(principal, &own.namespace);
+        let mut ctx = system_context.as_principal(principal, &system_context.namespace);
         ctx.session = Some(link);
         Derived::from_caller(&ctx).map(|Derived { claims, origin }| (claims, origin))
     }
@@ -304,39 +315,43 @@ impl<R: Replicated> Pipeline<R> {
     /// Authenticates a user by password and MFA code, unless this client has failed to do so too often.
     pub(super) async fn by_password(
         &self,
-        own: &RequestContext<'_>,
+        system_context: &RequestContext<'_>,
         names: (&str, &str),
         secrets: [Plaintext; 3],
         record: &mut OpenRecord<'_>,
     ) -> Result<(Claims, Origin), ApiError> {
-        let claim = self.throttle.enter_claim(own.caller, &names)?;
-        let result = self.verify_user(own, names, secrets, record).await;
+        let claim = self.throttle.enter_claim(system_context.caller, &names)?;
+        let result = self.verify_user(system_context, names, secrets, record).await;
         match &result {
-            Ok(_) => self.throttle.claim_verified(own.caller, claim),
-            Err(_) => self.throttle.claim_failed(own.caller, claim),
+            Ok(_) => self.throttle.claim_verified(system_context.caller, claim),
+            Err(_) => self.throttle.claim_failed(system_context.caller, claim),
         }
         result
     }
 
     async fn verify_user(
         &self,
-        own: &RequestContext<'_>,
+        system_context: &RequestContext<'_>,
         (account, name): (&str, &str),
         [password, code, new_password]: [Plaintext; 3],
         record: &mut OpenRecord<'_>,
     ) -> Result<(Claims, Origin), ApiError> {
-        let state = own.state();
+        let state = system_context.state();
         let user = account_of(account, state)
             .zip(UserName::parse(name).ok())
             .and_then(|(account, name)| state.user_named(account, &name));
         let known = user.and_then(|user| state.login_profile(&user.id));
         // Failed attempts are recorded in the user's own account too.
         record.principal = user.map(|user| user.principal());
-        let (true, Some(user), Some(known)) = (self.verify_password(own, known, password).await?, user, known) else {
+        let (true, Some(user), Some(known)) =
+            (self.verify_password(system_context, known, password).await?, user, known)
+        else {
             return Err(unauthenticated_error(WRONG_PASSWORD));
         };
-        let ctx = own
-            .as_principal(user.principal(), &Namespace { account: user.account, region: own.namespace.region.clone() });
+        let ctx = system_context.as_principal(
+            user.principal(),
+            &Namespace { account: user.account, region: system_context.namespace.region.clone() },
+        );
         if known.password.must_change && new_password.is_empty() {
             return Err(ApiError::new(ErrorCode::PasswordPolicyViolation, NEEDS_NEW));
         }
@@ -344,7 +359,7 @@ impl<R: Replicated> Pipeline<R> {
         if known.password.must_change {
             crate::iam::passwords::check_password_length(&new_password)?;
         }
-        let mut claims = Claims::new(&ctx.principal, own.index(), own.now)?;
+        let mut claims = Claims::new(&ctx.principal, system_context.index(), system_context.now)?;
         let mut parents = vec![Parent::User(user.id), Parent::Password(user.id)];
         if state.mfa_devices_of(user.id).next().is_some() {
             parents.push(self.use_code(&ctx, &code).await?);
@@ -353,7 +368,7 @@ impl<R: Replicated> Pipeline<R> {
         if known.password.must_change {
             // The command succeeds only if the user is unchanged, so no revocation can have happened between the two
             // log indexes.
-            claims.begun_on = self.set_password(own, user, known, new_password).await?;
+            claims.begun_on = self.set_password(system_context, user, known, new_password).await?;
         }
         let origin = Origin::new(claims.begun_on, parents);
         Ok((claims, origin))
@@ -402,15 +417,19 @@ impl<R: Replicated> Pipeline<R> {
 
 /// Authorizes the sign-in as if the new session had made the request, so that policy conditions see its MFA state.
 /// Also records the session's ID.
-pub(super) fn admit(own: &RequestContext<'_>, session: Session, record: &mut OpenRecord<'_>) -> Result<(), ApiError> {
+pub(super) fn admit(
+    system_context: &RequestContext<'_>,
+    session: Session,
+    record: &mut OpenRecord<'_>,
+) -> Result<(), ApiError> {
     let session = Arc::new(session);
     let Authenticated { principal, .. } =
-        Authenticated::in_session(session.clone(), own.barrier, own.state(), own.now)?;
-    let namespace = Namespace { account: session.account, region: own.namespace.region.clone() };
-    let mut ctx = own.as_principal(principal, &namespace);
+        Authenticated::in_session(session.clone(), system_context.barrier, system_context.state(), system_context.now)?;
+    let namespace = Namespace { account: session.account, region: system_context.namespace.region.clone() };
+    let mut ctx = system_context.as_principal(principal, &namespace);
     ctx.session = Some(session.clone());
     authorize(&ctx, Action::ConsoleLogin, &ConsoleAccess, &mut record.decision)?;
-    record.capture_response(&SignedIn(SessionId(session.access_key.clone())), own.index());
+    record.capture_response(&SignedIn(SessionId(session.access_key.clone())), system_context.index());
     record.session = Some(session);
     Ok(())
 }

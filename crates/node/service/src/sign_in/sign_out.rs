@@ -57,9 +57,10 @@ impl<R: Replicated> Pipeline<R> {
         };
         for _ in 0..limits::DECISIONS_PER_REQUEST {
             let published = self.replicated.read_barrier(deadline(caller)).await.map_err(no_quorum)?;
-            let own = self.system_view(caller, published, ctx.namespace.clone());
-            let is_revoked = session.is_revoked(own.state()) || session.principal(own.state()).is_none();
-            if is_revoked || self.revoke_session(&own, session, record).await? {
+            let system_context = self.system_view(caller, published, ctx.namespace.clone());
+            let is_revoked =
+                session.is_revoked(system_context.state()) || session.principal(system_context.state()).is_none();
+            if is_revoked || self.revoke_session(&system_context, session, record).await? {
                 return Ok(());
             }
         }
@@ -69,16 +70,17 @@ impl<R: Replicated> Pipeline<R> {
     /// Returns false if the revocation conflicted with another change.
     async fn revoke_session(
         &self,
-        own: &RequestContext<'_>,
+        system_context: &RequestContext<'_>,
         session: &Session,
         record: &mut OpenRecord<'_>,
     ) -> Result<bool, ApiError> {
-        match self.consume_ticket(own, session, session.expires).await {
+        match self.consume_ticket(system_context, session, session.expires).await {
             Err(error) if error.code == ErrorCode::LimitExceeded => {}
             result => return result,
         }
-        let (command, scope) = subject_revocation(own, session).unwrap_or_else(|| identity_revocation(session));
-        let is_applied = self.try_apply(own, Command::ChangeIdentity(command)).await?;
+        let (command, scope) =
+            subject_revocation(system_context, session).unwrap_or_else(|| identity_revocation(session));
+        let is_applied = self.try_apply(system_context, Command::ChangeIdentity(command)).await?;
         record.details.extend(is_applied.then(|| ("RevokedAllSessionsOf".to_owned(), audit::Value::Text(scope))));
         Ok(is_applied)
     }
@@ -89,7 +91,7 @@ impl<R: Replicated> Pipeline<R> {
     /// LimitExceeded if the list is full.
     pub(super) async fn consume_ticket(
         &self,
-        own: &RequestContext<'_>,
+        system_context: &RequestContext<'_>,
         session: &Session,
         until: Timestamp,
     ) -> Result<bool, ApiError> {
@@ -102,15 +104,15 @@ impl<R: Replicated> Pipeline<R> {
             account: session.account,
             id: session.access_key.clone(),
             until,
-            not_after: own.clock.cutoff().for_deletion(),
+            not_after: system_context.clock.cutoff().for_deletion(),
             holder: person.or(subject).or_else(|| session.identities().next().map(|(_, id)| id)),
-            role: role.map(|(_, id)| id).filter(|_| own.state().level() >= TRACKS_ANCESTORS),
+            role: role.map(|(_, id)| id).filter(|_| system_context.state().level() >= TRACKS_ANCESTORS),
         };
-        self.try_apply(own, Command::EndSession(command)).await
+        self.try_apply(system_context, Command::EndSession(command)).await
     }
 
-    async fn try_apply(&self, own: &RequestContext<'_>, command: Command) -> Result<bool, ApiError> {
-        match self.propose(own, command).await?.0 {
+    async fn try_apply(&self, system_context: &RequestContext<'_>, command: Command) -> Result<bool, ApiError> {
+        match self.propose(system_context, command).await?.0 {
             Err(Refusal::Api(error)) => Err(error),
             outcome => Ok(outcome.is_ok()),
         }
@@ -125,11 +127,11 @@ pub(super) fn quota_holder(kind: &str, subject: &Federation) -> UniqueId {
 }
 
 /// Returns the revocation of the session's subject, if it can be stored, and its scope for the audit record.
-fn subject_revocation(own: &RequestContext<'_>, session: &Session) -> Option<(ChangeIdentity, String)> {
+fn subject_revocation(system_context: &RequestContext<'_>, session: &Session) -> Option<(ChangeIdentity, String)> {
     let Federation { provider, subject, .. } = session.subject()?.clone();
-    let state = own.state();
+    let state = system_context.state();
     let account = state.oidc_provider(&provider)?.account;
-    let not_after = own.clock.cutoff().for_deletion();
+    let not_after = system_context.clock.cutoff().for_deletion();
     let fits = state.revoked_subject_count(account, not_after) < SIGNED_OUT_SUBJECTS
         && limits::REVOKED_SUBJECT_CHARS.contains(&subject.chars().count());
     let command = ChangeIdentity {

@@ -28,9 +28,9 @@ pub fn web_identity(text: &[u8]) {
         let verified = Token::parse(text).and_then(|token| token.verify(keys, &["sts.amazonaws.com".into()], NOW));
         match verified {
             // Without the private key, only a token that the provider really signed can pass.
-            Ok(vouched) => {
-                assert_eq!(vouched.subject, "system:serviceaccount:app:web");
-                assert_eq!(vouched.audience, "sts.amazonaws.com");
+            Ok(verified) => {
+                assert_eq!(verified.subject, "system:serviceaccount:app:web");
+                assert_eq!(verified.audience, "sts.amazonaws.com");
             }
             Err(error) => assert!(!error.message.is_empty() && error.message.len() < 400),
         }

@@ -131,7 +131,7 @@ fn has_resource(action: Action) -> bool {
 
 /// Returns one ARN for each resource pattern of the action's service in the caller's Allow statements.
 fn example_arns(ctx: &RequestContext<'_>, action: Action) -> Vec<String> {
-    let own = ctx.state().principal_policies(&ctx.principal).unwrap_or_default();
+    let caller_policies = ctx.state().principal_policies(&ctx.principal).unwrap_or_default();
     let of_session = ctx.session.as_ref().and_then(|session| session.policies(ctx.state())).unwrap_or_default();
     let service = action.name().split(':').next().unwrap_or_default();
     let user = match &ctx.principal {
@@ -140,7 +140,7 @@ fn example_arns(ctx: &RequestContext<'_>, action: Action) -> Vec<String> {
     };
     let region = ctx.namespace.region.as_str();
     let account = ctx.namespace.account.to_string();
-    let policies = own.identity.iter().chain(&own.boundary).chain(&of_session);
+    let policies = caller_policies.identity.iter().chain(&caller_policies.boundary).chain(&of_session);
     let statements = policies.flat_map(|loaded| loaded.policy.statements()).inspect(|_| ctx.work.steps.take(1));
     let patterns = statements.filter(|statement| statement.effect == Effect::Allow).flat_map(|statement| {
         match &statement.resources {

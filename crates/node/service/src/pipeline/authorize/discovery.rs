@@ -86,12 +86,12 @@ pub(crate) fn may_search(ctx: &RequestContext<'_>) -> bool {
 
 /// Predicts which names the caller can use, from its own policies alone. Patterns that match every name are omitted.
 pub(crate) fn allowed_names(ctx: &RequestContext<'_>) -> Vec<AllowedNames> {
-    let own = ctx.state().principal_policies(&ctx.principal).unwrap_or_default();
+    let caller_policies = ctx.state().principal_policies(&ctx.principal).unwrap_or_default();
     let of_session = ctx.session.as_ref().and_then(|session| session.policies(ctx.state())).unwrap_or_default();
     let parent = parent_arn(ctx);
     let mut found = BTreeMap::new();
     for action in [Action::GetSecretValue, Action::DescribeSecret] {
-        let policies = own.identity.iter().chain(&own.boundary).chain(&of_session);
+        let policies = caller_policies.identity.iter().chain(&caller_policies.boundary).chain(&of_session);
         let patterns = policies.map_while(|loaded| allowed_resources(ctx, &loaded.policy, action).ok()).flatten();
         for resource in patterns.take(MAX_PATTERNS) {
             let Some(pattern) = name_pattern(&resource) else { continue };

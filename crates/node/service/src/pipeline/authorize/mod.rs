@@ -517,9 +517,9 @@ fn principal_tags<'v>(ctx: &'v RequestContext<'_>) -> impl Iterator<Item = &'v T
         Principal::Session(session) => ctx.state().role(&session.role).map(|role| &role.tags),
         Principal::Root(_) | Principal::System => None,
     };
-    let own = ctx.session.as_ref().map_or(&[][..], |session| session.tags());
-    let is_own = move |tag: &&Tag| own.iter().any(|one| one.key.eq_ignore_ascii_case(&tag.key));
-    tags.into_iter().flatten().filter(move |tag| !is_own(tag)).chain(own)
+    let session_tags = ctx.session.as_ref().map_or(&[][..], |session| session.tags());
+    let is_overridden = move |tag: &&Tag| session_tags.iter().any(|one| one.key.eq_ignore_ascii_case(&tag.key));
+    tags.into_iter().flatten().filter(move |tag| !is_overridden(tag)).chain(session_tags)
 }
 
 /// Returns the UID of the caller's state record. UIDs are assigned in creation order.

@@ -9,8 +9,8 @@ use crate::pipeline::RequestContext;
 pub(crate) fn missing_principal(text: &str, policy: &Policy, ctx: &RequestContext<'_>) -> Option<Malformed> {
     let account = ctx.namespace.account.to_string();
     let named = policy.principals_to_resolve().into_iter();
-    let mut own = named.filter(|arn| arn.split(':').nth(4) == Some(account.as_str()));
-    let missing = own.find(|arn| ctx.state().id_of_arn(arn).is_none())?;
+    let mut same_account = named.filter(|arn| arn.split(':').nth(4) == Some(account.as_str()));
+    let missing = same_account.find(|arn| ctx.state().id_of_arn(arn).is_none())?;
 
     let (before, _) = text.split_once(missing).unwrap_or_default();
     let start_of_line = before.rsplit('\n').next().unwrap_or_default();

@@ -156,20 +156,20 @@ impl<R: Replicated> Pipeline<R> {
         record: &mut OpenRecord<'_>,
     ) -> Result<(), ApiError> {
         let _turn = self.enter(caller)?;
-        let (own, grant) = self.open_grant(caller, token, record).await?;
-        let role = grant.role(own.state(), role_arn)?;
+        let (system_context, grant) = self.open_grant(caller, token, record).await?;
+        let role = grant.role(system_context.state(), role_arn)?;
         record.resources.push(Resource::from_arn(role.arn()));
         let code = UserCode::parse(user_code).ok_or_else(|| ApiError::new(ErrorCode::Validation, MISTYPED))?;
         let code_hash = code.hash(role.account);
-        if own.state().device_approval(&code_hash).is_some() {
+        if system_context.state().device_approval(&code_hash).is_some() {
             return Err(ApiError::new(ErrorCode::Validation, APPROVED));
         }
         let grant = Grant { roles: vec![role.uid], context: String::new(), ..grant };
-        let sealed = grant.seal(self.barrier(), own.state(), Purpose::DeviceApproval)?;
+        let sealed = grant.seal(self.barrier(), system_context.state(), Purpose::DeviceApproval)?;
         // Spending comes first, so that one sign-in at the provider can approve only one code.
-        self.spend(&own, &grant, role).await?;
+        self.spend(&system_context, &grant, role).await?;
         let command = ApproveDevice { account: role.account, code_hash, grant: sealed.expose_secret().into() };
-        match self.propose(&own, Command::ApproveDevice(command)).await?.0 {
+        match self.propose(&system_context, Command::ApproveDevice(command)).await?.0 {
             Ok(_) => Ok(()),
             Err(Refusal::Api(error)) => Err(error),
             Err(_) => Err(rejected(APPROVED)),
@@ -186,24 +186,27 @@ impl<R: Replicated> Pipeline<R> {
         let polled = async {
             let turn = self.enter(caller)?;
             let published = self.replicated.read_barrier(deadline(caller)).await.map_err(no_quorum)?;
-            let own = self.system_view_in_first_account(caller, published)?;
+            let system_context = self.system_view_in_first_account(caller, published)?;
             let code = input.device_code.as_ref().map_or(&[][..], Plaintext::expose_secret);
-            let device: Device = open_payload(self.barrier(), own.state(), Purpose::DeviceCode, code, own.now)
-                .ok_or_else(|| self.reject_anonymous(caller.peer, rejected(INVALID)))?;
-            Ok::<_, ApiError>((turn, own, device))
+            let device: Device =
+                open_payload(self.barrier(), system_context.state(), Purpose::DeviceCode, code, system_context.now)
+                    .ok_or_else(|| self.reject_anonymous(caller.peer, rejected(INVALID)))?;
+            Ok::<_, ApiError>((turn, system_context, device))
         }
         .await;
-        if let Ok((_, own, device)) = &polled
-            && own.now.as_millis() < device.expires_ms
-            && own.state().device_approval(&device.code_hash).is_none()
+        if let Ok((_, system_context, device)) = &polled
+            && system_context.now.as_millis() < device.expires_ms
+            && system_context.state().device_approval(&device.code_hash).is_none()
         {
             let output = PollDeviceSignInOutput::default();
-            return Ok(ServiceResponse { output, applied_index: own.index(), age: None });
+            return Ok(ServiceResponse { output, applied_index: system_context.index(), age: None });
         }
         let mut record = self.open_record(Action::ConsoleLogin, caller);
         record.details.push(("LoginTo".to_owned(), audit::Value::Text("API".to_owned())));
         let result = match polled {
-            Ok((_turn, own, device)) => Box::pin(self.collect_approval(&own, &device, &mut record)).await,
+            Ok((_turn, system_context, device)) => {
+                Box::pin(self.collect_approval(&system_context, &device, &mut record)).await
+            }
             Err(error) => Err(error),
         };
         record.end(result).await
@@ -211,27 +214,27 @@ impl<R: Replicated> Pipeline<R> {
 
     async fn collect_approval(
         &self,
-        own: &RequestContext<'_>,
+        system_context: &RequestContext<'_>,
         device: &Device,
         record: &mut OpenRecord<'_>,
     ) -> Result<ServiceResponse<PollDeviceSignInOutput>, ApiError> {
         record.check_recordable()?;
         record.account = AccountId::from_number(device.account);
-        let state = own.state();
-        let anonymous = |error| self.reject_anonymous(own.caller.peer, error);
-        if own.now.as_millis() >= device.expires_ms {
+        let state = system_context.state();
+        let anonymous = |error| self.reject_anonymous(system_context.caller.peer, error);
+        if system_context.now.as_millis() >= device.expires_ms {
             return Err(anonymous(ApiError::new(ErrorCode::ExpiredToken, EXPIRED)));
         }
         let sealed = state.device_approval(&device.code_hash).and_then(|approval| approval.grant.as_deref());
         let grant: Grant = sealed
-            .and_then(|sealed| open_payload(self.barrier(), state, Purpose::DeviceApproval, sealed, own.now))
+            .and_then(|sealed| open_payload(self.barrier(), state, Purpose::DeviceApproval, sealed, system_context.now))
             .ok_or_else(|| anonymous(rejected(INVALID)))?;
         grant.attribute(state, record);
         let role = grant.usable_roles(state)?.pop().ok_or(ErrorCode::InternalService)?;
         if device.role_arn.as_deref().is_some_and(|arn| state.role_of_arn(arn).is_none_or(|it| it.id != role.id)) {
             return Err(ApiError::new(ErrorCode::AccessDenied, OTHER_ROLE));
         }
-        let (claims, origin) = grant.session(own, role, Duration::from_secs(device.session_secs))?;
+        let (claims, origin) = grant.session(system_context, role, Duration::from_secs(device.session_secs))?;
         let claims = Claims { secret: generate_secret_access_key(), ..claims };
         let (token, bytes) =
             seal_with_origin(self.barrier(), state.lineage(), &claims, &origin.with_sign_out_list(state)?);
@@ -243,9 +246,9 @@ impl<R: Replicated> Pipeline<R> {
             ));
         }
         let command = Command::CollectDevice(CollectDevice { code_hash: device.code_hash });
-        let (outcome, applied_index) = self.propose(own, command).await?;
+        let (outcome, applied_index) = self.propose(system_context, command).await?;
         outcome.map_err(|_| rejected(INVALID))?;
-        admit_in_role(own, role, &grant, Session::open(self.barrier(), state.lineage(), &token), record)?;
+        admit_in_role(system_context, role, &grant, Session::open(self.barrier(), state.lineage(), &token), record)?;
         let output = PollDeviceSignInOutput {
             credentials: Some(Credentials::new(claims, token)),
             assumed_role_user: Some(assumed_role_user(role, &grant.session_name()?)),

@@ -128,20 +128,20 @@ impl Grant {
     /// Builds the claims and the origin of a session in `role`, which lasts at most `lifetime`. The claims have no secret.
     pub(super) fn session(
         &self,
-        own: &RequestContext<'_>,
+        system_context: &RequestContext<'_>,
         role: &Role,
         lifetime: Duration,
     ) -> Result<(Claims, Origin), ApiError> {
-        let (_, federation) = self.federation(own.state())?;
+        let (_, federation) = self.federation(system_context.state())?;
         let origin = Origin::new(self.index, vec![Parent::Sso(federation.provider.clone()), Parent::Role(role.id)]);
         let tag = |(key, value): &(String, String)| Tag { key: key.as_str().into(), value: value.as_str().into() };
         let claims = Claims {
-            expires: own.now.plus(lifetime.min(Duration::from_secs(role.max_session_secs.into()))),
+            expires: system_context.now.plus(lifetime.min(Duration::from_secs(role.max_session_secs.into()))),
             source_identity: self.source_identity.as_deref().map(Arc::from),
             tags: self.tags.iter().map(tag).collect(),
             transitive: self.transitive.iter().map(|key| key.as_str().into()).collect(),
             federation: Some(federation),
-            ..Claims::new(&role.session(self.session_name()?), own.index(), own.now)?
+            ..Claims::new(&role.session(self.session_name()?), system_context.index(), system_context.now)?
         };
         Ok((claims, origin))
     }
@@ -176,15 +176,15 @@ impl<R: Replicated> Pipeline<R> {
         record: &mut OpenRecord<'_>,
     ) -> Result<Plaintext, ApiError> {
         let _turn = self.enter(caller)?;
-        let (own, grant) = self.open_grant(caller, token, record).await?;
-        let role = grant.role(own.state(), role_arn)?;
-        let (claims, origin) = grant.session(&own, role, times.whole)?;
-        let claims = Claims { secret: origin.encode(own.state())?, ..claims };
-        let attributes = ConsoleAttributes { idle_expires: own.now.plus(times.idle), person: None };
-        let cookie = claims.ticket(self.barrier(), own.state(), Purpose::Cookie, attributes)?;
-        self.spend(&own, &grant, role).await?;
-        let session = Session::of_ticket(self.barrier(), own.state(), Purpose::Cookie, &cookie);
-        admit_in_role(&own, role, &grant, session, record)?;
+        let (system_context, grant) = self.open_grant(caller, token, record).await?;
+        let role = grant.role(system_context.state(), role_arn)?;
+        let (claims, origin) = grant.session(&system_context, role, times.whole)?;
+        let claims = Claims { secret: origin.encode(system_context.state())?, ..claims };
+        let attributes = ConsoleAttributes { idle_expires: system_context.now.plus(times.idle), person: None };
+        let cookie = claims.ticket(self.barrier(), system_context.state(), Purpose::Cookie, attributes)?;
+        self.spend(&system_context, &grant, role).await?;
+        let session = Session::of_ticket(self.barrier(), system_context.state(), Purpose::Cookie, &cookie);
+        admit_in_role(&system_context, role, &grant, session, record)?;
         Ok(cookie)
     }
 
@@ -196,27 +196,33 @@ impl<R: Replicated> Pipeline<R> {
         record: &mut OpenRecord<'_>,
     ) -> Result<(RequestContext<'a>, Grant), ApiError> {
         record.check_recordable()?;
-        let own = self.system_view_in_first_account(caller, self.state_for_sign_in(caller).await?)?;
+        let system_context = self.system_view_in_first_account(caller, self.state_for_sign_in(caller).await?)?;
         let anonymous = |error| self.reject_anonymous(caller.peer, error);
-        let grant = Grant::open(self.barrier(), own.state(), token, own.now).map_err(anonymous)?;
-        grant.attribute(own.state(), record);
-        grant.check_unspent(own.state(), own.now).map_err(anonymous)?;
-        Ok((own, grant))
+        let grant =
+            Grant::open(self.barrier(), system_context.state(), token, system_context.now).map_err(anonymous)?;
+        grant.attribute(system_context.state(), record);
+        grant.check_unspent(system_context.state(), system_context.now).map_err(anonymous)?;
+        Ok((system_context, grant))
     }
 
     /// Marks a grant as used on all nodes. Of several concurrent calls, only one succeeds.
-    pub(super) async fn spend(&self, own: &RequestContext<'_>, grant: &Grant, role: &Role) -> Result<(), ApiError> {
-        let (provider, federation) = grant.federation(own.state())?;
+    pub(super) async fn spend(
+        &self,
+        system_context: &RequestContext<'_>,
+        grant: &Grant,
+        role: &Role,
+    ) -> Result<(), ApiError> {
+        let (provider, federation) = grant.federation(system_context.state())?;
         let command = EndSession {
             account: provider.account,
             id: grant.key_id()?,
             until: Timestamp::from_millis(grant.expires_ms),
-            not_after: own.clock.cutoff().for_deletion(),
+            not_after: system_context.clock.cutoff().for_deletion(),
             // Counted apart from sign-outs, so that a stolen session cannot keep its owner from signing in.
             holder: Some(quota_holder("sign-in", &federation)),
-            role: (own.state().level() >= TRACKS_ANCESTORS).then_some(role.id),
+            role: (system_context.state().level() >= TRACKS_ANCESTORS).then_some(role.id),
         };
-        match self.propose(own, Command::EndSession(command)).await?.0 {
+        match self.propose(system_context, Command::EndSession(command)).await?.0 {
             Ok(_) => Ok(()),
             Err(Refusal::Api(error)) => Err(error),
             Err(_) => Err(rejected(SPENT)),
@@ -226,13 +232,13 @@ impl<R: Replicated> Pipeline<R> {
 
 /// Like [`admit`], and records the new role session as the caller.
 pub(super) fn admit_in_role(
-    own: &RequestContext<'_>,
+    system_context: &RequestContext<'_>,
     role: &Role,
     grant: &Grant,
     session: Option<Session>,
     record: &mut OpenRecord<'_>,
 ) -> Result<(), ApiError> {
-    admit(own, session.ok_or(ErrorCode::InternalService)?, record)?;
+    admit(system_context, session.ok_or(ErrorCode::InternalService)?, record)?;
     (record.principal, record.federation) = (Some(role.session(grant.session_name()?)), None);
     Ok(())
 }

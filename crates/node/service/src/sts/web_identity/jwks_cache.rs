@@ -129,7 +129,7 @@ impl IdentityProviders {
         provider: &OidcProvider,
         key: Option<&str>,
         allow_loopback: bool,
-        seat: &WaiterSlot,
+        waiter: &WaiterSlot,
     ) -> Result<Arc<Keys>, ApiError> {
         let unavailable = || self.check_url(key_source(provider), allow_loopback).err().unwrap_or_else(unreachable);
         let entry = self.provider_entry(provider);
@@ -173,7 +173,7 @@ impl IdentityProviders {
             return Ok(keys);
         }
         // Fetches complete for all waiters at once, so these need no slot at the provider.
-        self.admit(provider.account, seat).await?;
+        self.admit(provider.account, waiter).await?;
         _ = timeout(MAX_FETCH_TIME, fetch_finished).await;
         entry.known().usable().ok_or_else(unavailable)
     }
@@ -216,10 +216,10 @@ impl IdentityProviders {
     /// Returns a provider's cache entry. If the cache is full, the account with the most entries loses one.
     pub(super) fn provider_entry(&self, provider: &OidcProvider) -> Arc<Provider> {
         let mut accounts = self.providers.lock();
-        let own = accounts.entry(provider.account).or_default();
-        let position = own.iter().rposition(|entry| entry.uid == provider.uid);
-        let entry = position.map_or_else(|| Arc::new(Provider::new(provider.uid)), |position| own.remove(position));
-        own.push(entry.clone());
+        let cached = accounts.entry(provider.account).or_default();
+        let position = cached.iter().rposition(|entry| entry.uid == provider.uid);
+        let entry = position.map_or_else(|| Arc::new(Provider::new(provider.uid)), |position| cached.remove(position));
+        cached.push(entry.clone());
         if position.is_none() && accounts.values().map(Vec::len).sum::<usize>() > MAX_CACHED_PROVIDERS {
             if let Some(largest) = accounts.values_mut().max_by_key(|entries| entries.len()) {
                 largest.remove(0);

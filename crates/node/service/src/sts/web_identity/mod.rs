@@ -111,14 +111,14 @@ impl<R: Replicated> Pipeline<R> {
         must_be_bound(&caller.credential, &before.state)
             .inspect_err(|_| self.authenticator.warn_if_unbound(caller, &before.state))?;
         let providers = providers(&before.state, &request.role_arn, token.issuer());
-        let seat = WaiterSlot::new(caller.peer);
-        let vouch = |provider| Box::pin(self.verify_with_provider(provider, request, &token, &before.state, &seat));
-        let mut vouching: FuturesUnordered<_> = providers.map(vouch).collect();
+        let waiter = WaiterSlot::new(caller.peer);
+        let verify = |provider| Box::pin(self.verify_with_provider(provider, request, &token, &before.state, &waiter));
+        let mut verifications: FuturesUnordered<_> = providers.map(verify).collect();
         let mut rejection = None;
-        while let Some(vouched) = vouching.next().await {
-            let started = match vouched {
-                Ok((provider, vouched)) => {
-                    self.issue_verified_session(caller, request, &provider, &token, vouched, record).await
+        while let Some(verified) = verifications.next().await {
+            let started = match verified {
+                Ok((provider, verified)) => {
+                    self.issue_verified_session(caller, request, &provider, &token, verified, record).await
                 }
                 Err(error) => Err(error),
             };
@@ -141,14 +141,16 @@ impl<R: Replicated> Pipeline<R> {
         request: &WebIdentityRequest,
         token: &Token<'_>,
         state: &State,
-        seat: &WaiterSlot,
+        waiter: &WaiterSlot,
     ) -> Result<(Arc<OidcProvider>, VerifiedIdentity), ApiError> {
         // Only operators may reach services on a node's own machine.
         let allow_loopback = state.is_first_account(provider.account);
-        let keys = self.extension::<IdentityProviders>().keys(&provider, token.key(), allow_loopback, seat).await?;
-        let vouched = token.verify(&keys, &provider.facts.client_ids, self.clock.latest())?;
-        self.extension::<IdentityProviders>().review(&provider, &request.token, &vouched, allow_loopback, seat).await?;
-        Ok((provider, vouched))
+        let keys = self.extension::<IdentityProviders>().keys(&provider, token.key(), allow_loopback, waiter).await?;
+        let verified = token.verify(&keys, &provider.facts.client_ids, self.clock.latest())?;
+        self.extension::<IdentityProviders>()
+            .review(&provider, &request.token, &verified, allow_loopback, waiter)
+            .await?;
+        Ok((provider, verified))
     }
 
     /// Issues a session for a verified subject, if the role trusts it.
@@ -158,7 +160,7 @@ impl<R: Replicated> Pipeline<R> {
         request: &WebIdentityRequest,
         provider: &OidcProvider,
         token: &Token<'_>,
-        vouched: VerifiedIdentity,
+        verified: VerifiedIdentity,
         record: &mut OpenRecord<'_>,
     ) -> Result<ServiceResponse<AssumeRoleWithWebIdentityOutput>, ApiError> {
         // These checks come before the role is looked up, so that their errors do not reveal whether it exists.
@@ -179,7 +181,7 @@ impl<R: Replicated> Pipeline<R> {
         let is_same = |known: &&Arc<OidcProvider>| known.changed_at == provider.changed_at;
         state.oidc_provider(&provider.facts.arn).filter(is_same).ok_or_else(denied)?;
         let role = state.role_of_arn(&request.role_arn).ok_or_else(denied)?;
-        let VerifiedIdentity { subject, audience } = vouched;
+        let VerifiedIdentity { subject, audience } = verified;
         let federation = Federation {
             provider: provider.facts.arn.clone(),
             issuer: provider.facts.issuer().into(),

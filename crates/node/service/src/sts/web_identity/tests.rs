@@ -98,9 +98,9 @@ fn all_key_types_are_accepted() {
     for (algorithm, key) in [("RS256", "rsa"), ("ES256", "ec"), ("ES512", "long"), ("EdDSA", "ed")] {
         let token = provider.token(algorithm, key, &claims());
         for text in [token.clone(), format!("{token}\n"), format!(" {token}\r\n")] {
-            let vouched = verify(&provider.keys(), &text).unwrap();
-            assert_eq!(vouched.subject, "system:serviceaccount:a:b");
-            assert_eq!(vouched.audience, "sts.amazonaws.com");
+            let verified = verify(&provider.keys(), &text).unwrap();
+            assert_eq!(verified.subject, "system:serviceaccount:a:b");
+            assert_eq!(verified.audience, "sts.amazonaws.com");
         }
     }
 }

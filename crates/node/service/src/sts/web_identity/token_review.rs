@@ -66,16 +66,16 @@ impl IdentityProviders {
         &self,
         provider: &OidcProvider,
         token: &Plaintext,
-        vouched: &VerifiedIdentity,
+        verified: &VerifiedIdentity,
         allow_loopback: bool,
-        seat: &WaiterSlot,
+        waiter: &WaiterSlot,
     ) -> Result<(), ApiError> {
         let Some(review) = &provider.review else { return Ok(()) };
         let name = review_cache_key(provider, token);
         let response = match self.reviews.cached_result(&name) {
             Some(response) => response,
             None => {
-                let response = self.request_review(provider, token, vouched, allow_loopback, seat).await;
+                let response = self.request_review(provider, token, verified, allow_loopback, waiter).await;
                 let response =
                     response.map_err(|error| self.check_url(&review.server, allow_loopback).err().unwrap_or(error))?;
                 self.reviews.store_result(name, response);
@@ -89,15 +89,15 @@ impl IdentityProviders {
         &self,
         provider: &OidcProvider,
         token: &Plaintext,
-        vouched: &VerifiedIdentity,
+        verified: &VerifiedIdentity,
         allow_loopback: bool,
-        seat: &WaiterSlot,
+        waiter: &WaiterSlot,
     ) -> Result<bool, ApiError> {
         let entry = self.provider_entry(provider);
-        let _waits = self.wait(&entry, provider.account, seat).await?;
+        let _waits = self.wait(&entry, provider.account, waiter).await?;
         let reach = self.egress_policy();
         let response = match ApiServer::open(provider, &self.barrier) {
-            Ok(server) => server.accepts(token, vouched, &ProviderClient::new(&reach, allow_loopback).await).await,
+            Ok(server) => server.accepts(token, verified, &ProviderClient::new(&reach, allow_loopback).await).await,
             Err(error) => Err(error),
         };
         response.map_err(|error| {
@@ -184,17 +184,17 @@ impl<'a> ApiServer<'a> {
     async fn accepts(
         &self,
         token: &Plaintext,
-        vouched: &VerifiedIdentity,
+        verified: &VerifiedIdentity,
         calls: &ProviderClient,
     ) -> Result<bool, String> {
         let token = str::from_utf8(token.expose_secret().trim_ascii()).map_err(|_| "the token is not valid UTF-8")?;
         let message = ReviewRequest {
             api_version: "authentication.k8s.io/v1",
             kind: "TokenReview",
-            spec: Spec { token, audiences: [&vouched.audience] },
+            spec: Spec { token, audiences: [&verified.audience] },
         };
         // Reserve enough capacity that no reallocation leaves a copy of the token behind.
-        let capacity = token.len() + vouched.audience.len() + MESSAGE_BYTES;
+        let capacity = token.len() + verified.audience.len() + MESSAGE_BYTES;
         let mut text = Zeroizing::new(Vec::with_capacity(capacity));
         serde_json::to_writer(&mut *text, &message).map_err(|error| error.to_string())?;
         let message = Plaintext::copy_from(&text);
@@ -203,7 +203,7 @@ impl<'a> ApiServer<'a> {
             Zeroizing::new(self.call(calls, "/apis/authentication.k8s.io/v1/tokenreviews", Some(&message)).await?);
         let ReviewResponse { status } =
             serde_json::from_slice(&response).map_err(|_| "the response is not a valid TokenReview")?;
-        let is_same = status.user.username == vouched.subject && status.audiences.contains(&vouched.audience);
+        let is_same = status.user.username == verified.subject && status.audiences.contains(&verified.audience);
         Ok(status.authenticated && is_same)
     }
 

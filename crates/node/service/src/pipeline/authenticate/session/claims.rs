@@ -96,11 +96,11 @@ impl Claims {
 
     /// Returns the ancestors, followed by the session's own user or role.
     pub(crate) fn identities(&self) -> impl Iterator<Item = (AccountId, UniqueId)> {
-        let own = match self.holder {
+        let holder = match self.holder {
             Holder::User(id) | Holder::Role { role: id, .. } => Some((self.account, id)),
             Holder::Root => None,
         };
-        self.ancestors.iter().chain(own)
+        self.ancestors.iter().chain(holder)
     }
 
     pub(crate) fn encode(&self) -> Zeroizing<Vec<u8>> {

@@ -45,8 +45,8 @@ async fn keys(headers: HeaderMap) -> (StatusCode, &'static str) {
 /// Starts the mock server and returns a provider that uses it for token reviews.
 async fn server(response: MockResponse, barrier: &Barrier) -> OidcProvider {
     let authority = CertificateAuthority::create("kubernetes", SystemTime::now()).unwrap();
-    let own = authority.issue_server(&["localhost".to_owned()], SystemTime::now()).unwrap();
-    let tls = net::tls::client_port_server_config(authority.to_pem().0, &own.certificate, &own.key).unwrap();
+    let issued = authority.issue_server(&["localhost".to_owned()], SystemTime::now()).unwrap();
+    let tls = net::tls::client_port_server_config(authority.to_pem().0, &issued.certificate, &issued.key).unwrap();
     let app = Router::new()
         .route("/apis/authentication.k8s.io/v1/tokenreviews", post(review))
         .route("/openid/v1/jwks", get(keys))
@@ -87,11 +87,11 @@ async fn review_must_confirm_subject_and_audience() {
     let provider = server(response.clone(), &barrier).await;
     let providers = IdentityProviders::new(barrier);
     let token = Plaintext::new(b"a.b.c\n".to_vec());
-    let vouched = || VerifiedIdentity { subject: SUBJECT.to_owned(), audience: AUDIENCE.to_owned() };
+    let verified = || VerifiedIdentity { subject: SUBJECT.to_owned(), audience: AUDIENCE.to_owned() };
     let review = async |changed_at, allow_loopback| {
         let provider = OidcProvider { changed_at, ..provider.clone() };
         providers
-            .review(&provider, &token, &vouched(), allow_loopback, &WaiterSlot::new(None))
+            .review(&provider, &token, &verified(), allow_loopback, &WaiterSlot::new(None))
             .await
             .err()
             .map(|error| error.code)
@@ -118,7 +118,7 @@ async fn review_must_confirm_subject_and_audience() {
     assert_eq!(review(100, false).await, Some(unreachable), "a tenant's server is never on this machine");
 
     let by_nobody = OidcProvider { review: None, ..provider.clone() };
-    providers.review(&by_nobody, &token, &vouched(), true, &WaiterSlot::new(None)).await.unwrap();
+    providers.review(&by_nobody, &token, &verified(), true, &WaiterSlot::new(None)).await.unwrap();
     // Without a separate JWKS URL, the keys also come from the API server.
     providers.keys(&provider, Some("1"), true, &WaiterSlot::new(None)).await.unwrap();
 }
