@@ -433,7 +433,9 @@ impl Watcher {
                 }));
             }
         }
-        events.into_iter().for_each(|event| self.push_event(event, state.index));
+        for event in events {
+            self.push_event(event, state.index);
+        }
         Ok(state.index)
     }
 

@@ -62,7 +62,9 @@ async fn restore_keeps_trail_and_reports_exact_gap() {
     let directory = TempDir::new().unwrap();
     let ids = cluster.ids().unwrap();
     cluster.conclave(["secret", "create", NAME]).stdin(VALUE).run().unwrap().success().unwrap();
-    ids.iter().for_each(|id| read_at(&cluster, *id));
+    for id in ids.iter() {
+        read_at(&cluster, *id);
+    }
     let status = first_scheduled_backup(&cluster, &["--to", directory.path().to_str().unwrap()]);
     assert_eq!(status["failure"], Value::Null, "{status}");
     read_at(&cluster, 1);

@@ -328,10 +328,14 @@ async fn watcher_misses_nothing_across_crashes() {
     follower.until(|event| matches!(event, Event::Progress(_))).await;
     let alone = follower.at % ids.len();
     let others: Vec<u64> = ids.iter().enumerate().filter(|(at, _)| *at != alone).map(|(_, id)| *id).collect();
-    others.iter().for_each(|id| cluster.pause(*id).unwrap());
+    for id in others.iter() {
+        cluster.pause(*id).unwrap();
+    }
     let mut stream = follower.stream.take().unwrap();
     let silence = timeout(limits::WATCH_PROGRESS + Duration::from_secs(2), stream.message()).await;
-    others.iter().for_each(|id| cluster.resume(*id).unwrap());
+    for id in others.iter() {
+        cluster.resume(*id).unwrap();
+    }
     assert!(!matches!(silence, Ok(Ok(Some(_)))), "{silence:?}");
     expect_clean(&cluster, &Canary::new([("a value", canary.as_bytes())]).unwrap(), "after a watch");
 }

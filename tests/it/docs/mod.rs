@@ -112,7 +112,9 @@ fn run_pages(pages: &[Page], adapt: impl Fn(&str) -> String) {
     let mut run: Vec<(&Page, Command)> = Vec::new();
     for page in pages {
         let blocks = read_blocks(page.path);
-        blocks.iter().for_each(|block| write_example_file(block, home.path()));
+        for block in blocks.iter() {
+            write_example_file(block, home.path());
+        }
         run.extend(page.commands_to_run(&blocks).into_iter().map(|command| (page, command)));
     }
     let script = |(page, command): &(&Page, Command)| {

@@ -38,11 +38,17 @@ async fn drill_leaves_production_and_the_next_restore_intact() {
     site.assert_drill_is_labelled(console).await;
     site.attempt_outside_effects().await;
     let joined = site.join_drill();
-    PRODUCTION.into_iter().for_each(|id| site.cluster.kill(id));
+    for id in PRODUCTION {
+        site.cluster.kill(id);
+    }
     site.cluster.start_node(DRILL);
     site.json(joined, "secret list");
-    PRODUCTION.into_iter().for_each(|id| site.cluster.start_node(id));
-    PRODUCTION.into_iter().for_each(|id| _ = site.json(id, "secret list"));
+    for id in PRODUCTION {
+        site.cluster.start_node(id);
+    }
+    for id in PRODUCTION {
+        site.json(id, "secret list");
+    }
     site.recover_drill(joined);
 
     drop(stop);
@@ -56,7 +62,9 @@ async fn drill_leaves_production_and_the_next_restore_intact() {
     site.json(1, &format!("backup create --to {}", site.backups.display()));
     // The second rotation replaces the password that the backup has.
     (0..2).for_each(|_| site.rotate("app"));
-    PRODUCTION.into_iter().for_each(|id| site.cluster.kill(id));
+    for id in PRODUCTION {
+        site.cluster.kill(id);
+    }
 
     site.restore_production(&written).await;
     site.resume_production().await;
@@ -184,7 +192,9 @@ impl Site {
     }
 
     fn recover_drill(&mut self, survivor: u64) {
-        [DRILL, survivor].into_iter().for_each(|id| self.cluster.kill(id));
+        for id in [DRILL, survivor] {
+            self.cluster.kill(id);
+        }
         let recover = format!("cluster recover --config {}", self.cluster.machine(survivor).config().display());
         let plan = self.json(survivor, &recover);
         self.json(survivor, &format!("{recover} --apply {}", plan["code"].as_str().unwrap()));
@@ -222,7 +232,9 @@ impl Site {
             "{errors}"
         );
         assert!(self.can_log_in("app").await && !self.can_log_in("forged").await);
-        ["/sink", "/pager"].into_iter().for_each(|path| self.wait_for_delivery(path, "while-paused"));
+        for path in ["/sink", "/pager"] {
+            self.wait_for_delivery(path, "while-paused");
+        }
         wait("the deferred backup", || backups() > before);
 
         self.database.set_password("app_other", "a guess").await.unwrap();

@@ -208,7 +208,9 @@ async fn returning_majority_loses_no_acknowledged_write() {
         tokio::time::sleep(Duration::from_millis(random.u64(0..MAX_RETURN_DELAY_MS))).await;
         if is_suspended {
             tokio::time::sleep_until(earliest_return).await;
-            old.iter().for_each(|id| cluster.resume(*id).unwrap());
+            for id in old.iter() {
+                cluster.resume(*id).unwrap();
+            }
             let is_fenced = |id: &u64| {
                 let log = fs::read_to_string(cluster.node(*id).unwrap().log).unwrap();
                 log.contains("no longer belongs to the cluster")
@@ -320,7 +322,9 @@ async fn surviving_leader_keeps_every_acknowledged_write() {
     let leader = cluster.leader(None).await.unwrap();
     let lost = others(&cluster, leader);
     cluster.kill_9(&lost).unwrap();
-    lost.iter().for_each(|id| fs::remove_dir_all(cluster.node(*id).unwrap().data_dir).unwrap());
+    for id in lost.iter() {
+        fs::remove_dir_all(cluster.node(*id).unwrap().data_dir).unwrap();
+    }
     stop(&cluster, leader);
     let plan = recover_and_start(&cluster, leader, &[]).await;
     assert!(plan["was_leader"] == true && plan["may_lose_writes"] == true, "{plan}");

@@ -40,8 +40,12 @@ fn unseal_after_a_year(mut cluster: JoinedCluster, option: &str, credentials: &s
 
     let later = Provision::from_environment().unwrap().clock_offset_env(400).unwrap();
     cluster.server_env.extend(later.clone());
-    [1, id].into_iter().for_each(|node| cluster.kill(node));
-    [1, id].into_iter().for_each(|node| cluster.start_node(node));
+    for node in [1, id] {
+        cluster.kill(node);
+    }
+    for node in [1, id] {
+        cluster.start_node(node);
+    }
     let pattern = Regex::new("--accept-certificate ([0-9a-f]{64},[0-9a-f]{64})`").unwrap();
     let fingerprints = until("both certificates to be refused", WAIT_TIMEOUT, || {
         let refused = unseal(&cluster).envs(later.clone()).run()?;
@@ -138,7 +142,9 @@ fn nodes_change_their_addresses() {
         cluster.start_node(id);
     }
     for id in 1..=3 {
-        addresses.iter().for_each(|(_, address)| until_prints(&status(&cluster, id), address));
+        for (_, address) in addresses.iter() {
+            until_prints(&status(&cluster, id), address);
+        }
     }
     for id in 1..=3 {
         cluster.machine(id).edit_config(|text| text.replace(&dial, ""));

@@ -82,7 +82,9 @@ impl Machine {
     /// Kills the server and deletes both directories, as if the disk had failed.
     pub(crate) fn destroy(&mut self) {
         self.kill();
-        [self.dir(), self.data_dir()].into_iter().for_each(|dir| fs::remove_dir_all(dir).unwrap());
+        for dir in [self.dir(), self.data_dir()] {
+            fs::remove_dir_all(dir).unwrap();
+        }
     }
 }
 

@@ -64,7 +64,9 @@ impl Resolver {
             if host.previous.is_some() { host.started + SLOW_LOOKUP } else { Instant::now() + LOOKUP_TIMEOUT };
         drop(timeout_at(deadline, host.outcome.wait_for(Option::is_some)).await);
         let mut addresses = host.addresses()?.to_vec();
-        addresses.iter_mut().for_each(|address| address.set_port(port));
+        for address in addresses.iter_mut() {
+            address.set_port(port);
+        }
         Ok(addresses)
     }
 

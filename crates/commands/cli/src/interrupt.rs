@@ -109,7 +109,9 @@ fn clean_up_and_exit(kind: SignalKind) -> ! {
     }
     warn("the command was interrupted");
     // The command may have recreated a directory in the meantime.
-    registered.keys().for_each(|path| remove(path));
+    for path in registered.keys() {
+        remove(path);
+    }
     std::process::exit(1)
 }
 

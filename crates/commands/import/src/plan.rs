@@ -71,7 +71,9 @@ impl Plan {
         items.sort_by(|a, b| a.outcome.source.cmp(&b.outcome.source));
         if let Some(layout) = options.layout {
             let mut check = VariableCheck::new(layout, options.naming.folder());
-            items.iter_mut().for_each(|item| item.check_variables(&mut check));
+            for item in items.iter_mut() {
+                item.check_variables(&mut check);
+            }
         }
         Ok(Self { items, kms_key_id: options.kms_key_id })
     }

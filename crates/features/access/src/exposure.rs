@@ -140,7 +140,9 @@ impl Activity {
 
     fn merge(&mut self, other: Self) {
         for (arn, versions) in other.seen {
-            versions.into_iter().for_each(|(version, time)| self.add_version(&arn, version, time));
+            for (version, time) in versions {
+                self.add_version(&arn, version, time);
+            }
         }
         self.sessions.extend(other.sessions);
         self.foreign_roles.extend(other.foreign_roles);

@@ -53,7 +53,9 @@ mod tests {
             let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/fuzz/corpus").join(corpus);
             let files: Vec<_> = fs::read_dir(directory).unwrap().collect();
             assert!(!files.is_empty());
-            files.into_iter().for_each(|file| target(&fs::read(file.unwrap().path()).unwrap()));
+            for file in files {
+                target(&fs::read(file.unwrap().path()).unwrap());
+            }
         };
         run("filter_pattern", super::filter_pattern);
         run("alarm_rule", super::alarm_rule);

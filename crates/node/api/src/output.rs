@@ -179,7 +179,9 @@ impl<T: ToValue> ToValue for Option<T> {
 
 impl<T: ToValue> List for Vec<T> {
     fn each(&self, to: &mut dyn FnMut(Value<'_>)) {
-        self.iter().for_each(|entry| to(entry.to_value()));
+        for entry in self.iter() {
+            to(entry.to_value());
+        }
     }
 }
 
@@ -241,18 +243,24 @@ field_conversions! {
 
 impl<T: ToValue> Pairs for BTreeMap<String, T> {
     fn each(&self, to: &mut dyn FnMut(&str, Value<'_>)) {
-        self.iter().for_each(|(name, value)| to(name, value.to_value()));
+        for (name, value) in self.iter() {
+            to(name, value.to_value());
+        }
     }
 }
 
 impl Pairs for BTreeMap<&'static str, u64> {
     fn each(&self, to: &mut dyn FnMut(&str, Value<'_>)) {
-        self.iter().for_each(|(name, value)| to(name, value.to_value()));
+        for (name, value) in self.iter() {
+            to(name, value.to_value());
+        }
     }
 }
 
 impl Pairs for Vec<(VersionId, Vec<StagingLabel>)> {
     fn each(&self, to: &mut dyn FnMut(&str, Value<'_>)) {
-        self.iter().for_each(|(version, labels)| to(version.as_str(), labels.to_value()));
+        for (version, labels) in self.iter() {
+            to(version.as_str(), labels.to_value());
+        }
     }
 }

@@ -130,7 +130,9 @@ fn append(item: &Item, bytes: &mut Vec<u8>) {
     match item {
         Item::Array(entries) => {
             head(4, entries.len() as u64);
-            entries.iter().for_each(|entry| append(entry, bytes));
+            for entry in entries.iter() {
+                append(entry, bytes);
+            }
         }
         Item::Map(pairs) => {
             head(5, pairs.len() as u64);

@@ -117,7 +117,9 @@ mod tests {
         let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/fuzz/corpus").join(corpus);
         let files: Vec<_> = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()).collect();
         assert!(files.len() >= 5, "the corpus of {corpus} was not found");
-        files.iter().for_each(|file| check(&std::fs::read(file).unwrap()));
+        for file in files.iter() {
+            check(&std::fs::read(file).unwrap());
+        }
     }
 
     #[test]

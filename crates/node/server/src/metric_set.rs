@@ -32,7 +32,9 @@ impl MetricSet {
         values: impl IntoIterator<Item = (impl Display, f64)>,
     ) {
         self.add(GaugeVec::new(Opts::new(name, help), &[label]).inspect(|gauges| {
-            values.into_iter().for_each(|(of, value)| gauges.with_label_values(&[of.to_string()]).set(value));
+            for (of, value) in values {
+                gauges.with_label_values(&[of.to_string()]).set(value);
+            }
         }));
     }
 
@@ -43,7 +45,9 @@ impl MetricSet {
     /// Adds a counter for each label value.
     pub(crate) fn counters(&self, name: &str, help: &str, label: &str, counts: &[(&str, u64)]) {
         self.add(IntCounterVec::new(Opts::new(name, help), &[label]).inspect(|counters| {
-            counts.iter().for_each(|(of, count)| counters.with_label_values(&[of]).inc_by(*count));
+            for (of, count) in counts.iter() {
+                counters.with_label_values(&[of]).inc_by(*count);
+            }
         }));
     }
 

@@ -76,7 +76,9 @@ impl State {
         if may_revoke && outcome.is_ok() {
             self.revoke_orphaned_joins();
         }
-        before.iter().for_each(|before| self.track_attribute_change(index, before));
+        if let Some(before) = &before {
+            self.track_attribute_change(index, before);
+        }
         outcome
     }
 

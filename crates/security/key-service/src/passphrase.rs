@@ -149,7 +149,9 @@ impl Passphrase {
         }
         let PassphraseCost { memory_kib, passes, lanes } = cost;
         let mut wrap = vec![VERSION];
-        [memory_kib, passes, lanes].iter().for_each(|number| wrap.extend_from_slice(&number.to_le_bytes()));
+        for number in [memory_kib, passes, lanes].iter() {
+            wrap.extend_from_slice(&number.to_le_bytes());
+        }
         wrap.extend_from_slice(salt);
         let key = derive(passphrase, cost, salt)?;
         let blob = committing_aead::wrap_key(blob_salt, &NAME, &key, &[aad, &wrap].concat(), root.expose_secret());

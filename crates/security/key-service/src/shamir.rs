@@ -366,7 +366,9 @@ mod tests {
         assert_eq!(Shamir::from_shares(other_numbers, None).unwrap_err(), ShareError::Forged { index: 2 });
         // All shares are forged consistently, so that they claim a lower threshold than the real one.
         let mut fewer = picked(&shares, &[0, 1]);
-        fewer.iter_mut().for_each(|share| share.threshold = 2);
+        for share in fewer.iter_mut() {
+            share.threshold = 2;
+        }
         let rejected = Shamir::from_shares(fewer, None).unwrap().unwrap(&wrap, b"aad").unwrap_err();
         assert!(matches!(rejected, ProviderError::Shares(ShareError::Forged { index: 1 })), "{rejected}");
     }

@@ -241,7 +241,9 @@ mod tests {
     fn many_keys_can_be_found_and_removed() {
         let keys: Vec<String> = (0..500).map(|number| format!("aws:ResourceTag/{number}")).collect();
         let mut context = Context::new();
-        keys.iter().for_each(|key| context.set(key.as_str(), &key["aws:ResourceTag/".len()..]));
+        for key in keys.iter() {
+            context.set(key.as_str(), &key["aws:ResourceTag/".len()..]);
+        }
         for (removed, key) in keys.iter().enumerate() {
             assert_eq!(context.value(&key.to_uppercase()), Some(removed.to_string().as_str()));
             context.remove(key);

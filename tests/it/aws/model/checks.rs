@@ -138,7 +138,9 @@ impl<'a> Checks<'a> {
         } else {
             validate_shape(model, shape, &response, "", &mut wrong);
         }
-        wrong.into_iter().for_each(|wrong| self.report_finding(format!("{operation}: {wrong}")));
+        for wrong in wrong {
+            self.report_finding(format!("{operation}: {wrong}"));
+        }
         let seen = self.seen.entry(operation.to_owned()).or_default();
         seen.used.extend(used);
         names(&response, "", &mut seen.shown);
@@ -402,11 +404,15 @@ fn validate_shape(model: &Model, shape: &Value, value: &Value, at: &str, wrong: 
             true
         }),
         "list" => value.as_array().is_some_and(|entries| {
-            entries.iter().for_each(|entry| validate_shape(model, model.shape(&shape["member"]), entry, at, wrong));
+            for entry in entries.iter() {
+                validate_shape(model, model.shape(&shape["member"]), entry, at, wrong);
+            }
             has_length(shape, entries.len())
         }),
         "map" => value.as_object().is_some_and(|object| {
-            object.values().for_each(|value| validate_shape(model, model.shape(&shape["value"]), value, at, wrong));
+            for value in object.values() {
+                validate_shape(model, model.shape(&shape["value"]), value, at, wrong);
+            }
             true
         }),
         "string" => value.as_str().is_some_and(|text| {

@@ -55,7 +55,9 @@ async fn denied_values_stay_dropped_during_an_outage() {
     let key = client.keys().create_key(client::keys::CreateKey::default()).await.unwrap().key_id;
     client.create_secret(CreateSecret::new("disabled").secret_string("value").kms_key_id(&key)).await.unwrap();
     let names = ["kept", "unreadable", "hidden", "deleted"];
-    names.iter().for_each(|name| create(&cluster, name, "value"));
+    for name in names.iter() {
+        create(&cluster, name, "value");
+    }
     let agent = Agent::start(as_new_user(&cluster, "app", READ_AND_WATCH).0, WATCH_ONLY);
     let (revoked, key_id) = as_new_user(&cluster, "revoked", READ_AND_WATCH);
     let revoked = Agent::start(revoked, WATCH_ONLY);
@@ -65,7 +67,9 @@ async fn denied_values_stay_dropped_during_an_outage() {
     revoked.wait_for_value("kept", "value");
     reader.wait_for_value("kept", "value");
     put(&cluster, "kept", "new");
-    [&agent, &revoked, &reader].iter().for_each(|agent| agent.wait_for_value("kept", "new"));
+    for agent in [&agent, &revoked, &reader].iter() {
+        agent.wait_for_value("kept", "new");
+    }
 
     let deny = |actions, name| policy("Deny", actions, &format!("arn:aws:secretsmanager:*:*:secret:{name}-*"));
     put_user_policy(&cluster, "app", "unreadable", &deny(&READ_AND_WATCH[..1], "unreadable"));
@@ -82,7 +86,9 @@ async fn denied_values_stay_dropped_during_an_outage() {
         (&revoked, "kept", "AccessDeniedException"),
         (&reader, "kept", "AccessDeniedException"),
     ];
-    denials.iter().for_each(|(agent, name, code)| agent.wait_for_error(name, code));
+    for (agent, name, code) in denials.iter() {
+        agent.wait_for_error(name, code);
+    }
 
     cluster.kill_9(&cluster.ids().unwrap()).unwrap();
     std::thread::scope(|scope| {

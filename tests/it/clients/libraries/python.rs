@@ -47,7 +47,9 @@ fn preloaded_gunicorn_workers_follow_changes() {
         }
         assert_eq!(server.workers_serving(value, &BTreeSet::new()), workers);
         // gunicorn replaces these with new forks.
-        workers.iter().for_each(|pid| signal(*pid, Signal::TERM));
+        for pid in workers.iter() {
+            signal(*pid, Signal::TERM);
+        }
         workers = server.workers_serving(value, &workers);
     }
 }

@@ -45,7 +45,9 @@ async fn sealed_node_tracks_root_certificate_changes() {
     stop(&cluster, away);
     let files = fs::read_dir(cluster.node(away).unwrap().data_dir).unwrap().map(|entry| entry.unwrap().path());
     let noted: Vec<PathBuf> = files.filter(|path| path.to_string_lossy().contains("root-certificates")).collect();
-    noted.iter().for_each(|path| fs::remove_file(path).unwrap());
+    for path in noted.iter() {
+        fs::remove_file(path).unwrap();
+    }
     start_sealed(&cluster, away);
     assert!(old(away).await && !new(away).await);
     stop(&cluster, away);

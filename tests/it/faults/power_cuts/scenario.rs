@@ -49,7 +49,9 @@ pub(super) fn run(command: &Program) {
 /// Stops the nodes. `dev` keeps running, and keeps their ports reserved.
 pub(super) fn stop_nodes(cluster: &Cluster) {
     let pids: Vec<u32> = cluster.nodes().unwrap().iter().map(|node| node.pid).collect();
-    pids.iter().for_each(|pid| signal(*pid, Signal::TERM));
+    for pid in pids.iter() {
+        signal(*pid, Signal::TERM);
+    }
     until("the nodes to exit", WAIT_TIMEOUT, || Ok((!pids.iter().copied().any(is_alive)).then_some(()))).unwrap();
 }
 

@@ -74,7 +74,9 @@ async fn agent_stops_serving_with_a_revoked_credential() {
     let node = Node::all(&cluster).remove(0);
     let cases = issue(&cluster, &node).await;
     let agents: Vec<_> = cases.iter().map(|(_, case)| start_agent(&cluster, &case.credential)).collect();
-    agents.iter().for_each(|agent| agent.wait_for_value("db", "before"));
+    for agent in agents.iter() {
+        agent.wait_for_value("db", "before");
+    }
     revoke(&cases, &node).await;
     let with = |is_revoked| agents.iter().zip(&cases).filter(move |(_, (_, case))| case.is_revoked() == is_revoked);
     with(true).for_each(|(agent, _)| agent.wait_for_error("db", "AccessDeniedException"));

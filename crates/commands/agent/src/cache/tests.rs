@@ -220,11 +220,15 @@ async fn unused_entries_expire() {
 async fn more_secrets_than_one_watch_holds_are_followed() {
     let cluster = TestCluster::default();
     let names: Vec<String> = (0..1_010).map(|number| number.to_string()).collect();
-    names.iter().for_each(|name| cluster.put(name, "one"));
+    for name in names.iter() {
+        cluster.put(name, "one");
+    }
     let cache = Cache::start(cluster.client(), LIMITS, &tasks::Supervisor::default().critical());
     join_all(names.iter().map(|name| read(&cache, name))).await;
     sleep(SECOND).await;
-    names.iter().for_each(|name| cluster.put(name, "two"));
+    for name in names.iter() {
+        cluster.put(name, "two");
+    }
     sleep(SECOND).await;
     assert_eq!(cluster.reads(), 2 * names.len());
 }

@@ -86,7 +86,9 @@ impl Fixture {
             headers.iter().map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap())).collect();
         let signature = Authorization::parse(&map, &token).unwrap().expected_signature(&map, body.as_bytes(), &token);
         let mut text = String::new();
-        headers.iter().for_each(|(name, value)| write!(text, "\r\n{name}: {value}").unwrap());
+        for (name, value) in headers.iter() {
+            write!(text, "\r\n{name}: {value}").unwrap();
+        }
         format!("{}{}\r\n", text.trim_start(), signature.unwrap())
     }
 

@@ -272,7 +272,9 @@ impl<'a> Search<'a> {
     fn commit_used(&mut self) {
         let Some((first, others)) = self.situations.split_first() else { return };
         let mut common: Vec<Debt> = first.debts.iter().copied().filter(|debt| debt.as_used().is_some()).collect();
-        others.iter().for_each(|other| keep_common(&mut common, &other.debts));
+        for other in others.iter() {
+            keep_common(&mut common, &other.debts);
+        }
         for class in common.into_iter().filter_map(Debt::as_used) {
             for situation in &mut self.situations {
                 situation.remove(Debt::Used(class));

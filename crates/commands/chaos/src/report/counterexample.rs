@@ -36,7 +36,9 @@ pub(super) fn draw(violation: &Violation) -> Figure {
             figure.label("muted middle", x, bottom + 16.0, label);
         }
     }
-    steps.iter().for_each(|step| bar(&mut figure, &layout, step));
+    for step in steps.iter() {
+        bar(&mut figure, &layout, step);
+    }
     let find = |role| steps.iter().find(|step| step.role == role).map(|step| &step.operation);
     if let (Some(conflict), Some(impossible)) = (find(Role::Conflict), find(Role::Impossible)) {
         precedence(&mut figure, &layout, conflict, impossible);

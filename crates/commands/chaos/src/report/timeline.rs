@@ -111,7 +111,9 @@ fn buckets(history: &History, length: Duration) -> Vec<Bucket> {
             bucket.latencies.push(end.saturating_sub(operation.invoked.elapsed()));
         }
     }
-    buckets.iter_mut().for_each(|bucket| bucket.latencies.sort_unstable());
+    for bucket in buckets.iter_mut() {
+        bucket.latencies.sort_unstable();
+    }
     buckets
 }
 

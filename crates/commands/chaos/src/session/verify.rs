@@ -51,7 +51,9 @@ pub async fn verify(
 ) -> Result<Outcome> {
     let discovery = interrupts.first.run_until_cancelled(members::discover(&options.endpoints, connect));
     let Members { nodes, unreachable, are_identified } = discovery.await.context("interrupted")??;
-    unreachable.iter().for_each(|problem| progress.note(problem));
+    for problem in unreachable.iter() {
+        progress.note(problem);
+    }
     if !are_identified {
         progress.note("the nodes are numbered in the order of the endpoints: the caller may not describe the cluster");
     }

@@ -233,7 +233,9 @@ impl Cluster {
         let lock = self.layout.lock_nodes()?;
         let mut entries = self.layout.read_nodes()?;
         entries.retain(|entry| ids.contains(&entry.id));
-        entries.iter().for_each(|entry| node::signal(&self.layout, entry, Signal::KILL));
+        for entry in entries.iter() {
+            node::signal(&self.layout, entry, Signal::KILL);
+        }
         for entry in &entries {
             node::kill(&self.layout, entry).await?;
         }

@@ -71,7 +71,9 @@ fn updated_records(
     cluster: &ListJoinTokensResponse,
 ) -> BTreeMap<u64, IssuedNodeRecord> {
     let mut records = known.clone();
-    records.values_mut().for_each(|record| record.removed |= record.tracked);
+    for record in records.values_mut() {
+        record.removed |= record.tracked;
+    }
     let pending = cluster.tokens.iter().filter(|token| PENDING.contains(&token.status.as_str()));
     let pending = pending.filter_map(|token| Some((token.id, expected_address(token, cluster)?, token.hosts.clone())));
     let members = cluster.members.iter().map(|member| {

@@ -111,7 +111,9 @@ mod tests {
         ] {
             let temp = tempfile::tempdir().unwrap();
             let dir = OperatorDir(temp.path().to_owned());
-            names.iter().for_each(|name| fs::write(dir.0.join(name), "").unwrap());
+            for name in names.iter() {
+                fs::write(dir.0.join(name), "").unwrap();
+            }
             let staged = StagedDir::begin(&dir);
             assert_eq!((staged.is_ok(), dir.keyfile().exists()), (is_cleared, !is_cleared), "{names:?}");
         }

@@ -34,7 +34,9 @@ pub(super) struct Redactor {
 impl Redactor {
     /// Returns a node's configuration without its comments and confidential values.
     pub(super) fn configuration(&mut self, mut table: Table) -> String {
-        table.iter_mut().for_each(|(key, value)| self.withhold(key, value));
+        for (key, value) in table.iter_mut() {
+            self.withhold(key, value);
+        }
         self.withheld.sort_by_key(|value| std::cmp::Reverse(value.len()));
         table.to_string()
     }

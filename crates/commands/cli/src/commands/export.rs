@@ -139,7 +139,9 @@ fn to_variables(args: &ExportArgs, secrets: &[Secret]) -> anyhow::Result<Vec<Var
     for message in secrets.iter().filter_map(|secret| variables::dotenv_warning(&secret.name, &secret.value)) {
         warn(&message);
     }
-    variables::traffic_warnings(&variables).iter().for_each(|message| warn(message));
+    for message in variables::traffic_warnings(&variables).iter() {
+        warn(message);
+    }
     Ok(variables)
 }
 

@@ -126,7 +126,9 @@ impl Table {
     }
 
     pub fn with<C: Into<String>, R: IntoIterator<Item = C>>(mut self, rows: impl IntoIterator<Item = R>) -> Self {
-        rows.into_iter().for_each(|row| self.row(row));
+        for row in rows {
+            self.row(row);
+        }
         self
     }
 

@@ -72,7 +72,9 @@ impl Versions {
         if labels.iter().any(|label| label == CURRENT) {
             self.labels.remove(PENDING);
         }
-        labels.iter().for_each(|label| self.move_label(label, id));
+        for label in labels.iter() {
+            self.move_label(label, id);
+        }
     }
 
     fn move_label(&mut self, label: &str, to: &str) {

@@ -24,7 +24,9 @@ fn from_aws() -> Secret {
 /// Returns a secret in the cluster whose versions became current in this order.
 fn existing(ids: &[&str]) -> Existing {
     let mut existing = Existing::default();
-    ids.iter().for_each(|id| existing.versions.add(id, &[CURRENT.to_owned()]));
+    for id in ids.iter() {
+        existing.versions.add(id, &[CURRENT.to_owned()]);
+    }
     existing
 }
 
@@ -32,7 +34,9 @@ fn apply(secret: &Secret, existing: &mut Existing, step: &Step) {
     match step {
         Step::Create(first) => {
             existing.description.clone_from(&secret.description);
-            first.iter().for_each(|first| existing.versions.add(&first.id, &[CURRENT.to_owned()]));
+            if let Some(first) = first {
+                existing.versions.add(&first.id, &[CURRENT.to_owned()]);
+            }
         }
         Step::Put { version, labels, expected_current } => {
             assert!(!existing.versions.ids.contains(&version.id), "{} is written twice", version.id);

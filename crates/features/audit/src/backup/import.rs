@@ -143,7 +143,9 @@ impl RestoredTrail {
     pub fn finish(mut self, records: &[Record], now: Timestamp) -> io::Result<()> {
         self.archive()?;
         let mut frames = Vec::new();
-        records.iter().for_each(|record| push_record(&mut frames, record));
+        for record in records.iter() {
+            push_record(&mut frames, record);
+        }
         let runs = Run::from_frames(self.node, Head::new_chain(now, None), &frames);
         let entries =
             (self.store.next()..).zip(runs).map(|(index, (run, _))| run.entry(&self.store.terms.barrier, index));

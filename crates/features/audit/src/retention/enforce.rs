@@ -206,7 +206,9 @@ impl Round<'_> {
             Source::Archive(file) => self.store.archive.delete(file, self.catalog)?,
             Source::Retained(number) => retained.delete(number)?,
         }
-        counts.into_iter().for_each(|(owner, count)| *report.evicted.entry(owner).or_default() += count);
+        for (owner, count) in counts {
+            *report.evicted.entry(owner).or_default() += count;
+        }
         merged.map_or(Ok(()), |number| retained.delete(number))
     }
 }

@@ -183,7 +183,9 @@ impl Archive {
     /// Adds all files to the catalog. Returns the index of the first log entry that is not archived.
     pub(crate) fn load_catalog(&self, catalog: &Catalog) -> Entry {
         let files = self.files();
-        files.iter().for_each(|(number, file)| catalog.archive(*number, &file.facts, &file.ends, 0));
+        for (number, file) in files.iter() {
+            catalog.archive(*number, &file.facts, &file.ends, 0);
+        }
         files.values().map(|file| file.end).max().unwrap_or(0)
     }
 

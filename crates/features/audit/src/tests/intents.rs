@@ -162,7 +162,9 @@ async fn archiving_and_verification_skip_intents() {
     let mut records = requests(0..3_000);
     for some in records.chunks(100) {
         begin(&trail, some.to_vec()).await;
-        some.iter().for_each(|record| drop(end(&trail, record)));
+        for record in some.iter() {
+            end(&trail, record);
+        }
     }
     until("nothing is archived", async || (trail.archived() > 1_000).then_some(())).await;
     records.reverse();

@@ -89,7 +89,9 @@ impl NodeTrail {
     /// Forgets the departures that have been reviewed more than `limit` times.
     pub(super) fn count_review(&self, limit: u32) {
         self.inner.completeness.progress.send_modify(|Progress { departed, contacts, .. }| {
-            departed.values_mut().for_each(|reviews| *reviews += 1);
+            for reviews in departed.values_mut() {
+                *reviews += 1;
+            }
             for (node, _) in departed.extract_if(.., |_, reviews| *reviews > limit) {
                 contacts.remove(&node);
             }

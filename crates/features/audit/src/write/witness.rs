@@ -183,7 +183,9 @@ impl Witness {
             let ended = missing.take_resolved(store, catalog);
             if missing.is_written {
                 let mut frames = Vec::new();
-                ended.iter().for_each(|id| _ = push_frame(&mut frames, |bytes| encode::withdrawal(bytes, id)));
+                for id in ended.iter() {
+                    push_frame(&mut frames, |bytes| encode::withdrawal(bytes, id));
+                }
                 log.add_witnessed(&frames);
             } else {
                 missing.is_written = log.add_witnessed(&missing.requests.frames());
@@ -218,7 +220,9 @@ impl Witness {
                 tracing::error!(%node, %error, "cannot read a peer's intent records");
             }
         }
-        missing.iter_mut().for_each(|missing| missing.earliest = missing.requests.earliest());
+        for missing in missing.iter_mut() {
+            missing.earliest = missing.requests.earliest();
+        }
         missing
     }
 }

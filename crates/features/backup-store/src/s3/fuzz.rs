@@ -21,6 +21,8 @@ mod tests {
         let corpus = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/fuzz/corpus/s3_xml");
         let files: Vec<_> = std::fs::read_dir(corpus).unwrap().collect();
         assert!(!files.is_empty());
-        files.into_iter().for_each(|file| super::s3_xml(&std::fs::read(file.unwrap().path()).unwrap()));
+        for file in files {
+            super::s3_xml(&std::fs::read(file.unwrap().path()).unwrap());
+        }
     }
 }

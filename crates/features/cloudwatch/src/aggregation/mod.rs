@@ -149,7 +149,9 @@ impl<'a> Tally<'a> {
         let mut minutes: Vec<Minute> = self.minutes.into_values().flatten().collect();
         minutes.sort_by(|one, other| (&one.home, one.at).cmp(&(&other.home, other.at)));
         let mut report = CountRecords { node, after, through, data: Vec::new(), calls: Vec::new() };
-        minutes.into_iter().for_each(|minute| minute.add_to(&mut report, self.regions));
+        for minute in minutes {
+            minute.add_to(&mut report, self.regions);
+        }
         report
     }
 }

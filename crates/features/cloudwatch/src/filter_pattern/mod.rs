@@ -260,8 +260,12 @@ mod tests {
             "{ $.['user'].type = Root }",
         ];
         let missed = ["{ $.eventName = Get }", "{ $.missing != x }", "{ $.n NOT EXISTS }", "{ $.readOnly IS FALSE }"];
-        found.into_iter().for_each(|pattern| assert!(matches(pattern, EVENT), "{pattern}"));
-        missed.into_iter().for_each(|pattern| assert!(!matches(pattern, EVENT), "{pattern}"));
+        for pattern in found {
+            assert!(matches(pattern, EVENT), "{pattern}");
+        }
+        for pattern in missed {
+            assert!(!matches(pattern, EVENT), "{pattern}");
+        }
         assert!(!matches("{ $.a NOT EXISTS }", "no JSON"));
     }
 

@@ -68,7 +68,9 @@ impl Job {
             let RotatorAllowlist { hosts, cidrs, users, master_secrets } = reach;
             for texts in [hosts, cidrs, users, master_secrets] {
                 out.number(texts.len());
-                texts.iter().for_each(|text| out.text(text));
+                for text in texts.iter() {
+                    out.text(text);
+                }
             }
         }
         out.byte(u8::from(ca.is_some()));

@@ -24,16 +24,22 @@ pub(super) struct Xml {
 
 impl Xml {
     pub(super) fn open(&mut self, name: &str) {
-        ["<", name, ">"].into_iter().for_each(|part| self.raw(part));
+        for part in ["<", name, ">"] {
+            self.raw(part);
+        }
     }
 
     pub(super) fn close(&mut self, name: &str) {
-        ["</", name, ">"].into_iter().for_each(|part| self.raw(part));
+        for part in ["</", name, ">"] {
+            self.raw(part);
+        }
     }
 
     /// Opens the root element and declares the default namespace.
     pub(super) fn open_root(&mut self, name: &str, namespace: &str) {
-        ["<", name, " xmlns=\"", namespace, "\">"].into_iter().for_each(|part| self.raw(part));
+        for part in ["<", name, " xmlns=\"", namespace, "\">"] {
+            self.raw(part);
+        }
     }
 
     /// Writes an element with escaped text content.

@@ -57,8 +57,12 @@ pub fn run(args: &Options) -> anyhow::Result<Outcome> {
     }
     let Prepared { config, renewer, services, defects, warnings } = prepared;
     hardening::log_pending_warnings();
-    warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
-    defects.iter().for_each(|defect| tracing::error!("starting despite an unusable setting: {defect:#}"));
+    for warning in warnings.iter() {
+        tracing::warn!("{warning}");
+    }
+    for defect in defects.iter() {
+        tracing::error!("starting despite an unusable setting: {defect:#}");
+    }
     let supervisor = Supervisor::default();
     let overflow = runtime.start_balancing(&supervisor.isolated());
     match runtime.block_on(Box::pin(serve(config, renewer, services, overflow, args, &supervisor)))? {

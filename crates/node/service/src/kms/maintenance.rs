@@ -142,8 +142,12 @@ impl KeyMaintenance {
         };
         match pipeline.replicated.propose(proposal, Instant::now() + limits::REQUEST_DEADLINE).await {
             Ok(receipt) if receipt.outcome.is_ok() => {
-                rewraps.iter().for_each(|key| self.note(key, &pipeline.replicated.local_state().state));
-                rotated.iter().for_each(|key| pipeline.recording.key("RotateKey", key));
+                for key in rewraps.iter() {
+                    self.note(key, &pipeline.replicated.local_state().state);
+                }
+                for key in rotated.iter() {
+                    pipeline.recording.key("RotateKey", key);
+                }
                 Turn::Step
             }
             Ok(_) => Turn::Failed,

@@ -86,7 +86,9 @@ pub(super) fn grant_of_token(ctx: &RequestContext<'_>, token: &str) -> Option<(K
 fn marker_binding(ctx: &RequestContext<'_>, kind: u8, of: &[&[u8]]) -> Vec<u8> {
     let mut bytes = token_binding(ctx, kind);
     put(&mut bytes, ctx.principal.arn().as_bytes());
-    of.iter().for_each(|part| put(&mut bytes, part));
+    for part in of.iter() {
+        put(&mut bytes, part);
+    }
     bytes
 }
 

@@ -71,7 +71,9 @@ impl BufferedLog {
                 let committed = writer.committed();
                 tokio::time::sleep(disk.latency()).await;
                 drop(disk.available.lock().await);
-                committed.into_iter().for_each(|id| writer.durable.save_committed(id));
+                if let Some(id) = committed {
+                    writer.durable.save_committed(id);
+                }
                 writer.sync(batch);
             }
         });
@@ -99,7 +101,9 @@ impl BufferedLog {
         let (done, synced) = mpsc::channel();
         self.durable.append(Vec::new(), Box::new(move |result| done.send(result).unwrap()));
         synced.recv().unwrap().unwrap();
-        callbacks.into_iter().for_each(|done| done(Ok(())));
+        for done in callbacks {
+            done(Ok(()));
+        }
     }
 
     /// Makes everything durable, as a clean stop does.
@@ -119,8 +123,12 @@ pub(super) fn copy_log(log: &dyn LogStore) -> MemoryLog {
     let copy = MemoryLog::new();
     let LogState { vote, purged, last, .. } = log.state();
     let after = |id: Option<LogId>| id.map_or(0, |id| id.index + 1);
-    purged.into_iter().for_each(|id| copy.purge(id).unwrap());
-    vote.into_iter().for_each(|vote| copy.save_vote(vote, must_succeed()));
+    if let Some(id) = purged {
+        copy.purge(id).unwrap();
+    }
+    if let Some(vote) = vote {
+        copy.save_vote(vote, must_succeed());
+    }
     copy.append(log.read(after(purged)..after(last), usize::MAX).unwrap(), must_succeed());
     if let Some((committed, last)) = log.committed().zip(last) {
         copy.save_committed(if committed.index > last.index { last } else { committed });

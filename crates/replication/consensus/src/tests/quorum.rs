@@ -86,11 +86,15 @@ async fn lost_transfer_response_means_unknown_outcome() {
 async fn leader_that_cannot_be_called_hands_over() {
     let cluster = Cluster::start().await;
     let (leader, followers) = cluster.leader_and_followers().await;
-    followers.iter().for_each(|follower| cluster.cut(*follower, leader, true));
+    for follower in followers.iter() {
+        cluster.cut(*follower, leader, true);
+    }
     wait(&cluster.node(followers[0]), "another leader", |m| m.current_leader.is_some_and(|id| id.0 != leader)).await;
     cluster.write(followers[0], "meanwhile").await;
     assert!(cluster.sees(followers[1], "meanwhile").await);
-    followers.iter().for_each(|follower| cluster.cut(*follower, leader, false));
+    for follower in followers.iter() {
+        cluster.cut(*follower, leader, false);
+    }
     cluster.converge().await;
 }
 

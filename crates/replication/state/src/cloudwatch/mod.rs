@@ -91,7 +91,9 @@ impl State {
     /// retained for the final bill.
     pub(crate) fn purge_monitoring_of(&mut self, account: AccountId, at_most: usize) -> usize {
         let series: Vec<_> = self.monitoring.series_of(account).take(at_most).cloned().collect();
-        series.iter().for_each(|series| self.monitoring.remove_series(series));
+        for series in series.iter() {
+            self.monitoring.remove_series(series);
+        }
         let Monitoring { alarms, events, topics, notices, filters, usage, .. } = &mut self.monitoring;
         let mut remaining = at_most - series.len();
         remaining -= remove_where(alarms, remaining, |alarm| alarm.home.account == account);
@@ -107,7 +109,9 @@ impl State {
 /// Removes up to `at_most` matching records and returns the number removed.
 fn remove_where<R: Stored>(table: &mut Table<R>, at_most: usize, is_gone: impl Fn(&R) -> bool) -> usize {
     let keys: Vec<R::Key> = table.values().filter(|row| is_gone(row)).take(at_most).map(|row| row.key()).collect();
-    keys.iter().for_each(|key| drop(table.remove(key)));
+    for key in keys.iter() {
+        table.remove(key);
+    }
     keys.len()
 }
 

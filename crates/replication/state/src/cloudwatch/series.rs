@@ -201,7 +201,9 @@ impl Monitoring {
     pub(super) fn remove_series(&mut self, series: &Series) {
         let records = TIERS.iter().flat_map(|tier| self.records_of(series.uid, tier.grain));
         let keys: Vec<_> = records.map(|record| record.key()).collect();
-        keys.iter().for_each(|key| drop(self.points.remove(key)));
+        for key in keys.iter() {
+            self.points.remove(key);
+        }
         self.series.remove(&series.key());
     }
 

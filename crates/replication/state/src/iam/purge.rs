@@ -29,7 +29,9 @@ impl State {
         }
         remaining -= users.len();
         let groups: Vec<UniqueId> = self.groups(account, None).take(remaining).map(|group| group.id).collect();
-        groups.iter().for_each(|id| drop(self.identities.remove_group(id)));
+        for id in groups.iter() {
+            self.identities.remove_group(id);
+        }
         remaining -= groups.len();
         let roles: Vec<UniqueId> = self.roles(account, None).take(remaining).map(|role| role.id).collect();
         for id in &roles {
@@ -39,7 +41,9 @@ impl State {
         remaining -= roles.len();
         let policies: Vec<UniqueId> =
             self.managed_policies(account, None).take(remaining).map(|policy| policy.id).collect();
-        policies.iter().for_each(|id| drop(self.identities.remove_policy(id)));
+        for id in policies.iter() {
+            self.identities.remove_policy(id);
+        }
         at_most - (remaining - policies.len())
     }
 
@@ -47,17 +51,23 @@ impl State {
     pub(crate) fn purge_root_of(&mut self, account: AccountId) {
         self.purge_access_keys_of(&Owner::Root(account));
         let bindings: Vec<_> = self.root_bindings(account).cloned().collect();
-        bindings.iter().for_each(|binding| self.remove_binding(binding));
+        for binding in bindings.iter() {
+            self.remove_binding(binding);
+        }
     }
 
     fn purge_credentials_of(&mut self, id: &UniqueId) {
         self.purge_access_keys_of(&Owner::User(*id));
         let bindings: Vec<_> = self.bindings_of(id).cloned().collect();
-        bindings.iter().for_each(|binding| self.remove_binding(binding));
+        for binding in bindings.iter() {
+            self.remove_binding(binding);
+        }
     }
 
     fn purge_access_keys_of(&mut self, owner: &Owner) {
         let keys: Vec<_> = self.access_keys_of(owner).map(|key| key.id.clone()).collect();
-        keys.iter().for_each(|id| self.remove_access_key(id));
+        for id in keys.iter() {
+            self.remove_access_key(id);
+        }
     }
 }

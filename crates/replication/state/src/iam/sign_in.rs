@@ -271,7 +271,9 @@ impl State {
     pub(crate) fn purge_passwords_of(&mut self, account: AccountId, at_most: usize) -> usize {
         let own = self.sign_ins.profiles.values().filter(|profile| profile.account == account);
         let users: Vec<UniqueId> = own.take(at_most).map(|profile| profile.user).collect();
-        users.iter().for_each(|user| drop(self.sign_ins.profiles.remove(user)));
+        for user in users.iter() {
+            self.sign_ins.profiles.remove(user);
+        }
         users.len()
     }
 }

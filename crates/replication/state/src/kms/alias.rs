@@ -232,7 +232,9 @@ impl State {
     /// Removes the aliases of a destroyed key.
     pub(super) fn drop_aliases_of(&mut self, key: &KeyId) {
         let names: Vec<_> = self.aliases_of(key, None).cloned().collect();
-        names.iter().for_each(|alias| self.keys.aliases.remove(alias));
+        for alias in names.iter() {
+            self.keys.aliases.remove(alias);
+        }
     }
 
     /// Checks that a customer alias may point to `key`. This applies even if the alias already points to it.

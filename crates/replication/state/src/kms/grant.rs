@@ -439,7 +439,9 @@ impl State {
     /// has any grants left.
     pub(super) fn drop_grants_of(&mut self, key: &KeyId, at_most: usize) -> usize {
         let grants: Vec<_> = self.grants_of(key, None).take(at_most).cloned().collect();
-        grants.iter().for_each(|grant| self.keys.grants.remove(grant));
+        for grant in grants.iter() {
+            self.keys.grants.remove(grant);
+        }
         if self.keys.grants.count_of(key) > 0 {
             self.keys.left_grants.insert(*key);
         } else {

@@ -138,7 +138,9 @@ impl State {
         };
         let is_stale = |key: &&Arc<EncryptionKey>| key.newest_material() > 1 && !was_done(key);
         let stale: Vec<_> = self.keys.by_id.values().filter(is_stale).cloned().collect();
-        stale.iter().for_each(|key| self.begin_rewrap(key));
+        for key in stale.iter() {
+            self.begin_rewrap(key);
+        }
     }
 }
 

@@ -131,7 +131,9 @@ impl Rotations {
     pub(crate) fn index_master_secrets(&mut self) {
         self.by_master.clear();
         let rotators = self.rotators.clone();
-        rotators.values().for_each(|rotator| self.index_rotator(rotator));
+        for rotator in rotators.values() {
+            self.index_rotator(rotator);
+        }
     }
 
     fn index_rotator(&mut self, rotator: &RegisteredRotator) {
@@ -231,7 +233,9 @@ impl State {
     /// Removes all of an account's rotators. There are at most [`limits::ROTATORS`].
     pub(crate) fn purge_rotators_of(&mut self, account: AccountId) {
         let own: Vec<_> = self.rotations.rotators.keys().filter(|(of, _)| of.account == account).cloned().collect();
-        own.iter().for_each(|key| _ = self.rotations.remove_rotator(key));
+        for key in own.iter() {
+            self.rotations.remove_rotator(key);
+        }
     }
 
     pub(crate) fn delete_rotator(&mut self, command: DeleteRotator) -> Outcome {

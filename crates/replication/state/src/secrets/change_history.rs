@@ -168,7 +168,9 @@ impl State {
     pub(crate) fn purge_tombstones_of(&mut self, account: AccountId) {
         let of_account = |gone: &&Arc<GoneSecret>| gone.namespace.account == account;
         let gone: Vec<_> = self.changes.gone.values().filter(of_account).map(|gone| (gone.index, gone.uid)).collect();
-        gone.into_iter().for_each(|(index, uid)| self.changes.remove_tombstone(index, uid));
+        for (index, uid) in gone {
+            self.changes.remove_tombstone(index, uid);
+        }
     }
 }
 

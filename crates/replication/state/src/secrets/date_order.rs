@@ -121,8 +121,12 @@ impl DateOrdering<'_> {
         let before = position(before);
         let after = position(after);
         if before != after {
-            before.iter().for_each(|before| _ = positions.remove(before));
-            after.into_iter().for_each(|after| _ = positions.insert(after));
+            if let Some(before) = &before {
+                positions.remove(before);
+            }
+            if let Some(after) = after {
+                positions.insert(after);
+            }
         }
         true
     }

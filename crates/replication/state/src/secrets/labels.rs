@@ -148,7 +148,9 @@ mod tests {
         }
 
         fn remove(&mut self, label: &str) -> &mut Self {
-            stages(label).iter().for_each(|label| detach(&mut self.0, label));
+            for label in stages(label).iter() {
+                detach(&mut self.0, label);
+            }
             self
         }
 

@@ -225,7 +225,9 @@ impl State {
         let secret = self.live_secret(&command.target)?.clone();
         let goes = |replica: &&Arc<Replica>| command.regions.contains(&replica.region);
         let gone: Vec<_> = self.replicas_of(secret.uid).filter(goes).cloned().collect();
-        gone.iter().for_each(|replica| self.delete_replica(replica));
+        for replica in gone.iter() {
+            self.delete_replica(replica);
+        }
         if !gone.is_empty() {
             let mut next = secret.as_ref().clone();
             next.retain_wraps(|region| !command.regions.contains(region));
@@ -440,7 +442,9 @@ impl State {
                 continue;
             }
             // Allocate a new UID so that UIDs stay in creation order.
-            known.iter().for_each(|replica| self.drop_replica(replica));
+            if let Some(replica) = &known {
+                self.drop_replica(replica);
+            }
             let replica = Replica {
                 uid: SecretUid(self.allocate_uid()),
                 primary: secret.uid,
@@ -512,14 +516,18 @@ impl State {
     /// Deletes all replicas of a secret that is about to be deleted.
     pub(crate) fn drop_replicas_of(&mut self, primary: SecretUid) {
         let replicas: Vec<_> = self.replicas_of(primary).cloned().collect();
-        replicas.iter().for_each(|replica| self.delete_replica(replica));
+        for replica in replicas.iter() {
+            self.delete_replica(replica);
+        }
     }
 
     /// Deletes a replica and records the deletion for watches in its region.
     fn delete_replica(&mut self, replica: &Replica) {
         let shown = self.replicas.shown.get(&replica.uid).cloned();
         self.drop_replica(replica);
-        shown.iter().for_each(|shown| self.record_tombstone(shown));
+        if let Some(shown) = &shown {
+            self.record_tombstone(shown);
+        }
     }
 
     fn drop_replica(&mut self, replica: &Replica) {

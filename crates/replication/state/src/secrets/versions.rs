@@ -193,7 +193,9 @@ impl Index<usize> for Versions {
 impl FromIterator<VersionEntry> for Versions {
     fn from_iter<I: IntoIterator<Item = VersionEntry>>(entries: I) -> Self {
         let mut versions = Self::default();
-        entries.into_iter().for_each(|entry| versions.push(entry));
+        for entry in entries {
+            versions.push(entry);
+        }
         versions
     }
 }

@@ -107,7 +107,9 @@ mod tests {
         lists.remove(3, "a");
         assert_eq!((after(&lists, 3, None), lists.len(&3)), (String::new(), 0));
         let mut same = MultiMap::default();
-        [(1, "z"), (2, "a"), (2, "c")].into_iter().for_each(|(key, value)| same.insert(key, value));
+        for (key, value) in [(1, "z"), (2, "a"), (2, "c")] {
+            same.insert(key, value);
+        }
         assert_eq!(lists, same);
     }
 }

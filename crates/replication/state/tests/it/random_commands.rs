@@ -778,7 +778,9 @@ fn random_commands_preserve_guarantees() {
     let mut runner = TestRunner::new_with_rng(config, TestRng::from_seed(RngAlgorithm::ChaCha, &bytes));
     let outcome = runner.run(&prop::collection::vec(step(), 1..80), |steps| {
         let mut world = World::new();
-        steps.iter().for_each(|step| world.step(step));
+        for step in steps.iter() {
+            world.step(step);
+        }
         world.checkpoint();
         Ok(())
     });

@@ -156,9 +156,15 @@ mod tests {
             let mut set = PackSetDigest::default();
             let mut reversed = PackSetDigest::default();
             let mut part = PackSetDigest::default();
-            packs.iter().for_each(|(key, tag)| set.add(key, tag));
-            others.iter().for_each(|tag| set.add(b"other", tag));
-            others.iter().for_each(|tag| part.add(b"other", tag));
+            for (key, tag) in packs.iter() {
+                set.add(key, tag);
+            }
+            for tag in others.iter() {
+                set.add(b"other", tag);
+            }
+            for tag in others.iter() {
+                part.add(b"other", tag);
+            }
             packs.iter().rev().for_each(|(key, tag)| reversed.add(key, tag));
             reversed.add_all(part);
             prop_assert_eq!(set, reversed);

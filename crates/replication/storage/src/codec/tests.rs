@@ -146,7 +146,9 @@ fn missing_required_fields_are_reported() {
 fn empty_or_unsorted_pack_is_rejected() {
     let pack = |ids: &[u64]| {
         let mut pack = begin_pack();
-        ids.iter().for_each(|id| push_entry(&mut pack, RecordKey { id: *id, ..counters() }, None));
+        for id in ids.iter() {
+            push_entry(&mut pack, RecordKey { id: *id, ..counters() }, None);
+        }
         decode_pack(RecordKind::Counters, pack.into())
     };
     assert_eq!(pack(&[1, 3]).map(|entries| entries.len()), Ok(2));

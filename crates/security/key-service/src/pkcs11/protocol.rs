@@ -33,7 +33,9 @@ impl<'a> Request<'a> {
         match *self {
             Self::Open { module, token, key, pin_file, create } => {
                 out.extend_from_slice(&[1, u8::from(create)]);
-                [module, token, key, pin_file].into_iter().for_each(|text| put_prefixed(&mut out, text));
+                for text in [module, token, key, pin_file] {
+                    put_prefixed(&mut out, text);
+                }
             }
             Self::Encrypt { aad, plaintext } => {
                 out.push(2);
@@ -42,7 +44,9 @@ impl<'a> Request<'a> {
             }
             Self::Decrypt { iv, aad, ciphertext } => {
                 out.push(3);
-                [iv, aad, ciphertext].into_iter().for_each(|bytes| put_prefixed(&mut out, bytes));
+                for bytes in [iv, aad, ciphertext] {
+                    put_prefixed(&mut out, bytes);
+                }
             }
             Self::Check => out.push(4),
         }
@@ -216,7 +220,9 @@ mod tests {
         #[test]
         fn frames_round_trip_in_order(frames in vec(vec(any::<u8>(), 0..300), 0..5)) {
             let mut pipe = Vec::new();
-            frames.iter().for_each(|frame| write_frame(&mut pipe, frame).unwrap());
+            for frame in frames.iter() {
+                write_frame(&mut pipe, frame).unwrap();
+            }
             let mut rest = pipe.as_slice();
             for frame in &frames {
                 prop_assert_eq!(&read_frame(&mut rest).unwrap()[..], &frame[..]);

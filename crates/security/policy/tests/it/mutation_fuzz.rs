@@ -103,7 +103,9 @@ fn from_env(variable: &str) -> Option<u64> {
 
 #[test]
 fn corpus_does_not_panic() {
-    corpus().iter().for_each(|text| use_it(text));
+    for text in corpus().iter() {
+        use_it(text);
+    }
 }
 
 #[test]

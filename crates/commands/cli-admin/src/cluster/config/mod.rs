@@ -119,7 +119,9 @@ async fn update(client: &Client, request: UpdateSettingsRequest, output: Output)
     output.print(&json!({ "revision": revision, "warnings": warnings }), |out| {
         writeln!(out, "the cluster settings are at revision {revision}")
     })?;
-    warnings.iter().for_each(|warning| warn(warning));
+    for warning in warnings.iter() {
+        warn(warning);
+    }
     Ok(())
 }
 

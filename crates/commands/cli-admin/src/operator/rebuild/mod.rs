@@ -78,7 +78,9 @@ fn unseal(args: &RebuildArgs, node: &StoppedNode, keyring: &Keyring, out: &Opera
     if !args.unseal.has_provider()? && !Owner::of(node.data_dir()).is_other_user() {
         let (configured, failures) = node.providers();
         providers = configured;
-        failures.iter().for_each(|failure| warn(failure));
+        for failure in failures.iter() {
+            warn(failure);
+        }
     }
     if let Some(path) = args.unseal.keyfile().or(node.keyfile()).filter(|path| path.is_file()) {
         let key = std::fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;

@@ -81,7 +81,9 @@ mod tests {
         let is_mixed = |name: &str, events: &[Value]| {
             let args = EventArgs { user: Some(name.to_owned()), ..EventArgs::default() };
             let mut hints = Hints::new(&args);
-            events.iter().for_each(|event| hints.add(event));
+            for event in events.iter() {
+                hints.add(event);
+            }
             hints.mixes_subjects()
         };
         assert!(is_mixed("anna", &events) && !is_mixed("anna", &events[..2]));

@@ -154,7 +154,9 @@ pub(super) fn print_lint_warnings(text: &str, kind: Kind) {
     let lints = Policy::parse(text, kind)
         .map(|policy| policy::lint(&types::Steps::default(), &policy, kind))
         .unwrap_or_default();
-    lints.iter().for_each(|lint| warn(&line(lint)));
+    for lint in lints.iter() {
+        warn(&line(lint));
+    }
 }
 
 fn line(lint: &Lint) -> String {

@@ -95,7 +95,9 @@ impl AuditCopier {
         *base = Some(name);
         let mut unused = obsolete(&files, series, name, oldest_backup, cutoff);
         let mut expired: BTreeSet<String> = expired.into_iter().map(|segment| segment.name).collect();
-        unused.iter().for_each(|name| _ = expired.remove(name));
+        for name in unused.iter() {
+            expired.remove(name);
+        }
         unused.extend(expired.into_iter().filter(|name| files.contains_key(name)));
         delete(destination, unused).await.map(|()| Copied::All)
     }

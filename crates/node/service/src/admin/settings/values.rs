@@ -51,7 +51,9 @@ impl SettingValues {
         let Some(settings) = state.settings() else { return opened };
         opened.reductions.clone_from(&settings.reductions);
         for Setting { key, value } in &settings.values {
-            SettingKey::named(key).into_iter().for_each(|key| opened.insert(key, value));
+            for key in SettingKey::named(key) {
+                opened.insert(key, value);
+            }
         }
         for SealedSetting { key, sealed } in &settings.secrets {
             let value = barrier.open(SealedKind::Setting, key.as_bytes(), sealed).ok();

@@ -98,7 +98,9 @@ impl Read for ListPathAccess {
         }
         entries.extend(foreign);
         let mut budget = ConditionBudget::default();
-        entries.iter_mut().for_each(|entry| budget.fit(&mut entry.reach.access));
+        for entry in entries.iter_mut() {
+            budget.fit(&mut entry.reach.access);
+        }
         Ok(PathAccess(entries))
     }
 }

@@ -453,11 +453,15 @@ impl<'a> OpenRecord<'a> {
             Some(intent) => trail.end(&record, intent),
             None => trail.add(*record),
         });
-        copy.into_iter().for_each(|copy| take(trail.add(copy)));
+        if let Some(copy) = copy {
+            take(trail.add(copy));
+        }
         for mut record in batch {
             let copy = copy_for_owner(&mut record);
             take(trail.add(record));
-            copy.into_iter().for_each(|copy| take(trail.add(copy)));
+            if let Some(copy) = copy {
+                take(trail.add(copy));
+            }
         }
     }
 

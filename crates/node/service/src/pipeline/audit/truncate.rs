@@ -26,7 +26,9 @@ pub(super) fn size(members: &[(String, Value)]) -> usize {
 /// size limits are measured in characters. If the parameters are still too large, the largest values are truncated and
 /// small ones are left intact.
 pub(super) fn fit(members: &mut Members, budget: usize) {
-    members.iter_mut().for_each(|(_, value)| condense(value));
+    for (_, value) in members.iter_mut() {
+        condense(value);
+    }
     if size(members) > budget {
         cut_map(members, budget);
     }

@@ -151,7 +151,9 @@ pub(super) fn take_replicas(
         let member = format!("addReplicaRegions.{}.member", position + 1);
         let path = format!("{member}.region");
         let region = constraints.text(&path, requested.region, 1..=limits::REGION_CHARS);
-        region.iter().for_each(|text| constraints.pattern(&path, text, &REGION));
+        if let Some(text) = &region {
+            constraints.pattern(&path, text, &REGION);
+        }
         let kms_key_id =
             constraints.text(&format!("{member}.kmsKeyId"), requested.kms_key_id, 0..=limits::KMS_KEY_ID_CHARS);
         let region = region.and_then(|text| Region::parse(&text).ok());

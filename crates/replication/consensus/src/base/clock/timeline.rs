@@ -241,7 +241,9 @@ mod tests {
     impl Nodes {
         fn start(clocks: &[i64], down: usize) -> Self {
             let mut running: Vec<_> = clocks.iter().copied().map(Timeline::new).collect();
-            running.iter_mut().for_each(|node| node.resume_from(0, None, 0));
+            for node in running.iter_mut() {
+                node.resume_from(0, None, 0);
+            }
             let mut nodes = Self { running, down, uptime: 0, log_time: 0 };
             nodes.run(clocks, 1);
             nodes

@@ -126,7 +126,9 @@ impl Simulation {
                 let ahead_ms = fastrand::choice([-86_400_000, -600_000, 3_000, 600_000, 400 * 86_400_000]).unwrap();
                 let nodes = if fastrand::bool() { running } else { vec![id] };
                 tracing::info!(ahead_ms, ?nodes);
-                nodes.iter().for_each(|id| self.cluster.clocks[id].set_ahead_ms(ahead_ms));
+                for id in nodes.iter() {
+                    self.cluster.clocks[id].set_ahead_ms(ahead_ms);
+                }
             }
             Fault::Checkpoint => drop(host.spawn(async move { drop(replica.checkpoint().await) })),
             Fault::Transfer => {
@@ -175,7 +177,9 @@ impl Simulation {
         let followers = self.voters.iter().copied().filter(|other| *other != id && Some(*other) != self.leader());
         let behind = fastrand::choose_multiple(followers, fastrand::usize(..=(self.voters.len() - 1) / 2));
         tracing::info!(node = id, ?behind, "damaging the log");
-        behind.iter().for_each(|id| self.cluster.isolate(*id, true));
+        for id in behind.iter() {
+            self.cluster.isolate(*id, true);
+        }
         self.wait_until_one_serves(&Nodes::from([id])).await;
         self.crash_with_damaged_log(id);
         if !behind.is_empty() {

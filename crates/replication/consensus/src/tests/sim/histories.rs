@@ -32,7 +32,9 @@ impl Simulation {
         let is_suspended = fastrand::bool();
         if is_suspended {
             tracing::info!("suspending the old nodes");
-            old.iter().for_each(|id| self.cluster.host(*id).pause());
+            for id in old.iter() {
+                self.cluster.host(*id).pause();
+            }
             skip(Duration::from_secs(fastrand::choice([5, 3_600]).unwrap()));
         } else {
             until("the quorum is lost", || self.voters.iter().all(|id| !self.cluster.node(*id).has_quorum())).await;
@@ -121,7 +123,9 @@ impl Simulation {
             self.cluster.crash(copy);
             self.check_on_each(&old, self.workload.durability_check()).await;
         } else {
-            old.iter().for_each(|id| self.cluster.crash(*id));
+            for id in old.iter() {
+                self.cluster.crash(*id);
+            }
             self.wait_until_one_serves(&Nodes::from([copy])).await;
         }
     }
@@ -160,7 +164,9 @@ impl Simulation {
             let write = async move |node: Replica| workload.create_secret(&node, Duration::from_millis(200)).await;
             assert!(!self.call(*id, write).await && !self.reads(*id).await, "histories: fenced node {id} serves");
         }
-        old.iter().for_each(|id| self.cluster.crash(*id));
+        for id in old.iter() {
+            self.cluster.crash(*id);
+        }
         for id in &old {
             assert!(self.cluster.try_start(*id).await.is_err(), "histories: fenced node {id} starts");
             tracing::info!(id, "undoing the fence");
@@ -214,7 +220,9 @@ impl Simulation {
 
     /// Crashes the nodes together, and starts them one by one.
     async fn power_cycle(&mut self, nodes: &Nodes) {
-        nodes.iter().for_each(|id| self.cluster.crash(*id));
+        for id in nodes.iter() {
+            self.cluster.crash(*id);
+        }
         for id in nodes {
             self.boot(*id).await;
             pause().await;

@@ -141,7 +141,9 @@ impl Simulation {
         };
         until("progress: the boot is registered", || self.voters.iter().all(knows)).await;
 
-        behind.iter().for_each(|id| self.cluster.isolate(*id, true));
+        for id in behind.iter() {
+            self.cluster.isolate(*id, true);
+        }
         self.wait_until_one_serves(&Nodes::from([stale])).await;
         self.cluster.crash(stale);
         self.cluster.memory.insert(stale, copy);

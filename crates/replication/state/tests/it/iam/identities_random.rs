@@ -440,7 +440,9 @@ impl Model {
             }
             I::Untag { keys, .. } => {
                 must(id.kind() != IdentityKind::Group, R::WrongKind)?;
-                keys.iter().for_each(|key| _ = entity.tags.remove(&key.to_lowercase()));
+                for key in keys.iter() {
+                    entity.tags.remove(&key.to_lowercase());
+                }
             }
             I::RevokeSessions(_) => must(has_boundary, R::WrongKind)?,
             _ => {}
@@ -743,7 +745,9 @@ fn random_identity_histories_match_model() {
     let mut runner = TestRunner::new_with_rng(config, TestRng::from_seed(RngAlgorithm::ChaCha, &bytes));
     let outcome = runner.run(&prop::collection::vec(step(), 1..100), |steps| {
         let mut world = World::new();
-        steps.iter().for_each(|step| world.step(step));
+        for step in steps.iter() {
+            world.step(step);
+        }
         world.checkpoint();
         Ok(())
     });

@@ -513,7 +513,9 @@ fn random_key_histories_match_model() {
     let mut runner = TestRunner::new_with_rng(config, TestRng::from_seed(RngAlgorithm::ChaCha, &bytes));
     let outcome = runner.run(&prop::collection::vec(step(), 1..80), |steps| {
         let mut world = World::new();
-        steps.iter().for_each(|step| world.step(step));
+        for step in steps.iter() {
+            world.step(step);
+        }
         world.take_checkpoint();
         Ok(())
     });

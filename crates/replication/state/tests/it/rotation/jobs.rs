@@ -39,7 +39,9 @@ fn change(node: &mut Node, version: &str, change: RotationChange) -> Outcome {
 }
 
 fn done(node: &mut Node, version: &str, steps: &[RotationStep]) {
-    steps.iter().for_each(|step| drop(change(node, version, RotationChange::Done(*step)).unwrap()));
+    for step in steps.iter() {
+        change(node, version, RotationChange::Done(*step)).unwrap();
+    }
 }
 
 fn failed(step: RotationStep, retry_at: Option<Timestamp>) -> RotationChange {

@@ -338,7 +338,9 @@ impl World {
             let index = self.node.index;
             let model = self.secrets.get_mut(secret).unwrap();
             model.key_changed_at = index;
-            opened.into_iter().for_each(|at| model.versions[at].own = to);
+            for at in opened {
+                model.versions[at].own = to;
+            }
         }
     }
 
@@ -587,7 +589,9 @@ fn random_region_histories_match_model() {
     let mut runner = TestRunner::new_with_rng(config, TestRng::from_seed(RngAlgorithm::ChaCha, &bytes));
     let outcome = runner.run(&prop::collection::vec(step(), 1..80), |steps| {
         let mut world = World::new();
-        steps.iter().for_each(|step| world.step(step));
+        for step in steps.iter() {
+            world.step(step);
+        }
         world.take_checkpoint();
         Ok(())
     });

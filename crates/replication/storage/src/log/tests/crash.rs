@@ -22,7 +22,9 @@ fn survives_power_loss(seed: u64, crash_at: u64, calls: u64) -> bool {
         let completions = Completions::new();
         for _ in 0..calls {
             let call = next_call(&mut random, &model);
-            call.iter().for_each(|change| change.apply(&model));
+            for change in call.iter() {
+                change.apply(&model);
+            }
             if log.failed().is_some() {
                 break;
             }

@@ -237,7 +237,9 @@ impl Writer {
 
     fn list<T>(&mut self, list: &[T], mut write: impl FnMut(&mut Self, &T)) {
         self.length(list.len());
-        list.iter().for_each(|entry| write(self, entry));
+        for entry in list.iter() {
+            write(self, entry);
+        }
     }
 }
 

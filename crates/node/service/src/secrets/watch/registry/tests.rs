@@ -165,7 +165,9 @@ fn one_node_holds_a_fleet_without_a_warning() {
     let bytes = WatchRequest::parse(input, &home()).unwrap().bytes() + header_bytes;
     let watchers = Arc::<Watchers>::default();
     let mut fleet: Vec<_> = (0..5_000).map(|_| open(&watchers, &user(1, b'A'), bytes).unwrap()).collect();
-    fleet.iter_mut().for_each(|watch| watch.reservation.track(10).unwrap());
+    for watch in fleet.iter_mut() {
+        watch.reservation.track(10).unwrap();
+    }
     let usage = watchers.usage();
     for pool in [usage.slots, usage.bytes, usage.secrets] {
         assert!(pool.used * 100 < pool.limit * 80, "{usage:?}");
