@@ -185,9 +185,8 @@ pub(super) const GUIDE: &[Page] = &[
                 "conclave access add-service shop --issuer https://localhost:1 --subject shop",
             ),
         ],
-        ..Page::new("deploy/docs/operations/upgrade-notes.md")
+        ..Page::new("deploy/docs/reference/older-releases.md")
     },
-    Page::new("deploy/docs/reference/older-releases.md"),
     Page {
         left: &[Skipped {
             heading: "Add a node",
