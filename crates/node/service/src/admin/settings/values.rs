@@ -51,7 +51,7 @@ impl SettingValues {
         let Some(settings) = state.settings() else { return opened };
         opened.reductions.clone_from(&settings.reductions);
         for Setting { key, value } in &settings.values {
-            for key in SettingKey::named(key) {
+            if let Some(key) = SettingKey::named(key) {
                 opened.insert(key, value);
             }
         }
