@@ -3,8 +3,6 @@
 //! A ping cannot: on a narrow link it waits behind the transfer, and its timeout would abort that transfer on every
 //! attempt. A peer connection therefore fails only when *nothing* has arrived for some time. The receiver of a transfer
 //! may have nothing to say, so a quiet side sends a filler frame, which HTTP/2 ignores (RFC 9113, section 5.5).
-//!
-//! Release 0.5.0 sends no fillers. Its acknowledgements of our pings keep the connection open.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;

@@ -87,8 +87,7 @@ impl Replica {
             .calls
             .call_peer(leader, STATUS_TIMEOUT, async move |mut peer| peer.local_status(request).await);
         let status = call.await.ok().filter(|status| !status.sealed)?;
-        // A leader that runs release 0.5.0 reports only its indexes.
-        status.next_write.map(Into::into).or((status.applied <= index).then_some(NextWrite::None))
+        status.next_write.map(Into::into)
     }
 
     /// Asks every peer for an upper bound on the index of its last change to identities, policies or keys. Omits the

@@ -32,7 +32,7 @@ fn session_name(principal: &Principal) -> String {
 pub(in crate::pages) async fn original_session(visit: &Visit<'_>) -> Option<Visitor> {
     let Principal::Session(_) = visit.visitor.principal else { return None };
     let original = visit.service.visitor(&original_caller(visit)?, visit.settings.times).await.ok()?;
-    // A node of the previous release does not clear the cookie when somebody else signs in.
+    // Never offer somebody else's session, whatever cookie the browser has kept.
     (session_name(&original.principal) == session_name(&visit.visitor.principal)).then_some(original)
 }
 
