@@ -17,12 +17,11 @@ pub(crate) mod sealed;
 
 use std::fmt;
 use std::future;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures_util::{Stream, StreamExt};
+use futures_util::StreamExt;
 use net::peer_handshake::{ExchangeFuture, PeerAuthentication, PeerLink, ServerExchange};
 use net::{ConnectionInfo, PeerIdentity};
 use proto::raft::v1 as pb;
@@ -201,10 +200,12 @@ fn fatal(error: impl fmt::Display) -> Status {
     Status::unavailable(format!("raft: {error}"))
 }
 
+// The methods name their stream types instead of `Self::AppendStream` and the like. With those names, the
+// compiler proves repeatedly that `ReplicaCore` is `Send` and `Sync`, which doubles the time to check this crate.
 #[tonic::async_trait]
 impl Raft for PeerService {
-    type AppendStream = Pin<Box<dyn Stream<Item = Result<pb::AppendResponse, Status>> + Send>>;
-    type BackupStream = Pin<Box<dyn Stream<Item = Result<pb::BackupResponse, Status>> + Send>>;
+    type AppendStream = Responses<pb::AppendResponse>;
+    type BackupStream = Responses<pb::BackupResponse>;
     type ConfirmLeaderStream = Responses<pb::ConfirmLeaderResponse>;
     type ProposeBatchesStream = Responses<pb::ProposeResponse>;
     type ReadIndexesStream = Responses<pb::ReadIndexResponse>;
@@ -212,7 +213,7 @@ impl Raft for PeerService {
     async fn append(
         &self,
         request: Request<Streaming<pb::AppendRequest>>,
-    ) -> Result<Response<Self::AppendStream>, Status> {
+    ) -> Result<Response<Responses<pb::AppendResponse>>, Status> {
         let sender = self.sender(&request)?;
         self.inner.epoch_check.ensure_epoch_is_current().await?;
         // End the stream at the first message that is malformed or carries another node's vote.
@@ -263,7 +264,7 @@ impl Raft for PeerService {
     async fn confirm_leader(
         &self,
         request: Request<Streaming<pb::ConfirmLeaderRequest>>,
-    ) -> Result<Response<Self::ConfirmLeaderStream>, Status> {
+    ) -> Result<Response<Responses<pb::ConfirmLeaderResponse>>, Status> {
         self.serve_stream(request, Self::sender, |inner, caller, request| {
             inner.reads.clone().serve_confirmation(caller, request)
         })
@@ -339,7 +340,7 @@ impl Raft for PeerService {
     async fn propose_batches(
         &self,
         request: Request<Streaming<pb::ProposeRequest>>,
-    ) -> Result<Response<Self::ProposeBatchesStream>, Status> {
+    ) -> Result<Response<Responses<pb::ProposeResponse>>, Status> {
         self.serve_stream(request, Self::member, |inner, follower, request| async move {
             Ok(inner.writes.append_forwarded(follower, &request).await)
         })
@@ -348,7 +349,7 @@ impl Raft for PeerService {
     async fn read_indexes(
         &self,
         request: Request<Streaming<pb::ReadIndexRequest>>,
-    ) -> Result<Response<Self::ReadIndexesStream>, Status> {
+    ) -> Result<Response<Responses<pb::ReadIndexResponse>>, Status> {
         self.serve_stream(request, Self::member, |inner, caller, request| {
             inner.reads.clone().serve_read_index(caller, request)
         })
@@ -488,7 +489,10 @@ impl Raft for PeerService {
         Ok(self.respond(pb::HandOverResponse { result: Some(response) }))
     }
 
-    async fn backup(&self, request: Request<pb::BackupRequest>) -> Result<Response<Self::BackupStream>, Status> {
+    async fn backup(
+        &self,
+        request: Request<pb::BackupRequest>,
+    ) -> Result<Response<Responses<pb::BackupResponse>>, Status> {
         self.member(&request)?;
         let backup =
             self.inner.backups.start_local_backup(request.into_inner(), Instant::now() + limits::FORWARD_TIMEOUT).await;
