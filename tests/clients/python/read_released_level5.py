@@ -20,7 +20,8 @@ def openssl(*arguments, text=""):
     return subprocess.check_output(["openssl", *arguments, "-nameopt", "RFC2253"], input=text, text=True)
 
 
-expected = json.loads(Path(sys.argv[1]).read_text(encoding="utf-8"))["level5"]
+contents = json.loads(Path(sys.argv[1]).read_text(encoding="utf-8"))
+expected = contents["level5"]
 
 name, value, expires = expected["expiring"]
 tags = boto3.client("secretsmanager").describe_secret(SecretId=name)["Tags"]
@@ -28,7 +29,12 @@ assert any(tag["Key"] == "conclave:expires" and tag["Value"].startswith(expires)
 
 key_id, secret_key = expected["read_only_key"]
 reader = boto3.client("secretsmanager", aws_access_key_id=key_id, aws_secret_access_key=secret_key)
-assert reader.get_secret_value(SecretId=name)["SecretString"] == value
+try:
+    read = reader.get_secret_value(SecretId=name)["SecretString"]
+except reader.exceptions.ClientError as error:
+    read = error.response["Error"]["Code"]
+# The policy allows reading values only in a cluster that used it before level 6.
+assert read == ("AccessDeniedException" if "level6" in contents else value), read
 
 settings = conclave("cluster", "config", "get", "cluster.hosts")["settings"]
 assert expected["shared_host"] in settings[0]["value"], settings

@@ -48,6 +48,12 @@ async fn release_0_5_data_loads_intact() {
     check_release_data(&Release::new("514b62e")).await;
 }
 
+#[ignore = "needs `cargo xtask test`"]
+#[tokio::test]
+async fn release_0_6_data_loads_intact() {
+    check_release_data(&Release::new("7ddce19")).await;
+}
+
 /// A directory under `golden/released`. It holds a `conclave dev` cluster as written by the build of one commit.
 struct Release {
     directory: PathBuf,
@@ -75,7 +81,9 @@ impl Release {
         });
         let level_4 = (self.level >= 4).then(|| python("read_released_level4.py").args([cluster.provision().binary()]));
         let level_5 = (self.level >= 5).then(|| python("read_released_level5.py").args([cluster.provision().binary()]));
-        for program in [level_2, level_3, level_4, level_5, Some(python("read_released.py"))].into_iter().flatten() {
+        let level_6 = (self.level >= 6).then(|| python("read_released_level6.py").args([cluster.provision().binary()]));
+        let programs = [level_2, level_3, level_4, level_5, level_6, Some(python("read_released.py"))];
+        for program in programs.into_iter().flatten() {
             let program = match restored {
                 Some(node) => node.redirect(program),
                 None => program,

@@ -7,11 +7,12 @@ use clap::error::ErrorKind;
 
 use super::help;
 
-const COMMANDS: [&str; 4] = [
+const COMMANDS: [&str; 5] = [
     include_str!("../../../../tests/golden/released/commands-0.2.0.txt"),
     include_str!("../../../../tests/golden/released/commands-0.3.0.txt"),
     include_str!("../../../../tests/golden/released/commands-0.4.0.txt"),
     include_str!("../../../../tests/golden/released/commands-0.5.0.txt"),
+    include_str!("../../../../tests/golden/released/commands-0.6.0.txt"),
 ];
 
 #[test]
