@@ -4,16 +4,10 @@
 
 mod aged;
 mod backup;
-mod budget;
 mod failover;
-mod growth;
 mod load;
-mod network;
 mod output;
-mod reads;
 mod statistics;
-mod stored;
-mod watch;
 
 use anyhow::{Result, bail};
 use clap::Parser;
@@ -26,28 +20,16 @@ enum Benchmark {
     // Each subcommand takes its help text from its `Args`. A doc comment here would replace that text.
     Aged(aged::Args),
     Backup(backup::Args),
-    Budget(budget::Args),
     Failover(failover::Args),
-    Growth(growth::Args),
     Load(Box<load::Args>),
-    Network(network::Args),
-    Reads(reads::Args),
-    Stored(stored::Args),
-    Watch(watch::Args),
 }
 
 fn main() -> Result<()> {
     match Benchmark::parse() {
         Benchmark::Aged(args) => aged::run(&args),
         Benchmark::Backup(args) => run_until_interrupted(backup::run(&args)),
-        Benchmark::Budget(args) => run_until_interrupted(budget::run(&args)),
         Benchmark::Failover(args) => run_until_interrupted(failover::run(&args)),
-        Benchmark::Growth(args) => run_until_interrupted(growth::run(&args)),
         Benchmark::Load(args) => load::run(&args),
-        Benchmark::Network(args) => network::run(args),
-        Benchmark::Reads(args) => run_until_interrupted(reads::run(&args)),
-        Benchmark::Stored(args) => run_until_interrupted(stored::run(&args)),
-        Benchmark::Watch(args) => run_until_interrupted(watch::run(&args)),
     }
 }
 

@@ -12,7 +12,6 @@ use anyhow::Result;
 use clap::Args;
 
 use crate::debug_build;
-use crate::provision::sources;
 use crate::step::{Step, print_status, target};
 use crate::test::nextest;
 use options::Options;
@@ -31,21 +30,17 @@ pub(crate) struct BenchArgs {
     /// Without a name, compares Conclave with etcd and Vault. `cargo xtask bench --help` lists its options, and
     /// `--quick` gives a first estimate. A leading name selects another benchmark.
     ///
-    /// Faults: `failover` (leader loss), `network` (a degraded network) and `fleet` (thousands of clients during a
-    /// simultaneous start, restarts and overload).
+    /// Faults: `failover` (leader loss) and `fleet` (thousands of clients during a simultaneous start, restarts and
+    /// overload).
     ///
-    /// Resource usage: `budget` (the effect of the most expensive requests on other clients, and the memory that
-    /// unauthenticated clients can consume), `growth` (CPU time per operation with ten times the data), `stored`
-    /// (memory and disk space used by policies and deleted secrets), `watch` (the cost of watches), `backup` (the cost
-    /// of backups) and `scale` (many secrets).
+    /// Resource usage: `backup` (the cost of backups), `scale` (many secrets) and `crypto` (encryption speed).
     ///
     /// Worst cases: `routes` (the longest CPU time without a yield, and the peak allocation, of every route).
     ///
     /// Audit: `aged` (every operation that touches the audit trail, on an old cluster) and `audit-cost` (the standard
     /// load, against a build without the audit trail).
     ///
-    /// Reads: `sessions` (with a session token), `monitoring` (with metrics and alarms), `policies` (by a user with
-    /// policies) and `crypto` (with a customer managed key, plus raw encryption speed).
+    /// Reads: `sessions` (with a session token) and `monitoring` (with metrics and alarms).
     ///
     /// `--profile NAME` selects the Cargo profile, and `--debug` is short for `--profile dev`. `--conclave BINARY` uses
     /// a prebuilt server, and `--prebuilt DIRECTORY` uses the `bench` binary in that directory.
@@ -59,6 +54,9 @@ pub(crate) fn run(args: &BenchArgs) -> Result<()> {
     let name = options.rest.first().and_then(|name| name.to_str()).unwrap_or_default();
     if name == "routes" {
         return routes(&options);
+    }
+    if name == "crypto" {
+        return Step::new("bench crypto", binaries::example(&options, "key-service", "committed_rate")?).run();
     }
     let (subcommand, leading) = subcommand_of(name);
     let arguments = &options.rest[usize::from(leading.is_some())..];
@@ -90,10 +88,8 @@ fn routes(options: &Options) -> Result<()> {
 /// the load generator interprets the first argument itself.
 fn subcommand_of(name: &str) -> (&str, Option<&'static [&'static str]>) {
     match name {
-        "aged" | "backup" | "budget" | "failover" | "growth" | "network" | "stored" | "watch" => (name, Some(&[])),
+        "aged" | "backup" | "failover" => (name, Some(&[])),
         "audit-cost" => ("load", Some(&[rivals::WITHOUT_ETCD, rivals::WITHOUT_VAULT])),
-        "crypto" => ("reads", Some(&["--of", "keys"])),
-        "policies" => ("reads", Some(&["--of", "policies"])),
         _ => ("load", None),
     }
 }
@@ -104,13 +100,7 @@ fn prepare(name: &str, mut step: Step, options: &Options) -> Result<Step> {
         "audit-cost" => {
             step = step.args([OsString::from("--against"), binaries::server_without_audit(options)?.into()])
         }
-        "crypto" => Step::new("bench crypto", binaries::example(options, "key-service", "committed_rate")?).run()?,
         "fleet" => step = step.args(rivals::provide_etcd(options)?),
-        // This benchmark does not measure the disk, so any temporary directory will do.
-        "network" => {
-            sources::NETWORK_TOOLS.install(&target()?)?;
-            return Ok(step.env(SERVER, binaries::server(options)?));
-        }
         _ if name.is_empty() || name.starts_with('-') => step = step.args(rivals::provide(options)?),
         _ => {}
     }

@@ -104,11 +104,6 @@ pub(crate) const FAKETIME: Source =
 pub(crate) const IP: Source = Debian { packages: &["iproute2"], find: || on_path("ip") };
 pub(crate) const JQ: Source = Debian { packages: &["jq"], find: || on_path("jq") };
 pub(crate) const MOUNT: Source = Debian { packages: &["mount"], find: || on_path("mount") };
-/// Tools for virtual networks and link delays.
-pub(crate) const NETWORK_TOOLS: Source = Debian {
-    packages: &["iproute2", "vde-switch", "vde-wirefilter"],
-    find: || on_path("vde_switch").and(on_path("wirefilter")).and(on_path("ip")),
-};
 pub(crate) const OPENSSL: Source = Debian { packages: &["openssl"], find: || on_path("openssl") };
 /// Tools that build and sign packages.
 pub(crate) const PACKAGING: Source =
