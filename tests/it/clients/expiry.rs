@@ -39,11 +39,7 @@ async fn boto3_date_raises_an_alarm_until_renewal() {
     assert!(finding.printed("expiry", "conclave secret list --expiring 30d --region {}").run().starts_with("vendor\t"));
 
     run("secret put vendor --expires 365d");
-    let has_cleared = || {
-        // Each poll starts a process, and the wait is long.
-        std::thread::sleep(Duration::from_secs(1));
-        Ok(run("alarm list --state OK").contains("expiring").then_some(()))
-    };
+    let has_cleared = || Ok(run("alarm list --state OK").contains("expiring").then_some(()));
     until("the alarm to clear", ALARM_TIMEOUT, has_cleared).unwrap();
     finding.clears();
 }
