@@ -13,7 +13,8 @@ use crate::step::{Step, metadata, target};
 
 /// Together, these packages enable every feature that the workspace does. They have no library, and no other package
 /// has a target with the name of one of theirs, so selecting them builds nothing extra.
-const FEATURE_ROOTS: [&str; 3] = ["--package=conclave", "--package=tests", "--package=xtask"];
+pub(crate) const FEATURE_ROOTS: [&str; 4] =
+    ["--package=conclave", "--package=rust-clients", "--package=tests", "--package=xtask"];
 
 /// Returns a step that builds the packages and targets that are added to it.
 pub(crate) fn step() -> Step {

@@ -139,7 +139,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
 ];
 
 /// The composition root, and the crates for tests and development.
-const UNRESTRICTED: &[&str] = &["bench", "conclave", "testkit", "xtask", "tests"];
+const UNRESTRICTED: &[&str] = &["bench", "conclave", "rust-clients", "testkit", "xtask", "tests"];
 
 /// Libraries, and the only crates that may depend on them directly.
 const CONFINED: &[(&str, &[&str])] = &[

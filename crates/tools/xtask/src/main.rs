@@ -44,7 +44,7 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Task {
-    /// Run the in-process tests and the cluster tests that need no external tool
+    /// Run the in-process tests and the essential cluster tests
     Test(test::TestArgs),
     /// Start a development cluster from the debug build
     Dev(dev::DevArgs),
@@ -54,7 +54,7 @@ enum Task {
     Lint(check::CheckArgs),
     /// Regenerate the protocol code of the Python and Go client libraries
     Generate,
-    /// Run the formatter, the linters and all tests
+    /// Run the formatter, the linters and the tests of CI
     Ci(check::CheckArgs),
     /// Run the checks that CI leaves out, such as the upgrade test and other platforms
     ReleaseCheck(release_check::ReleaseCheckArgs),

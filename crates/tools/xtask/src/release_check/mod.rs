@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use clap::{Args, ValueEnum};
 
 use crate::step::print_status;
-use crate::test::{Plan, SLOW_TOOL_TESTS, Scope, TestArgs, UPGRADE_TEST};
+use crate::test::{Plan, Purpose, Scope, TestArgs, UPGRADE_TEST};
 use crate::{check, fuzz, previous_release, prove};
 
 #[derive(Debug, Args)]
@@ -30,7 +30,7 @@ enum Part {
     Platforms,
     /// Test the Python library on the oldest and newest Python, under gunicorn's sync and gevent workers
     Python,
-    /// Test the third-party tools that CI leaves out
+    /// Run the tests with browsers, databases and third-party tools that CI runs only when their subject changes
     Tools,
 }
 
@@ -73,7 +73,7 @@ impl Part {
             Self::Fuzz => fuzz::run(),
             Self::Platforms => platforms::run(),
             Self::Python => python::run(),
-            Self::Tools => SLOW_TOOL_TESTS.into_iter().try_for_each(tool_tests),
+            Self::Tools => tool_tests(),
         }
     }
 }
@@ -84,8 +84,7 @@ fn upgrade() -> Result<()> {
     Plan::new(TestArgs { scope, previous, ..TestArgs::default() })?.run()
 }
 
-fn tool_tests(filter: &str) -> Result<()> {
-    let scope =
-        Scope { all: true, packages: vec!["tests".to_owned()], filter: Some(filter.to_owned()), ..Scope::default() };
-    Plan::new(TestArgs { scope, ..TestArgs::default() })?.run()
+fn tool_tests() -> Result<()> {
+    let scope = Scope { all: true, packages: vec!["tests".to_owned(), "rotators".to_owned()], ..Scope::default() };
+    Plan::new(TestArgs { scope, purpose: Purpose::ReleaseCheck, ..TestArgs::default() })?.run()
 }

@@ -3,7 +3,7 @@
 //! The names are read from the source, because the tools that a filter selects must be known before the build starts.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 
@@ -11,13 +11,15 @@ use crate::source_tree::source_files;
 use crate::step::root;
 
 /// The package with the tests that start `conclave` processes.
-const CLUSTER_TESTS: &str = "tests";
+pub(super) const CLUSTER_TESTS: &str = "tests";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Test {
     pub(super) package: String,
     /// The path of the function within its test binary.
     pub(super) name: String,
+    /// Its source file, relative to the workspace root.
+    pub(super) file: PathBuf,
 }
 
 impl Test {
@@ -33,6 +35,10 @@ impl Test {
         let (prefix, infix) = pattern.split_once('*').unwrap_or((pattern, ""));
         self.package == package && self.name.strip_prefix(prefix).is_some_and(|rest| rest.contains(infix))
     }
+
+    pub(super) fn matches_any(&self, patterns: &[&str]) -> bool {
+        patterns.iter().any(|pattern| self.matches(pattern))
+    }
 }
 
 /// Returns the ignored tests in the integration test directories of all packages.
@@ -41,7 +47,8 @@ pub(super) fn ignored_tests() -> Result<Vec<Test>> {
     for file in source_files()? {
         let Some((package, modules)) = locate(&file) else { continue };
         for function in ignored_functions(&fs::read_to_string(root().join(&file))?) {
-            tests.push(Test { package: package.to_owned(), name: [&modules[..], &[function]].concat().join("::") });
+            let name = [&modules[..], &[function]].concat().join("::");
+            tests.push(Test { package: package.to_owned(), name, file: file.clone() });
         }
     }
     Ok(tests)

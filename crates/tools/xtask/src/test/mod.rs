@@ -1,8 +1,11 @@
 //! `cargo xtask test`: selects tests, installs their tools, and builds and runs them.
 
 mod catalog;
+mod libtest;
 pub(crate) mod nextest;
 mod selection;
+mod stages;
+mod tiers;
 mod tools;
 
 use std::num::NonZeroU32;
@@ -21,8 +24,9 @@ use crate::step::{Step, in_parallel, print_status, root, target};
 use catalog::Test;
 pub(crate) use selection::Scope;
 use selection::Selection;
+use tiers::CONTRACT_PACKAGES;
 use tools::Tool;
-pub(crate) use tools::{SLOW_TOOL_TESTS, UPGRADE_TEST};
+pub(crate) use tools::UPGRADE_TEST;
 
 /// The environment variable that selects database versions: `newest` or `all`.
 const DATABASES: &str = "CONCLAVE_TEST_DATABASES";
@@ -46,9 +50,18 @@ pub(crate) struct TestArgs {
     /// The binary of the previous release, for the upgrade test
     #[arg(long, env = PREVIOUS, value_name = "BINARY", value_parser = existing_file)]
     pub(crate) previous: Option<PathBuf>,
-    /// Lint all targets while building them, and stop if an in-process test fails.
     #[arg(skip)]
-    pub(crate) is_ci: bool,
+    pub(crate) purpose: Purpose,
+}
+
+#[derive(Debug, Default)]
+pub(crate) enum Purpose {
+    #[default]
+    Development,
+    /// Lints all targets while building them, and leaves out the expensive tests of subjects that have not changed.
+    Ci { changed_files: Vec<PathBuf> },
+    /// Runs only the tests that CI may leave out.
+    ReleaseCheck,
 }
 
 /// A test run whose prerequisites have been checked.
@@ -67,6 +80,7 @@ impl Plan {
     pub(crate) fn new(args: TestArgs) -> Result<Self> {
         let scope = &args.scope;
         let targets = match scope.packages.as_slice() {
+            [] if scope.contracts => debug_build::test_targets(&CONTRACT_PACKAGES.map(String::from))?,
             [] if scope.all => ["--workspace", "--tests"].map(String::from).into(),
             [] => ["--workspace", "--exclude=bench", "--tests"].map(String::from).into(),
             packages => debug_build::test_targets(packages)?,
@@ -79,14 +93,17 @@ impl Plan {
 
     /// Runs the tests, and then lists what was left out.
     pub(crate) fn run(&self) -> Result<()> {
-        let nextest = nextest::find(&self.target)?;
-        // Installing mostly waits for downloads.
-        let (built, tools) = in_parallel(|| self.build(), || self.install_tools(None));
-        let tools = built.and(tools)?;
-        self.run_doctests()?;
-        let result = self.run_tests(&nextest, &tools).and_then(|()| self.run_on_older_databases(&nextest));
-        self.selection.omissions.iter().try_for_each(|omission| print_status(format_args!("left out {omission}")))?;
+        let result = if self.args.scope.is_default() && self.args.repeat.is_none() {
+            self.build().and_then(|()| self.run_doctests()).and_then(|()| libtest::run(self))
+        } else {
+            self.run_with_nextest()
+        };
+        self.print_omissions()?;
         result
+    }
+
+    pub(crate) fn print_omissions(&self) -> Result<()> {
+        self.selection.omissions.iter().try_for_each(|omission| print_status(format_args!("left out {omission}")))
     }
 
     /// Runs the selected cluster tests with another source for one tool, and with an environment variable.
@@ -115,25 +132,65 @@ impl Plan {
         if self.args.skip_missing { Ok(()) } else { ensure_none_missing(&missing) }
     }
 
-    /// Builds the programs that the tests start. nextest builds any test binary that this leaves out.
+    fn run_with_nextest(&self) -> Result<()> {
+        let nextest = nextest::find(&self.target)?;
+        let tools = self.build_and_install_tools()?;
+        let selected = match self.args.purpose {
+            Purpose::ReleaseCheck => nextest::filterset(&self.selection.included),
+            _ if self.args.scope.contracts => self.contracts_filterset(),
+            _ => self.selected_filterset(),
+        };
+        self.run_doctests()?;
+        self.nextest(&nextest, &tools, &selected)?.args(["--run-ignored=all"]).run()?;
+        self.run_on_older_databases(&nextest)
+    }
+
+    /// Matches the in-process tests and the included ones.
+    fn selected_filterset(&self) -> String {
+        format!("not ({})", nextest::filterset(&self.selection.excluded))
+    }
+
+    /// Matches the selected tests that pin documents, messages and exit codes.
+    fn contracts_filterset(&self) -> String {
+        let packages = CONTRACT_PACKAGES.map(|package| format!("package(={package})")).join(" or ");
+        let ignored = self.selection.included.iter().chain(&self.selection.excluded);
+        let is_left_out = |test: &&Test| !test.matches_any(tiers::CONTRACTS) || self.selection.excluded.contains(test);
+        let left_out: Vec<Test> = ignored.filter(is_left_out).cloned().collect();
+        format!("({packages}) and not ({})", nextest::filterset(&left_out))
+    }
+
+    fn build_and_install_tools(&self) -> Result<TempDir> {
+        // Installing mostly waits for downloads.
+        let (built, tools) = in_parallel(|| self.build(), || self.install_tools(None));
+        built.and(tools)
+    }
+
+    /// Builds the programs that the tests start. The test runner builds any test binary that this leaves out.
     fn build(&self) -> Result<()> {
-        let programs: &[&str] = if self.args.is_ci {
+        let scope = &self.args.scope;
+        let programs: &[&str] = if self.is_ci() {
             &["--all-targets"]
+        } else if scope.is_default() {
+            &["--bin=conclave", "--package=rotators", "--example=rotator_helper"]
         } else if self.selection.included.iter().any(Test::needs_binary) {
             &["--bin=conclave", "--package=client", "--package=rotators", "--examples"]
-        } else if self.args.scope.has_package(ROTATORS) {
+        } else if scope.has_package(ROTATORS) {
             &["--package=rotators", "--example=rotator_helper"]
         } else {
             return Ok(());
         };
         // One Cargo invocation for everything keeps all CPUs busy.
-        let tests = self.targets.iter().filter(|_| self.args.scope.packages.is_empty());
+        let tests = self.targets.iter().filter(|_| scope.packages.is_empty() && !scope.contracts);
         self.with_compiler(debug_build::step()).args(programs).args(tests).run()
+    }
+
+    fn is_ci(&self) -> bool {
+        matches!(self.args.purpose, Purpose::Ci { .. })
     }
 
     /// In CI, workspace crates are compiled by a wrapper that also runs clippy and rustdoc.
     fn with_compiler(&self, step: Step) -> Step {
-        if self.args.is_ci { step.env("RUSTC_WORKSPACE_WRAPPER", root().join(".ci/compiler")) } else { step }
+        if self.is_ci() { step.env("RUSTC_WORKSPACE_WRAPPER", root().join(".ci/compiler")) } else { step }
     }
 
     /// Installs the selected tools, and returns a directory in the layout that `testkit::tool` expects. `replacement`
@@ -155,22 +212,16 @@ impl Plan {
         self.selection.included.iter().filter(|test| tool.is_needed_by(test))
     }
 
-    /// Runs the examples in the documentation comments, which nextest does not, unless only some tests are selected.
+    /// Runs the examples in the documentation comments, unless only some tests are selected.
     fn run_doctests(&self) -> Result<()> {
         let scope = &self.args.scope;
-        if !scope.packages.is_empty() || scope.filter.is_some() {
+        if scope.is_narrowed() || scope.contracts {
             return Ok(());
         }
-        self.with_compiler(Step::cargo("doctests")).args(["test", "--locked", "--workspace", "--doc"]).run_quietly()
-    }
-
-    fn run_tests(&self, nextest: &Path, tools: &TempDir) -> Result<()> {
-        let step = self.nextest(nextest, tools, &format!("not ({})", nextest::filterset(&self.selection.excluded)))?;
-        if self.args.is_ci {
-            step.run()?;
-            return step.args(["--run-ignored=only"]).run();
-        }
-        step.args(["--run-ignored=all"]).run()
+        // Only `client` has examples, and starting rustdoc for every crate is slow. The full tier would find new ones.
+        let packages = if scope.all { "--workspace" } else { "--package=client" };
+        let step = self.with_compiler(Step::cargo("doctests")).args(["test", "--locked", "--doc", packages]);
+        step.args(debug_build::FEATURE_ROOTS).run_quietly()
     }
 
     /// Repeats the selected tests of the `rotators` crate on each older version of their database.
@@ -192,9 +243,14 @@ impl Plan {
         if let Some(previous) = &self.args.previous {
             step = step.env(PREVIOUS, previous);
         }
-        let binary = self.args.conclave.clone().map_or_else(debug_build::server_path, Ok)?;
-        let step = step.env("CONCLAVE_BIN", binary).env("CONCLAVE_TEST_TOOLS", tools.path());
+        let step = self.with_binary(step)?.env("CONCLAVE_TEST_TOOLS", tools.path());
         Ok(step.args(&self.targets).args(["--filterset", filterset]).args(&self.args.scope.filter))
+    }
+
+    /// Tells the tests which `conclave` binary to run.
+    fn with_binary(&self, step: Step) -> Result<Step> {
+        let binary = self.args.conclave.clone().map_or_else(debug_build::server_path, Ok)?;
+        Ok(step.env("CONCLAVE_BIN", binary))
     }
 }
 

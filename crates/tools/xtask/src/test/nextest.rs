@@ -10,7 +10,7 @@ use cargo_metadata::semver::Version;
 
 use super::catalog::Test;
 use crate::provision::{build_cargo_tool, on_path};
-use crate::step::Step;
+use crate::step::{Step, root};
 
 const PROGRAM: &str = "cargo-nextest";
 /// The version to install, and the oldest one to accept on `PATH`.
@@ -38,15 +38,23 @@ pub(super) fn step(program: &Path, repeat: Option<NonZeroU32>) -> Step {
     if env::var_os(THREADS).is_none() {
         step = step.env(THREADS, (2 * available_parallelism().map_or(1, usize::from)).to_string());
     }
-    if env::var_os(SCALE).is_some_and(|scale| scale != "1") {
-        step = step.args(["--profile=long"]);
-    }
+    step = step.args(["--profile", profile()]);
     if let Some(count) = repeat {
         // A retry would hide a failure. So would continuing after one, because nextest's exit code reflects only the
         // last repetition.
         step = step.args([&format!("--stress-count={count}"), "--retries=0", "--fail-fast"]);
     }
     step
+}
+
+/// Returns the file in which each run leaves its JUnit report.
+pub(super) fn junit_report() -> PathBuf {
+    // nextest ignores Cargo's setting for the target directory.
+    root().join("target/nextest").join(profile()).join("junit.xml")
+}
+
+fn profile() -> &'static str {
+    if env::var_os(SCALE).is_some_and(|scale| scale != "1") { "long" } else { "default" }
 }
 
 /// Returns a filterset that matches exactly `tests`.

@@ -2,19 +2,26 @@
 
 use clap::Args;
 
-use super::TestArgs;
 use super::catalog::Test;
-use super::tools::{MEASUREMENTS, SLOW_TOOL_TESTS, TOOLS, Tool, UPGRADE_TEST};
+use super::tiers::{self, CONTRACTS, Tier};
+use super::tools::{MEASUREMENTS, TOOLS, Tool, UPGRADE_TEST};
+use super::{Purpose, TestArgs};
 
 /// The tests that the user asked for.
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct Scope {
     /// Run only the in-process tests
-    #[arg(long, conflicts_with = "all")]
+    #[arg(long, group = "tier")]
     pub(crate) unit: bool,
+    /// Also run the other cluster tests that need no external tool. Naming a crate or a test implies this
+    #[arg(long, group = "tier")]
+    pub(crate) cluster: bool,
     /// Also run the tests that need databases, SDKs, browsers or other tools, and install those
-    #[arg(long)]
+    #[arg(long, group = "tier")]
     pub(crate) all: bool,
+    /// Run only the tests that pin documents, messages and exit codes, and install their tools
+    #[arg(long, group = "tier", conflicts_with = "packages")]
+    pub(crate) contracts: bool,
     /// Build and test only this crate; `tests` holds the cluster tests. Can be repeated
     #[arg(short, long = "package", value_name = "CRATE")]
     pub(crate) packages: Vec<String>,
@@ -23,6 +30,15 @@ pub(crate) struct Scope {
 }
 
 impl Scope {
+    /// Returns whether this is the default tier, without a crate or a name.
+    pub(super) fn is_default(&self) -> bool {
+        !(self.unit || self.cluster || self.all || self.contracts || self.is_narrowed())
+    }
+
+    pub(super) fn is_narrowed(&self) -> bool {
+        !self.packages.is_empty() || self.filter.is_some()
+    }
+
     pub(super) fn has_package(&self, name: &str) -> bool {
         self.packages.is_empty() || self.packages.iter().any(|package| package == name)
     }
@@ -32,9 +48,9 @@ impl Scope {
     }
 
     /// Returns the command that runs the same packages and filter in another tier.
-    fn command(&self, tier: Option<&str>) -> String {
+    fn command(&self, tier: &str) -> String {
         let packages = self.packages.iter().flat_map(|package| ["-p", package]);
-        let words = ["cargo xtask test"].into_iter().chain(tier).chain(packages).chain(self.filter.as_deref());
+        let words = ["cargo xtask test", tier].into_iter().chain(packages).chain(self.filter.as_deref());
         words.collect::<Vec<_>>().join(" ")
     }
 }
@@ -53,7 +69,12 @@ impl Selection {
         let scope = &args.scope;
         let included = catalog.iter().filter(|test| scope.contains(test)).cloned().collect();
         let mut selection = Self { included, excluded: Vec::new(), omissions: Vec::new() };
-        if !scope.packages.is_empty() || scope.filter.is_some() {
+        if scope.contracts {
+            selection.excluded = selection.included.extract_if(.., |test| !test.matches_any(CONTRACTS)).collect();
+            selection.omissions.push("all other tests: run `cargo xtask test --all`".to_owned());
+            return selection;
+        }
+        if scope.is_narrowed() {
             selection
                 .omissions
                 .push("tests in other crates or with other names: run `cargo xtask test --all`".to_owned());
@@ -61,25 +82,42 @@ impl Selection {
             selection.omissions.push("tests of the benchmark program: run `cargo xtask test -p bench`".to_owned());
         }
         if args.conclave.is_none() {
-            let is_measurement = |test: &Test| MEASUREMENTS.iter().any(|pattern| test.matches(pattern));
-            selection.exclude("a release build", "add `--conclave target/release/conclave`", is_measurement);
+            let remedy = "add `--conclave target/release/conclave`";
+            selection.exclude("a release build", remedy, |test| test.matches_any(&MEASUREMENTS));
         }
         if args.previous.is_none() {
             let remedy = "run `cargo xtask release-check upgrade`";
             selection.exclude("the previous release", remedy, |test| test.matches(UPGRADE_TEST));
         }
-        if args.is_ci {
-            let is_slow = |test: &Test| SLOW_TOOL_TESTS.iter().any(|pattern| test.matches(pattern));
-            selection.exclude("more time than CI has", "run `cargo xtask release-check tools`", is_slow);
-        }
-        if !scope.all {
-            let remedy = format!("run `{}`", scope.command(Some("--all")));
-            selection.exclude("external tools", &remedy, |test| TOOLS.iter().any(|tool| tool.is_needed_by(test)));
-        }
-        if scope.unit {
-            selection.exclude("a cluster", &format!("run `{}`", scope.command(None)), |_| true);
+        match &args.purpose {
+            Purpose::Development => selection.exclude_higher_tiers(scope),
+            Purpose::Ci { changed_files } => {
+                let remedy = "run `cargo xtask release-check tools`";
+                selection.exclude("a change to their subject", remedy, |test| !tiers::runs_in_ci(test, changed_files));
+            }
+            Purpose::ReleaseCheck => {
+                selection.excluded.extend(selection.included.extract_if(.., |test| tiers::runs_in_ci(test, &[])));
+                selection.omissions = vec!["the tests that CI always runs: run `.ci/run`".to_owned()];
+            }
         }
         selection
+    }
+
+    /// Describes all the tiers above `scope` in one omission, which becomes the last line of the run.
+    fn exclude_higher_tiers(&mut self, scope: &Scope) {
+        let first = self.omissions.len();
+        if !scope.all {
+            let remedy = format!("run `{}`", scope.command("--all"));
+            self.exclude("external tools", &remedy, |test| TOOLS.iter().any(|tool| tool.is_needed_by(test)));
+        }
+        if scope.unit || scope.is_default() {
+            let remedy = format!("run `{}`", scope.command("--cluster"));
+            self.exclude("a cluster", &remedy, |test| scope.unit || Tier::of(test) != Some(Tier::Default));
+        }
+        let tiers: Vec<String> = self.omissions.drain(first..).rev().collect();
+        if !tiers.is_empty() {
+            self.omissions.push(tiers.join("; and "));
+        }
     }
 
     /// Leaves out the tests that `is_affected` accepts, because they have an unmet `need`.
@@ -120,8 +158,40 @@ mod tests {
     #[test]
     fn only_the_full_tier_needs_tools() {
         assert!(select("--unit").included.is_empty());
-        assert!(!select("").included.is_empty() && tools("").is_empty());
+        assert!(tools("").is_empty());
+        assert!(tools("--cluster").is_empty());
         assert_eq!(tools("--all").len(), TOOLS.len());
+    }
+
+    #[test]
+    fn default_tier_names_the_larger_ones_last() {
+        let selection = select("");
+        assert!((15..=25).contains(&selection.included.len()));
+        assert!(select("--cluster").included.len() > 200);
+
+        let last = selection.omissions.last().unwrap();
+        assert!(last.contains("run `cargo xtask test --cluster`"), "{last}");
+        assert!(last.contains("run `cargo xtask test --all`"), "{last}");
+    }
+
+    #[test]
+    fn name_selects_cluster_tests_outside_the_default_tier() {
+        assert_eq!(select("-p tests consistency::linearizability").included.len(), 1);
+    }
+
+    #[test]
+    fn ci_and_the_release_check_run_every_test_between_them() {
+        let catalog = ignored_tests().unwrap();
+        let included = |purpose| {
+            let args = TestArgs { scope: Scope { all: true, ..Scope::default() }, purpose, ..TestArgs::default() };
+            Selection::new(&args, &catalog).included
+        };
+        let in_ci = included(Purpose::Ci { changed_files: Vec::new() });
+        let in_release_check = included(Purpose::ReleaseCheck);
+
+        for test in included(Purpose::Development) {
+            assert_ne!(in_ci.contains(&test), in_release_check.contains(&test), "{}", test.name);
+        }
     }
 
     #[test]

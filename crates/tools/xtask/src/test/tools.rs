@@ -24,8 +24,6 @@ pub(super) struct Tool {
 
 /// The test that needs the binary of the previous release.
 pub(crate) const UPGRADE_TEST: &str = "operations::upgrade::previous_release_";
-/// The tests of third-party tools that take too long for CI.
-pub(crate) const SLOW_TOOL_TESTS: [&str; 1] = ["clients::terraform::"];
 /// Measurements that are meaningful only with a release build.
 pub(super) const MEASUREMENTS: [&str; 2] = ["clients::agent::memory::", "clients::run::run_overhead_"];
 
@@ -164,6 +162,7 @@ pub(super) const TOOLS: &[Tool] = &[
             "docs::readme_",
             "encryption::signing_keys::",
             "operations::released_data::release_0_5_",
+            "operations::released_data::release_0_6_",
             "operations::server_ca::",
         ],
     ),
@@ -219,7 +218,7 @@ impl Tool {
     }
 
     pub(super) fn is_needed_by(&self, test: &Test) -> bool {
-        self.tests.iter().any(|pattern| test.matches(pattern))
+        test.matches_any(self.tests)
     }
 }
 
