@@ -746,10 +746,10 @@ mod tests {
     #[test]
     fn unknown_level_is_reported_for_any_format() {
         let dir = used();
-        fs::write(dir.path().join(MARKER), "conclave node 9\nlevel 7\nof a later form\n").unwrap();
+        fs::write(dir.path().join(MARKER), "conclave node 9\nlevel 99\nof a later form\n").unwrap();
         let rejected = check_data_dir(dir.path(), CLUSTER, NodeId(3), Levels::SUPPORTED).unwrap_err();
         assert!(matches!(rejected, DataDirError::Level(_)), "{rejected}");
-        assert!(text(rejected).starts_with("this data has cluster version 7: conclave "));
+        assert!(text(rejected).starts_with("this data has cluster version 99: conclave "));
     }
 
     #[test]
