@@ -32,6 +32,7 @@ fn identities_work_until_they_are_removed() {
     let secret_key = deleted_user_loses_role_session(&cluster, &admin);
     let password = departure_lists_unchanged_secrets(&cluster, &admin);
     certificate_does_not_pass_to_namesake(&cluster, &admin);
+    lost_operator_certificate_stays_revoked(&cluster, &admin);
     job_needs_its_subject(&cluster, &admin);
 
     let canary = Canary::new([("password", &password), ("access key", &secret_key)]).unwrap();
@@ -104,6 +105,34 @@ fn certificate_does_not_pass_to_namesake(cluster: &Cluster, admin: &Shell) {
     assert!(!shop.can_read("prod/shop"));
     let env = fs::read_to_string(cluster.dir().join("successor/env")).unwrap();
     assert!(env.contains("CONCLAVE_KEY=/etc/shop/client.key\n") && !env.contains("successor"), "{env}");
+}
+
+fn lost_operator_certificate_stays_revoked(cluster: &Cluster, admin: &Shell) {
+    let root = Shell::root(cluster);
+    let status = |dir: &str| format!("cluster status --cert {dir}/client.pem --key {dir}/client.key");
+    root.fails("access add-person omar --operator --operator-dir missing");
+    assert!(!cluster.dir().join("omar").exists());
+    let added = root.json("access add-person omar --operator --operator-dir operator");
+    root.json(&status("omar"));
+
+    root.json("access remove omar --yes");
+    root.json("access add-person omar --operator --operator-dir operator --out replacement");
+    root.json(&status("replacement"));
+    let rejection = root.fails(&status("omar"));
+    assert!(!rejection.contains("bind-certificate"), "{rejection}");
+
+    let warnings = |shell: &Shell, uri: &str| {
+        let bound = shell.command(&format!("iam bind-certificate {uri} --user-name omar")).run().unwrap();
+        assert_eq!(bound.code, Some(0), "{bound:?}");
+        bound.stderr
+    };
+    let revived = warnings(&root, added["certificate_uri"].as_str().unwrap());
+    assert!(revived.contains("now works again"), "{revived}");
+    // A failed attempt to unbind a URI does not mean that it was bound.
+    root.fails("iam unbind-certificate spiffe://corp/new");
+    assert_eq!(warnings(&root, "spiffe://corp/new"), "");
+    let unchecked = warnings(admin, "spiffe://corp/other");
+    assert!(unchecked.contains("cannot tell"), "{unchecked}");
 }
 
 fn job_needs_its_subject(cluster: &Cluster, admin: &Shell) {

@@ -59,8 +59,8 @@ impl Credential {
     fn hint(&self) -> String {
         let hint = match self {
             Self::Certificate => {
-                "the client certificate (CONCLAVE_CERT) is not bound to a principal that the cluster recognizes: an \
-                 administrator can bind it with `conclave iam bind-certificate`"
+                "the client certificate (CONCLAVE_CERT) is not bound to a principal that the cluster recognizes: it was \
+                 revoked, or has never been bound. Ask an administrator for a new certificate with a new URI"
             }
             Self::AccessKey => {
                 "the access key (AWS_ACCESS_KEY_ID, or the profile) was deleted, is inactive or belongs to another cluster"

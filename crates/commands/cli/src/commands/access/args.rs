@@ -65,6 +65,12 @@ pub struct PersonArgs {
     /// Let the person operate the cluster and search the audit trail of all accounts, but never read a secret's value.
     #[arg(long)]
     pub(super) operator: bool,
+    /// Also issue a client certificate from this operator directory. Unlike a login, it works without a quorum.
+    #[arg(long, value_name = "DIR")]
+    pub(super) operator_dir: Option<PathBuf>,
+    /// New or empty directory for that certificate [default: the person's name].
+    #[arg(long, value_name = "DIR", requires = "operator_dir")]
+    pub(super) out: Option<PathBuf>,
 }
 
 #[derive(Debug, Args)]

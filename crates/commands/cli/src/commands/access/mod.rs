@@ -1,6 +1,7 @@
 //! `conclave access`: people, services and their grants, without writing policies.
 
 pub mod args;
+mod certificate;
 mod created;
 mod grants;
 mod job;

@@ -1,18 +1,25 @@
 //! `conclave access add-person`.
 
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+
 use access::Login;
 use client::Client;
 use client::console::CreateLoginProfileRequest;
-use client::identity::{AddUserToGroupRequest, AttachUserPolicyRequest, CreateGroupRequest, PutUserPolicyRequest};
+use client::identity::{
+    AddUserToGroupRequest, AttachUserPolicyRequest, CreateGroupRequest, PutUserPolicyRequest, User,
+};
 use serde_json::json;
 use types::ErrorCode;
-use types::shell::path_text;
+use types::shell::{path_text, quoted};
 
 use super::args::PersonArgs;
+use super::certificate::{CERTIFICATE_FILE, Issuer, KEY_FILE};
 use super::created::Created;
 use super::settings;
 use crate::commands::connect;
 use crate::connection::Connection;
+use crate::operator_dir::{discard, ensure_empty_dir};
 use crate::output::{Output, warn};
 
 /// The remedies of alerts need the auditor's access to metadata and audit records. That policy also denies values.
@@ -27,11 +34,28 @@ pub(super) async fn add(args: &PersonArgs, connection: &Connection, output: Outp
         cluster.ca_file = copy;
     }
     let password = access::one_time_password();
-    let mut created = Created::default();
-    if let Err(error) = create(&client, args, &password, &mut created).await {
-        created.undo(&client).await;
-        return Err(error);
+    let certificate_dir = args.out.clone().unwrap_or_else(|| PathBuf::from(&args.name));
+    let issuer = args.operator_dir.as_deref().map(|operator_dir| Issuer {
+        client: &client,
+        connection,
+        account: &cluster.account,
+        operator_dir,
+    });
+    if issuer.is_some() {
+        ensure_empty_dir(&certificate_dir)?;
     }
+    let mut created = Created::default();
+    let outcome = match (create(&client, args, &password, &mut created).await, issuer) {
+        (Ok(user), Some(issuer)) => issue_certificate(&issuer, user, &certificate_dir).await.map(Some),
+        (outcome, _) => outcome.map(|_| None),
+    };
+    let certificate_uri = match outcome {
+        Ok(uri) => uri,
+        Err(error) => {
+            created.undo(&client).await;
+            return Err(error);
+        }
+    };
     let name = &args.name;
     if let Err(error) = allow_own_credentials(&client, name, &cluster.account).await {
         warn(&format!("after the first login, {name} cannot change the password or add an MFA device: {error}"));
@@ -44,6 +68,8 @@ pub(super) async fn add(args: &PersonArgs, connection: &Connection, output: Outp
         "password": password.as_str(),
         "login_command": login,
         "ca_file": path_text(&cluster.ca_file),
+        "certificate_uri": certificate_uri,
+        "directory": certificate_uri.as_ref().map(|_| path_text(&certificate_dir)),
     });
     output.print(&json, |out| {
         created.groups.iter().try_for_each(|group| writeln!(out, "Created group/{group}"))?;
@@ -57,12 +83,31 @@ pub(super) async fn add(args: &PersonArgs, connection: &Connection, output: Outp
         writeln!(out)?;
         writeln!(out, "Send it to {name} with this command and a copy of the CA file. Change --ca to that copy.")?;
         writeln!(out)?;
-        writeln!(out, "  {login}")
+        writeln!(out, "  {login}")?;
+        match &certificate_uri {
+            Some(uri) => write_certificate_usage(out, name, uri, &certificate_dir),
+            None => Ok(()),
+        }
     })
 }
 
-async fn create(client: &Client, args: &PersonArgs, password: &str, created: &mut Created) -> anyhow::Result<()> {
-    created.create_user(client, &args.name).await?;
+async fn issue_certificate(issuer: &Issuer<'_>, user: User, dir: &Path) -> anyhow::Result<String> {
+    let existed = dir.exists();
+    issuer.issue(user, dir).await.inspect_err(|_| discard(dir, existed))
+}
+
+fn write_certificate_usage(out: &mut dyn Write, name: &str, uri: &str, dir: &Path) -> io::Result<()> {
+    let certificate = path_text(&dir.join(CERTIFICATE_FILE));
+    let key = path_text(&dir.join(KEY_FILE));
+    writeln!(out)?;
+    writeln!(out, "Issued a client certificate for {uri}, which expires in a year.")?;
+    writeln!(out, "Move {} to the workstation of {name}, who adds these options to use it:", dir.display())?;
+    writeln!(out)?;
+    writeln!(out, "  --cert {} --key {}", quoted(&certificate), quoted(&key))
+}
+
+async fn create(client: &Client, args: &PersonArgs, password: &str, created: &mut Created) -> anyhow::Result<User> {
+    let user = created.create_user(client, &args.name).await?;
     let request = CreateLoginProfileRequest {
         user_name: Some(args.name.clone()),
         password: password.to_owned(),
@@ -79,7 +124,7 @@ async fn create(client: &Client, args: &PersonArgs, password: &str, created: &mu
     for group in &args.groups {
         join_group(client, &args.name, group, created).await?;
     }
-    Ok(())
+    Ok(user)
 }
 
 async fn join_group(client: &Client, user: &str, group: &str, created: &mut Created) -> Result<(), client::Error> {

@@ -4,29 +4,26 @@ use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use anyhow::Context;
 use client::Client;
-use client::identity::{BindCertificateRequest, CreateAccessKeyRequest};
-use client::sessions::GetCallerIdentityRequest;
+use client::identity::CreateAccessKeyRequest;
 use files::Access;
 use serde_json::json;
 use types::report::Usage;
 use types::shell::{path_text, quoted};
 
 use super::args::ServiceArgs;
+use super::certificate::{CERTIFICATE_FILE, Issuer, KEY_FILE};
 use super::created::Created;
 use super::job;
 use super::settings::{self, CA_FILE, Variables, needs_quotes};
-use crate::commands::{builder_for, connect};
+use crate::commands::connect;
 use crate::connection::{Connection, web_identity};
 use crate::input::read_certificates;
-use crate::operator_dir::{OperatorDir, discard, ensure_empty_dir, issue_client};
+use crate::operator_dir::{discard, ensure_empty_dir};
 use crate::output::{Output, stdio};
 
 const ENV_FILE: &str = "env";
 const TOKEN_FILE: &str = "oidc-token";
-const CERTIFICATE_FILE: &str = "client.pem";
-const KEY_FILE: &str = "client.key";
 
 pub(super) async fn add(args: &ServiceArgs, connection: &Connection, output: Output) -> anyhow::Result<()> {
     let directory = installed_directory(args)?;
@@ -117,18 +114,9 @@ impl Service<'_> {
 
     async fn issue_certificate(&mut self, operator_dir: &Path, out: &Path) -> anyhow::Result<Credential> {
         let user = self.created.create_user(&self.client, &self.args.name).await?;
-        // With the name instead of the ID, a removed service's certificate would work for its successor.
-        let uri = format!("spiffe://conclave/{}/{}", self.cluster.account, user.user_id);
-        issue_client(&OperatorDir(operator_dir.to_owned()), out, &uri)?;
-        let request = BindCertificateRequest {
-            certificate_uri: uri.clone(),
-            user_name: Some(user.user_name),
-            ..Default::default()
-        };
-        self.client.identity().bind_certificate(request).await?;
-        let builder = builder_for(self.connection)?.identity_files(out.join(CERTIFICATE_FILE), out.join(KEY_FILE))?;
-        let accepted = builder.connect()?.sessions().get_caller_identity(GetCallerIdentityRequest {}).await;
-        accepted.context("the new certificate does not work. Check that --operator-dir belongs to this cluster")?;
+        let issuer =
+            Issuer { client: &self.client, connection: self.connection, account: &self.cluster.account, operator_dir };
+        let uri = issuer.issue(user, out).await?;
         self.variables.set("CONCLAVE_CERT", &self.installed(CERTIFICATE_FILE))?;
         self.variables.set("CONCLAVE_KEY", &self.installed(KEY_FILE))?;
         Ok(Credential::Certificate { uri })

@@ -6,6 +6,7 @@ mod deletion;
 pub(crate) mod json;
 mod passwords;
 mod policy_names;
+mod rebinding;
 pub mod sessions;
 mod tables;
 
@@ -423,8 +424,12 @@ async fn attachments(command: AttachmentCommand, connection: &Connection) -> any
 async fn certificates(command: CertificateCommand, connection: &Connection) -> anyhow::Result<Value> {
     Ok(match command {
         CertificateCommand::BindCertificate { certificate_uri, user_name, role_name, role_session_name } => {
+            let client = connect(connection)?;
+            let uri = certificate_uri.clone();
             let request = BindCertificateRequest { certificate_uri, user_name, role_name, role_session_name };
-            identity(connection)?.bind_certificate(request).await?.json()
+            let bound = client.identity().bind_certificate(request).await?;
+            Box::pin(rebinding::warn_if_revived(&client, &uri)).await;
+            bound.json()
         }
         CertificateCommand::UnbindCertificate { certificate_uri } => {
             identity(connection)?.unbind_certificate(UnbindCertificateRequest { certificate_uri }).await?.json()

@@ -13,7 +13,6 @@ use std::sync::Arc;
 use key_service::{Barrier, SealedKind};
 use net::LogThrottle;
 use state::{AccessKey, Binding, CertificateName, State};
-use types::shell::quoted;
 use types::{AccessKeyId, ApiError, ErrorCode, Plaintext, Principal, Timestamp, limits};
 use zeroize::Zeroizing;
 
@@ -60,7 +59,7 @@ impl Authenticator {
             tracing::warn!(
                 certificate,
                 peer,
-                "client certificate is not bound to a user or role; run `conclave iam bind-certificate`"
+                "client certificate is not bound to a user or role: it was revoked, or has never been bound"
             );
         }
     }
@@ -244,9 +243,8 @@ pub(crate) fn must_be_bound(credential: &Credential, state: &State) -> Result<()
 
 fn not_bound(uri: &str) -> ApiError {
     let text = format!(
-        "The client certificate {uri} is not bound to a user or role. To bind it, run `conclave iam \
-         bind-certificate --certificate-uri {} --user-name NAME`.",
-        quoted(uri)
+        "The client certificate {uri} is not bound to a user or role: it was revoked, or has never been bound. Ask an \
+         administrator for a new certificate with a new URI."
     );
     ApiError::new(ErrorCode::UnrecognizedClient, text)
 }

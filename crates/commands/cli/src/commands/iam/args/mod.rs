@@ -335,7 +335,8 @@ pub enum CertificateCommand {
     /// Bind a client certificate to a user or role.
     ///
     /// Clients that present the certificate then authenticate as that user or role. If you specify neither, the
-    /// certificate is bound to the caller.
+    /// certificate is bound to the caller. A binding accepts every certificate with the URI, so the command warns if the
+    /// audit trail shows that the URI was bound before.
     BindCertificate {
         /// The certificate's URI, as passed to `operator issue-client`. The certificate must have exactly one URI.
         #[arg(long)]

@@ -133,8 +133,8 @@ async fn unbound_client_certificate_is_rejected() {
     role(&people, "western", &["kubernetes.default.svc.cluster.local"]);
     let rejected = assume(&people, &west, "western", certificate(URI)).await.unwrap_err();
     assert_eq!(rejected.code, ErrorCode::UnrecognizedClient);
-    let command = format!("`conclave iam bind-certificate --certificate-uri {URI} --user-name NAME`");
-    assert!(rejected.message.contains(&command), "{rejected}");
+    assert!(rejected.message.contains(&format!("{URI} is not bound")), "{rejected}");
+    assert!(!rejected.message.contains("bind-certificate"), "{rejected}");
 
     let bound = BindCertificateInput { certificate_uri: text(URI), user_name: text("ann"), ..Default::default() };
     people.world.write::<BindCertificate>(bound).await.unwrap();
