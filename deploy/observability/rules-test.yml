@@ -79,6 +79,24 @@ tests:
       - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
         eval_time: 30m
         exp_samples: [{labels: '{alertname="ConclaveSecretsExpiring",job="bad"}', value: 1}]
+  - name: ConclaveSecretKeyUnusable
+    interval: 1m
+    input_series:
+      - {series: 'conclave_health_warnings{job="bad",check="secret-key"}', values: 1x30}
+      - {series: 'conclave_health_warnings{job="good",check="secret-key"}', values: 0x28 1 1}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{alertname="ConclaveSecretKeyUnusable",job="bad"}', value: 1}]
+  - name: ConclaveProviderKeysUnavailable
+    interval: 1m
+    input_series:
+      - {series: 'conclave_health_warnings{job="bad",check="identity-provider"}', values: 1x30}
+      - {series: 'conclave_health_warnings{job="good",check="identity-provider"}', values: 0x28 1 1}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{alertname="ConclaveProviderKeysUnavailable",job="bad"}', value: 1}]
   - name: ConclaveNoQuorum
     interval: 1m
     input_series:

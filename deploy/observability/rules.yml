@@ -163,6 +163,20 @@ groups:
         annotations:
           summary: A secret expires within 30 days or has expired. Run conclave cluster health for the region.
           runbook_url: file:///usr/share/doc/conclave/manual.html#alert-ConclaveSecretsExpiring
+      - alert: ConclaveSecretKeyUnusable
+        expr: max without (instance) (conclave_health_warnings{check="secret-key"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Secrets need a KMS key that cannot be used. Run conclave cluster health for the key.
+          runbook_url: file:///usr/share/doc/conclave/manual.html#alert-ConclaveSecretKeyUnusable
+      - alert: ConclaveProviderKeysUnavailable
+        expr: max without (instance) (conclave_health_warnings{check="identity-provider"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: An identity provider's keys cannot be fetched. Run conclave cluster health for the cause.
+          runbook_url: file:///usr/share/doc/conclave/manual.html#alert-ConclaveProviderKeysUnavailable
       - alert: ConclaveCertificateFileUnusable
         expr: conclave_tls_reload_failed == 1
         for: 5m

@@ -23,15 +23,16 @@
 
 pub use proto::identity::v1::{
     AddClientIdToOidcProviderRequest, AddClientIdToOidcProviderResponse, AssumeRoleRequest, AssumeRoleResponse,
-    AssumeRoleWithWebIdentityRequest, AssumeRoleWithWebIdentityResponse, AssumedRoleUser, CreateOidcProviderRequest,
-    CreateOidcProviderResponse, CreateVirtualMfaDeviceRequest, CreateVirtualMfaDeviceResponse, Credentials,
-    DeactivateMfaDeviceRequest, DeactivateMfaDeviceResponse, DeleteOidcProviderRequest, DeleteOidcProviderResponse,
-    DeleteVirtualMfaDeviceRequest, DeleteVirtualMfaDeviceResponse, EnableMfaDeviceRequest, EnableMfaDeviceResponse,
-    GetAccessKeyInfoRequest, GetAccessKeyInfoResponse, GetCallerIdentityRequest, GetCallerIdentityResponse,
-    GetOidcProviderRequest, GetOidcProviderResponse, GetSessionTokenRequest, GetSessionTokenResponse,
-    ListMfaDevicesRequest, ListMfaDevicesResponse, ListOidcProviderTagsRequest, ListOidcProviderTagsResponse,
-    ListOidcProvidersRequest, ListOidcProvidersResponse, ListVirtualMfaDevicesRequest, ListVirtualMfaDevicesResponse,
-    MfaDevice, PollDeviceSignInRequest, PollDeviceSignInResponse, RemoveClientIdFromOidcProviderRequest,
+    AssumeRoleWithWebIdentityRequest, AssumeRoleWithWebIdentityResponse, AssumedRoleUser, CheckOidcProviderKeysRequest,
+    CheckOidcProviderKeysResponse, CreateOidcProviderRequest, CreateOidcProviderResponse,
+    CreateVirtualMfaDeviceRequest, CreateVirtualMfaDeviceResponse, Credentials, DeactivateMfaDeviceRequest,
+    DeactivateMfaDeviceResponse, DeleteOidcProviderRequest, DeleteOidcProviderResponse, DeleteVirtualMfaDeviceRequest,
+    DeleteVirtualMfaDeviceResponse, EnableMfaDeviceRequest, EnableMfaDeviceResponse, GetAccessKeyInfoRequest,
+    GetAccessKeyInfoResponse, GetCallerIdentityRequest, GetCallerIdentityResponse, GetOidcProviderRequest,
+    GetOidcProviderResponse, GetSessionTokenRequest, GetSessionTokenResponse, ListMfaDevicesRequest,
+    ListMfaDevicesResponse, ListOidcProviderTagsRequest, ListOidcProviderTagsResponse, ListOidcProvidersRequest,
+    ListOidcProvidersResponse, ListVirtualMfaDevicesRequest, ListVirtualMfaDevicesResponse, MfaDevice,
+    PollDeviceSignInRequest, PollDeviceSignInResponse, RemoveClientIdFromOidcProviderRequest,
     RemoveClientIdFromOidcProviderResponse, ResyncMfaDeviceRequest, ResyncMfaDeviceResponse, RevokeRoleSessionsRequest,
     RevokeRoleSessionsResponse, RevokeSubjectSessionsRequest, RevokeSubjectSessionsResponse, RevokeUserSessionsRequest,
     RevokeUserSessionsResponse, SignInRequest, SignInResponse, SignOutRequest, SignOutResponse,
@@ -95,6 +96,8 @@ services! {
         Never create_oidc_provider(CreateOidcProviderRequest) -> CreateOidcProviderResponse;
         /// Returns an OIDC provider.
         Read get_oidc_provider(GetOidcProviderRequest) -> GetOidcProviderResponse;
+        /// Makes a node fetch an OIDC provider's signing keys, and returns the failure if it cannot.
+        Read check_oidc_provider_keys(CheckOidcProviderKeysRequest) -> CheckOidcProviderKeysResponse;
         /// Lists OIDC providers.
         Read list_oidc_providers(ListOidcProvidersRequest) -> ListOidcProvidersResponse;
         /// Deletes an OIDC provider.

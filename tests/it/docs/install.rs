@@ -6,14 +6,17 @@
 use super::overrides::INSTALL;
 use super::{example, run_pages};
 
-/// Shell functions that stand in for the machines, for systemd, and for the person at the keyboard.
+/// Shell functions that stand in for the machines, for systemd and Prometheus, and for the person at the keyboard.
 const FUNCTIONS: &str = r#"
 retry() { for _ in $(seq 100); do "$@" > /dev/null 2>&1 && return; sleep 0.2; done; }
 on_node() {
     "${@:2}" --dir node$1 --data-dir data$1 --bind 127.0.0.1$1 $ports --no-start || return
     conclave server --config node$1/conclave.toml > node$1.log 2>&1 &
+    scrape $1 $! > /dev/null 2>&1 &
     retry curl -fsS --cacert safe/ca.pem https://127.0.0.1$1:$client_port/readyz
 }
+scrape() { while kill -0 $2; do curl -fsS --cacert safe/ca.pem https://127.0.0.1$1:$client_port/metrics; sleep 2; done; }
+until_checked() { for _ in $(seq 60); do conclave cluster health --production > /dev/null && return; sleep 2; done; }
 has_joined() { conclave cluster join-token list | grep -q "^$1 .*joined"; }
 on_other_nodes() {
     for id in 2 3; do
@@ -31,11 +34,12 @@ const REPLACEMENTS: &[(&str, &str)] = &[
     ("--host node2.example.com", "--host node2.example.com > token2"),
     ("--host node3.example.com", "--host node3.example.com > token3"),
     ("conclave join", "on_other_nodes conclave join"),
-    ("--operator", "--operator --output json > olga.json"),
+    ("/run/root.keyfile", "root.keyfile"),
+    ("--operator-dir /media/safe", "--operator-dir /media/safe --output json > olga.json"),
     ("conclave login", "type_passwords | on_workstation conclave login"),
     ("conclave cluster status", "on_workstation conclave cluster status"),
-    // The first backup may still be running.
-    ("conclave cluster health", "retry conclave cluster health --production; on_workstation conclave cluster health"),
+    // Some items need half a minute of evidence.
+    ("conclave cluster health", "until_checked; on_workstation conclave cluster health"),
     // A node that has joined must be able to serve under the load balancer's name.
     ("https://secrets.example.com", "--connect-to ::node3.example.com: https://secrets.example.com"),
     ("node1.example.com", "127.0.0.11"),

@@ -182,7 +182,8 @@ pub(super) const GUIDE: &[Page] = &[
             ("conclave iam attach-user-policy olga ConclaveAuditor", "conclave iam create-user olga"),
             (
                 "conclave iam attach-role-policy shop AWSSecretsManagerClientReadOnlyAccess",
-                "conclave access add-service shop --issuer https://localhost:1 --subject shop",
+                r#"conclave iam create-role shop --assume-role-policy-document '{"Version": "2012-10-17",
+                   "Statement": {"Effect": "Allow", "Action": "sts:AssumeRole", "Principal": {"AWS": "123456789012"}}}'"#,
             ),
         ],
         ..Page::new("deploy/docs/reference/older-releases.md")

@@ -444,6 +444,25 @@ async fn filling_disk() {
 }
 
 #[ignore = "needs `cargo xtask test`"]
+#[test]
+fn filling_backup_destination() {
+    let cluster = Cluster::start(1).unwrap();
+    let share = tempfile::tempdir().unwrap();
+    let disk = SmallDisk::mount_over(share.path(), 16 << 20).unwrap();
+    succeed(cluster.conclave(["backup", "schedule", "set", "--every", "1h", "--to"]).args([share.path()]));
+    let last_backup = || {
+        let status = cluster.conclave(["cluster", "status", "--output", "json"]).run()?.json()?;
+        Ok(status["backups"]["last"].is_string().then_some(()))
+    };
+    until("a backup", WAIT_TIMEOUT, last_backup).unwrap();
+
+    disk.fill(0).unwrap();
+    let full = Health::of(&cluster).expect("backup-destination", "cannot write");
+    disk.free().unwrap();
+    full.clears();
+}
+
+#[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn hanging_follower() {
     let cluster = Cluster::start(3).unwrap();

@@ -126,9 +126,16 @@ pub(crate) fn findings(health: &Program) -> Vec<Value> {
     let output = health.run().unwrap();
     let report: Value = serde_json::from_str(&output.stdout).unwrap_or_else(|_| panic!("{}", output.stderr));
     let findings = report["findings"].as_array().unwrap().clone();
-    let healthy = findings.iter().all(|finding| finding["severity"] != "problem");
+    let has_unknown_item = report["unknown"].as_array().is_some_and(|items| !items.is_empty());
+    let healthy = !has_unknown_item && findings.iter().all(|finding| finding["severity"] != "problem");
     assert_eq!((output.code, report["healthy"].as_bool()), (Some(i32::from(!healthy)), Some(healthy)), "{report}");
     findings
+}
+
+/// Requests a node's metrics once.
+pub(crate) fn scrape(home: &Path, address: &str, ca: &Path) {
+    let url = format!("https://{address}/metrics");
+    succeed(Program::new("/usr/bin/curl", home).args(["-fsS", &url, "--cacert"]).args([ca]));
 }
 
 #[track_caller]

@@ -81,6 +81,15 @@ impl Keys {
         KeyMetadata::from_proto(response.key_metadata)
     }
 
+    /// Returns the number of secrets and replicas that need a key.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the request fails.
+    pub async fn count_dependent_secrets(&self, key_id: impl Into<String>) -> Result<u64, Error> {
+        let message = pb::CountDependentSecretsRequest { key_id: key_id.into() };
+        Ok(self.cluster.call(RetryPolicy::Read, message).await?.count)
+    }
+
     /// Returns one page of keys, starting at `marker`.
     ///
     /// # Errors

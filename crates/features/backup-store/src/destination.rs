@@ -78,6 +78,18 @@ impl BackupDestination {
         Ok(StoredBackup { name, header, sum })
     }
 
+    /// Checks that this process can write a directory, with a small partial file for `name` that is removed again. A
+    /// bucket is not tested, because it may retain every object, and all nodes write it with the same credentials.
+    ///
+    /// # Errors
+    /// The step that failed.
+    pub async fn check_writable(&self, name: &BackupName) -> Result<(), DestinationError> {
+        match self {
+            Self::Directory(directory) => directory::check_writable(directory, name.to_string()).await,
+            Self::Bucket(_) => Ok(()),
+        }
+    }
+
     /// Deletes a backup.
     ///
     /// # Errors
@@ -104,13 +116,13 @@ impl WrittenDigest {
         self.end = chunk.last_chunk().copied().unwrap_or_default();
     }
 
-    /// Reads the whole file and compares it with what was written.
-    pub(crate) async fn compare(
+    /// Reads the whole file and compares it with what was written. Blocks.
+    pub(crate) fn compare(
         self,
         file: Box<dyn Read + Send>,
         barrier: Option<Arc<Barrier>>,
     ) -> Result<BackupChecksum, DestinationError> {
-        let sum = blocking(move || read_back(file, barrier)).await?;
+        let sum = read_back(file, barrier)?;
         if sum.bytes == self.bytes && sum.sha256 == self.end {
             Ok(sum)
         } else {

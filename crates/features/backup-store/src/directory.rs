@@ -9,17 +9,20 @@
 //! handle goes stale when another machine deletes or replaces the file.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
-use std::io::{self, BufReader, ErrorKind, Read, Seek, SeekFrom};
+use std::io::{self, BufReader, ErrorKind, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, fchown};
 use std::path::{Path, PathBuf};
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::StreamExt;
+use futures_util::future::join;
 use key_service::Barrier;
 use platform::fs::drop_page_cache;
 use storage::backup::{BACKUP_TRAILER_BYTES, BackupChecksum, BackupError, BackupReader, has_backup_trailer};
-use tokio::io::AsyncWriteExt;
+use tokio::sync::mpsc;
 
 use crate::destination::{BackupChunks, WrittenDigest, blocking};
 use crate::error::DestinationError;
@@ -34,6 +37,8 @@ const PART_DIGITS: usize = 8;
 const ABANDONED_AFTER: Duration = Duration::from_hours(24);
 /// Maximum number of attempts to create a partial file. Another writer may remove the file before it is locked.
 const CREATE_ATTEMPTS: usize = 8;
+/// Size of a test write: one block, because some file systems store less than that in the inode.
+const TEST_WRITE_BYTES: usize = 4_096;
 
 /// A partial file, which is removed on drop unless it was renamed.
 struct Part(PathBuf);
@@ -59,46 +64,60 @@ pub async fn replace(file: &Path, chunks: BackupChunks) -> Result<BackupChecksum
     put(directory, name, chunks, None).await
 }
 
+/// Writes on a separate thread, which also cleans up after a failure or a cancellation. If a share's server is down,
+/// even closing or removing the partial file blocks, and the caller's thread may be running Raft.
 pub(crate) async fn put(
     directory: &Path,
     name: &str,
-    mut chunks: BackupChunks,
+    chunks: BackupChunks,
     barrier: Option<Arc<Barrier>>,
 ) -> Result<BackupChecksum, DestinationError> {
     let directory = directory.to_owned();
     let name = name.to_owned();
-    let (part, file) = blocking({
-        let directory = directory.clone();
-        let name = name.clone();
-        move || {
-            remove_leftovers(&directory);
-            create(&directory, &name).map_err(DestinationError::file("write to", &directory))
+    let (sender, receiver) = mpsc::channel(1);
+    let writing = blocking(move || write_backup(&directory, &name, receiver, barrier));
+    let sending = async move {
+        let mut chunks = pin!(chunks.take_until(sender.closed()));
+        while let Some(chunk) = chunks.next().await {
+            let _writer_failed = sender.send(chunk).await;
         }
-    })
-    .await?;
-    let mut file = tokio::fs::File::from_std(file);
+    };
+    let (written, ()) = join(writing, sending).await;
+    written
+}
+
+fn write_backup(
+    directory: &Path,
+    name: &str,
+    mut chunks: mpsc::Receiver<Result<Bytes, String>>,
+    barrier: Option<Arc<Barrier>>,
+) -> Result<BackupChecksum, DestinationError> {
+    remove_leftovers(directory);
+    let (part, mut file) = create(directory, name).map_err(DestinationError::file("write to", directory))?;
     let mut written = WrittenDigest::default();
-    while let Some(chunk) = chunks.next().await {
+    while let Some(chunk) = chunks.blocking_recv() {
         let chunk = chunk.map_err(DestinationError::SourceFailed)?;
-        file.write_all(&chunk).await.map_err(DestinationError::file("write", &part.0))?;
+        file.write_all(&chunk).map_err(DestinationError::file("write", &part.0))?;
         written.add(&chunk);
     }
-    file.flush().await.map_err(DestinationError::file("write", &part.0))?;
-    file.sync_all().await.map_err(DestinationError::file("sync", &part.0))?;
-    let file = file.into_std().await;
-    let path = part.0.clone();
-    let (reader, file) = blocking(move || {
-        let reader = reread(&file).map_err(DestinationError::file("read back", &path))?;
-        Ok((reader, file))
-    })
-    .await?;
-    let sum = written.compare(Box::new(reader), barrier).await?;
-    blocking(move || {
-        rename(file, &part.0, &directory.join(name)).map_err(DestinationError::file("rename", &part.0))?;
-        sync_directory(&directory).map_err(DestinationError::file("sync", &directory))
-    })
-    .await?;
+    file.sync_all().map_err(DestinationError::file("sync", &part.0))?;
+    let reader = reread(&file).map_err(DestinationError::file("read back", &part.0))?;
+    let sum = written.compare(Box::new(reader), barrier)?;
+    rename(file, &part.0, &directory.join(name)).map_err(DestinationError::file("rename", &part.0))?;
+    sync_directory(directory).map_err(DestinationError::file("sync", directory))?;
     Ok(sum)
+}
+
+/// Listings ignore the partial file, and the next backup removes it if this process is killed.
+pub(crate) async fn check_writable(directory: &Path, name: String) -> Result<(), DestinationError> {
+    let directory = directory.to_owned();
+    blocking(move || {
+        let (_part, mut file) = create(&directory, &name).map_err(DestinationError::file("write to", &directory))?;
+        // A share reports a lack of space only when the data is synced.
+        let written = file.write_all(&[0; TEST_WRITE_BYTES]).and_then(|()| file.sync_data());
+        written.map_err(DestinationError::file("write to", &directory))
+    })
+    .await
 }
 
 /// Creates and locks a partial file.
@@ -276,8 +295,6 @@ fn remove(path: &Path) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use std::io::Write;
-
     use super::*;
 
     #[test]

@@ -4,13 +4,17 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use types::{AccountId, NodeId, Timestamp};
+use types::{AccountId, KeyId, NodeId, Timestamp};
+
+use crate::key_setup::KeySetup;
 
 /// The cluster as one node sees it.
 #[derive(Clone, Debug, Default)]
 pub struct ClusterFacts {
     /// The time on the node that collected the facts.
     pub now: Timestamp,
+    /// True if that node follows a leader and has caught up, so that the facts from its state are not outdated.
+    pub is_current: bool,
     /// All voters and learners, sorted by ID.
     pub members: Vec<Member>,
     /// The standbys, each with its lag if that is known.
@@ -45,8 +49,30 @@ pub struct ClusterFacts {
     pub storage: Option<StorageFacts>,
     /// The node IDs of the join tokens that can still be redeemed.
     pub unused_tokens: Vec<NodeId>,
-    /// True if a user or role can operate the cluster, so that root's credentials can be locked away.
-    pub has_operator: bool,
+    /// The KMS keys that live secrets need, but cannot use.
+    pub unusable_keys: Vec<UnusableKey>,
+    /// Whether someone other than root can authenticate and operate the cluster, if that is known.
+    pub has_operator: Option<bool>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UnusableKey {
+    pub fault: KeyFault,
+    pub id: KeyId,
+    /// The key's account, unless it is the first.
+    pub tenant: Option<AccountId>,
+    pub region: String,
+    /// The number of secrets and replicas that need the key.
+    pub secrets: u64,
+}
+
+/// Why a key cannot be used, from most to least urgent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum KeyFault {
+    /// Holds the deletion date.
+    PendingDeletion(Timestamp),
+    Disabled,
+    Destroyed,
 }
 
 /// Client CAs that may be trusted by mistake.
@@ -94,6 +120,8 @@ pub struct StorageFacts {
 /// The result of comparing the nodes' settings. It omits nodes that report none.
 #[derive(Clone, Debug, Default)]
 pub struct SettingsFacts {
+    /// The nodes that have reported the current revision of the settings.
+    pub compared: Vec<NodeId>,
     /// A description of each section that differs between nodes.
     pub differences: Vec<String>,
     /// The sections that a node cannot apply, each with the reason.
@@ -118,6 +146,15 @@ pub struct AuditForecast {
     pub days: u32,
     pub max_bytes: u64,
     pub needed_bytes: u64,
+}
+
+/// A node's audit limits, and the number of records that it has written since it started.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AuditTraffic {
+    pub days: u32,
+    pub max_bytes: u64,
+    pub records: u64,
+    pub seconds: u64,
 }
 
 #[derive(Clone, Debug)]
@@ -223,6 +260,10 @@ pub struct NodeReport {
     pub sinks: Vec<SinkFacts>,
     /// What the node's last inspection of the backup destination found wrong, if anything.
     pub backup_destination: Option<DestinationFault>,
+    /// `None` if the node has not inspected the current schedule's destination, and before release 0.7.
+    pub destination_probe: Option<DestinationProbe>,
+    #[serde(default)]
+    pub provider_failures: ProviderFailures,
     /// True if the node has lost synced data and has not been refilled yet.
     #[serde(default)]
     pub is_refilling: bool,
@@ -255,8 +296,10 @@ pub struct NodeReport {
     pub refused_proxy_headers: u64,
     /// `None` before release 0.6.
     pub keys: Option<KeySetup>,
-    /// The seconds since `/metrics` was last requested, if it has been since the node was unsealed.
+    /// The first of `scrape_ages_s`, for release 0.6.
     pub scrape_age_s: Option<u64>,
+    /// The seconds since each of the latest scrapes of `/metrics`, newest first. `None` before release 0.7.
+    pub scrape_ages_s: Option<Vec<u64>>,
 }
 
 impl NodeReport {
@@ -274,19 +317,6 @@ impl NodeReport {
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         serde_json::from_slice(bytes).ok()
     }
-}
-
-/// How a node is set up to unseal itself.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct KeySetup {
-    /// The value of `--protect-keyfile` that the node was installed with.
-    pub protect_keyfile: Option<String>,
-    pub peer_unseal: bool,
-    /// True if the keyfile is on the data directory's file system.
-    pub has_keyfile_with_data: bool,
-    /// True if the keyfile is a systemd credential whose only encryption key is on that file system.
-    pub has_host_key_with_data: bool,
 }
 
 /// What would happen if a node were restarted with its files as they are now.
@@ -364,6 +394,8 @@ pub struct AuditFacts {
     pub is_evicting: bool,
     #[serde(default)]
     pub forecast: Option<AuditForecast>,
+    /// `None` before release 0.7.
+    pub traffic: Option<AuditTraffic>,
     /// True if some of the node's own records are lost.
     #[serde(default)]
     pub has_lost_records: bool,
@@ -415,6 +447,35 @@ pub enum DestinationFault {
     Missing(String),
     /// Some backups belong to another history. Holds its ID and its newest file.
     Fork(String),
+}
+
+/// The part of an inspection of the backup destination that release 0.6 could not decode as a [`DestinationFault`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DestinationProbe {
+    /// False if the next inspection is overdue, as when a share hangs.
+    pub is_recent: bool,
+    /// Why a test write failed, if it did.
+    pub write_failure: Option<String>,
+}
+
+/// The identity providers whose signing keys a node has failed to fetch.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ProviderFailures {
+    /// Those in the first account.
+    pub own: Vec<ProviderFailure>,
+    /// The number of those in all other accounts.
+    pub tenants: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ProviderFailure {
+    /// Identifies the provider across nodes.
+    pub uid: u64,
+    /// The host that the keys are fetched from, with its port if the URL has one.
+    pub server: String,
+    pub error: String,
+    /// The age of the keys that the node still has, if it has any.
+    pub key_age_s: Option<u64>,
 }
 
 /// A node that has redeemed a join token and is not a full member yet.

@@ -60,6 +60,8 @@ checks! {
     ClientCertificate = "client-certificate",
     ClientCa = "client-ca",
     ReviewCredential = "review-credential",
+    IdentityProvider = "identity-provider",
+    SecretKey = "secret-key",
     SecretExpiry = "secret-expiry",
     ReadOnlyAccess = "read-only-access",
     AuditTrail = "audit-trail",

@@ -12,21 +12,27 @@
 //! 4. If a finding prints a command, add a cluster test that causes the problem, runs the command and sees the finding
 //!    clear. `tests/it/operations/health_fixes/coverage.rs` fails until there is one. If an operator cannot run the
 //!    command, list it in `privilege.rs`.
+//! 5. To make it an item of the production checklist, add it to `ITEMS` in `checks/production.rs`. The tests there and
+//!    in `tests/it/operations/health_fixes/checklist.rs` fail until they break its subject.
 
 mod checks;
 mod facts;
 mod finding;
 mod format;
+mod key_setup;
 mod privilege;
 
 pub use crate::checks::{
-    ca_warning_period, client_certificate, client_clock, endpoints, evaluate, explain_seal, has_quorum, production,
+    REGULAR_SCRAPES, ca_warning_period, client_certificate, client_clock, endpoints, evaluate, explain_seal,
+    has_quorum, production,
 };
 pub use crate::facts::{
-    AlarmFacts, AuditFacts, AuditForecast, BackupFacts, CapacityFacts, Certificate, CertificateKind, ClientCaFacts,
-    ClientCertificate, ClockOffset, ClusterFacts, DestinationFault, Disk, Endpoint, EndpointFailure, HistoryConflict,
-    JoinFacts, JoinStage, KeySetup, Member, NextStart, NodeReport, NodeState, ReadOnlyFacts, ReductionFacts,
-    RepairFacts, RotationFacts, Running, SealFacts, SettingsFacts, SinkFacts, StorageFacts, Unsealing,
+    AlarmFacts, AuditFacts, AuditForecast, AuditTraffic, BackupFacts, CapacityFacts, Certificate, CertificateKind,
+    ClientCaFacts, ClientCertificate, ClockOffset, ClusterFacts, DestinationFault, DestinationProbe, Disk, Endpoint,
+    EndpointFailure, HistoryConflict, JoinFacts, JoinStage, KeyFault, Member, NextStart, NodeReport, NodeState,
+    ProviderFailure, ProviderFailures, ReadOnlyFacts, ReductionFacts, RepairFacts, RotationFacts, Running, SealFacts,
+    SettingsFacts, SinkFacts, StorageFacts, Unsealing, UnusableKey,
 };
 pub use crate::finding::{Check, Finding, Severity, sort};
+pub use crate::key_setup::{Credential, KeySetup, KeyfileCopy};
 pub use crate::privilege::required_caller;

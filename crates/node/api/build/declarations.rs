@@ -23,6 +23,8 @@ pub(crate) const NON_AWS_OPERATIONS: &[&str] = &[
     "UnbindCertificate",
     "ListCertificateBindings",
     "ExplainDecision",
+    "CountDependentSecrets",
+    "CheckOpenIDConnectProviderKeys",
     "UpdateOpenIDConnectProviderKeys",
     "UpdateOpenIDConnectProviderTokenReview",
     "UpdateOpenIDConnectProviderSignIn",

@@ -8,6 +8,7 @@ use key_service::Barrier;
 use types::Region;
 
 use crate::admin::backups::BackupState;
+use crate::admin::health::secret_keys::UnusableKeys;
 use crate::admin::node_load::Load;
 use crate::admin::seal::{KeyCustody, Providers};
 use crate::admin::settings::SettingsValidator;
@@ -88,6 +89,7 @@ pub(crate) fn new_pipeline<R: Replicated + Clone + 'static>(
     extensions.insert(IdentityProviders::new(barrier));
     extensions.insert(RotationState::default());
     extensions.insert(BackupState::default());
+    extensions.insert(UnusableKeys::default());
     extensions.insert(StandbyProgress::default());
     // Set by `Service::start_settings`.
     extensions.insert(OnceLock::<SettingsValidator>::new());

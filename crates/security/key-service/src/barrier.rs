@@ -73,6 +73,8 @@ pub enum SealedKind {
     ReviewCredential = 40,
     /// The client secret for single sign-on through an identity provider.
     SsoClientSecret = 41,
+    /// A node's copy of the signing keys that it has fetched from an identity provider.
+    ProviderKeys = 42,
     /// The private key of a CA.
     AuthorityKey = 45,
     /// A secret cluster setting.

@@ -1,5 +1,8 @@
 // Tests the pages for users, groups, roles and accounts: lists, pickers, tabs, confirmations and limited permissions.
 
+const { mkdtempSync, rmSync, writeFileSync } = require("node:fs");
+const { tmpdir } = require("node:os");
+const { join } = require("node:path");
 const { PASSWORD, assert, axe, conclaveJson, open, python, run, shots, signIn, signedIn } = require("./kit.cjs");
 
 const SETUP = `
@@ -220,8 +223,18 @@ async function accounts(root) {
   await root.sees(/^open$/);
 }
 
+/** Without static keys, the nodes would try to fetch them once a role trusts the provider. */
+function setProviderKeys() {
+  const directory = mkdtempSync(join(tmpdir(), "console-jwks-"));
+  const file = join(directory, "jwks.json");
+  writeFileSync(file, JSON.stringify({ keys: [{ kty: "OKP", crv: "Ed25519", x: "11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo" }] }));
+  conclaveJson("iam", "oidc-provider", "set-keys", "arn:aws:iam::123456789012:oidc-provider/idp.invalid", "--jwks", file);
+  rmSync(directory, { recursive: true });
+}
+
 run(async () => {
   python(SETUP);
+  setProviderKeys();
   const root = await signedIn();
   await createWithPickers(root);
   await createRoles(root);

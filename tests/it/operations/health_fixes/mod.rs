@@ -1,8 +1,10 @@
 //! The commands that `cluster health` prints work as printed. Other tests follow a finding too where they already cause
 //! its problem, and `coverage` checks that no command is left out.
 
+mod checklist;
 pub(crate) mod coverage;
 mod expiry;
+mod keys;
 mod membership;
 mod next_start;
 mod storage;

@@ -2,10 +2,10 @@
 
 use std::fs;
 
-use testkit::{Program, free_port};
+use testkit::free_port;
 
 use super::assert_refused;
-use crate::support::health::{Health, NO_ARGUMENTS, succeed};
+use crate::support::health::{Health, NO_ARGUMENTS, scrape, succeed};
 use crate::support::joined_cluster::{HOST, JoinedCluster, token_of};
 
 const PRODUCTION: &[&str] = &["--production"];
@@ -48,12 +48,7 @@ fn options_are_inherited_and_checklist_fixes_work() {
 
     let unscraped = health.expect_with(PRODUCTION, "monitoring", "nothing has scraped");
     for id in cluster.running() {
-        let url = format!("https://{}/metrics", cluster.machine(id).client_address());
-        succeed(
-            Program::new("/usr/bin/curl", cluster.path())
-                .args(["-fsS", &url, "--cacert"])
-                .args([cluster.safe().join("ca.pem")]),
-        );
+        scrape(cluster.path(), &cluster.machine(id).client_address(), &cluster.safe().join("ca.pem"));
     }
     unscraped.clears();
 
@@ -75,14 +70,24 @@ fn protect_later(cluster: &mut JoinedCluster, health: &Health, protect: [&str; 2
     cluster.wait_for_join(3, "joined");
 
     let exposed = health.expect_with(PRODUCTION, "keyfile", "stores the keyfile");
-    let replace = exposed.printed("production", "conclave cluster replace-node {} --host {}").program();
+    let replace = exposed.printed("keyfile", "conclave cluster replace-node {} --host {}").program();
     let (id, token) = token_of(&replace.args(["--output", "json"]).run().unwrap().json().unwrap());
     cluster.kill(3);
     let machine = cluster.take_machine(3);
-    succeed(cluster.join(&machine, &token).args(protect));
+    let home = tempfile::tempdir_in(cluster.path()).unwrap();
+    let copy = home.path().join("copied.key");
+    fs::copy(cluster.keyfile(), &copy).unwrap();
+    let join = cluster.join_without_keyfile(&machine, &token).args(["--keyfile"]).args([&copy]);
+    let joined = join.args(protect).run().unwrap();
+    assert_eq!(joined.code, Some(0), "{joined:?}");
+    assert!(joined.stderr.contains("copied.key is on the data disk"), "{joined:?}");
     assert!(fs::read_dir(machine.dir()).unwrap().all(|entry| !entry.unwrap().path().join("root.keyfile").exists()));
     cluster.put_machine(id, machine);
     cluster.start_node(id);
     cluster.wait_for_join(id, "joined");
     exposed.clears();
+
+    let left_behind = health.expect_with(PRODUCTION, "keyfile", "copied.key");
+    fs::remove_file(&copy).unwrap();
+    left_behind.clears();
 }

@@ -121,10 +121,15 @@ impl NodeTrail {
         *self.inner.enforced_retention.write() = Some(limits);
     }
 
+    /// Returns the limits in effect, or `None` before [`Self::enforce_retention`].
+    pub fn retention_limits(&self) -> Option<RetentionLimits> {
+        *self.inner.enforced_retention.read()
+    }
+
     /// Returns the limits in effect, and the archive size that their retention period needs at the recent rate. Returns
     /// `None` if it is too early to tell. Blocks during an eviction.
     pub fn forecast(&self) -> Option<(RetentionLimits, u64)> {
-        let limits = (*self.inner.enforced_retention.read())?;
+        let limits = self.retention_limits()?;
         let store = self.inner.store()?;
         let mut growth = Growth::until((self.inner.options.now)());
         store.archive.each_block_size(|block, bytes| growth.add(block.latest, bytes));

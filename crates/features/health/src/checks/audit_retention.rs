@@ -2,11 +2,16 @@
 
 use types::format::{counted, node_list, size};
 
-use crate::facts::{AuditForecast, ClusterFacts, ReductionFacts};
+use crate::facts::{AuditForecast, AuditTraffic, ClusterFacts, ReductionFacts};
 use crate::finding::{Check, Finding};
 use crate::format::date;
 
 const GIB: u64 = 1 << 30;
+/// The archived size of a record, as the manual states it for sizing a trail.
+const RECORD_BYTES: u64 = 100;
+/// The shortest period from which a node's request rate is estimated.
+const MIN_TRAFFIC_SECONDS: u64 = 20;
+const DAY_SECONDS: u64 = 86_400;
 
 pub(super) fn reductions(facts: &ClusterFacts) -> Vec<Finding> {
     let finding = |ReductionFacts { key, current, new, due }: &ReductionFacts| {
@@ -53,6 +58,34 @@ fn shortfall(facts: &ClusterFacts, is_local: bool) -> Option<Finding> {
     } else {
         warning("raise the limit").run(format!("conclave cluster config set audit.max_bytes={advised}"))
     })
+}
+
+/// Covers the nodes that have no forecast, which takes two days of archived records, for the production checklist. Their
+/// limits must fit the traffic since the nodes started. If they do not, the cause may be a burst, so nothing is known.
+pub(super) fn early_estimate(facts: &ClusterFacts) -> Vec<Finding> {
+    let unknown = |message, action| vec![Finding::unknown(Check::AuditRetention, message, action)];
+    let mut without_forecast = facts.reports().filter(|(_, report)| report.audit.forecast.is_none()).peekable();
+    if without_forecast.peek().is_none() {
+        return Vec::new();
+    }
+    // Every node stores the records of all nodes.
+    let mut daily_records: u64 = 0;
+    for (id, report) in facts.reports() {
+        let Some(traffic) = report.audit.traffic.filter(|traffic| traffic.seconds >= MIN_TRAFFIC_SECONDS) else {
+            let action = "Wait half a minute after it starts. It must run release 0.7 or later";
+            return unknown(format!("node {id} has not measured its request rate"), action);
+        };
+        daily_records = daily_records.saturating_add(traffic.records.saturating_mul(DAY_SECONDS) / traffic.seconds);
+    }
+    let needed = |limits: &AuditTraffic| daily_records.saturating_mul(RECORD_BYTES).saturating_mul(limits.days.into());
+    let mut limits = without_forecast.filter_map(|(_, report)| report.audit.traffic);
+    let Some(too_small) = limits.find(|limits| needed(limits) > limits.max_bytes) else { return Vec::new() };
+    let message = format!(
+        "at the request rate since the nodes started, audit.days needs about {}, but audit.max_bytes is {}",
+        size(needed(&too_small)),
+        size(too_small.max_bytes)
+    );
+    unknown(message, "Raise audit.max_bytes if that rate is normal. Otherwise wait until the trail is two days old")
 }
 
 #[cfg(test)]

@@ -1,9 +1,9 @@
 //! Checks that backups are scheduled, written and still readable.
 
-use types::format::rounded_duration;
+use types::format::{node_list, rounded_duration};
 use types::reason::is_audit_copy_unfinished;
 
-use crate::facts::{BackupFacts, ClusterFacts, DestinationFault};
+use crate::facts::{BackupFacts, ClusterFacts, DestinationFault, NodeReport};
 use crate::finding::{Check, Finding, Severity};
 
 pub(super) fn schedule(facts: &ClusterFacts) -> Vec<Finding> {
@@ -69,6 +69,45 @@ pub(super) fn destination(facts: &ClusterFacts) -> Vec<Finding> {
         Some(Finding::new(Check::BackupDestination, severity, message, action).on(id).run("conclave backup list"))
     });
     faults.collect()
+}
+
+/// Reports the voters that could not write a backup as the leader. A destination that cannot even be listed has its own
+/// finding.
+pub(super) fn unwritable(facts: &ClusterFacts) -> Vec<Finding> {
+    let voters = facts.running().filter(|(member, _)| member.is_voter && facts.backups.is_some());
+    let findings = voters.filter_map(|(member, node)| {
+        let report = node.report.as_ref()?;
+        let error = report.destination_probe.as_ref()?.write_failure.as_ref()?;
+        if matches!(report.backup_destination, Some(DestinationFault::Inaccessible(_))) {
+            return None;
+        }
+        let severity = if node.is_leader { Severity::Problem } else { Severity::Warning };
+        let message = format!("node {} cannot write to the backup destination: {error}", member.id);
+        let action = "Check the directory's owner, its free space, and that it is mounted read-write below /mnt";
+        Some(Finding::new(Check::BackupDestination, severity, message, action).on(member.id))
+    });
+    findings.collect()
+}
+
+/// Returns why the production checklist has no backup to rely on, unless [`schedule`] reports it.
+pub(super) fn unfinished(facts: &ClusterFacts) -> Vec<Finding> {
+    let is_waiting = |backups: &BackupFacts| backups.last.is_none() && backups.failure.is_none();
+    let finding = Finding::unknown(Check::Backup, "the first scheduled backup has not finished", "Wait for it");
+    Vec::from_iter(facts.backups.as_ref().is_some_and(is_waiting).then_some(finding))
+}
+
+/// Returns the voters without a recent inspection of the destination, for the production checklist.
+pub(super) fn uninspected(facts: &ClusterFacts) -> Vec<Finding> {
+    let is_inspected = |report: &NodeReport| report.destination_probe.as_ref().is_some_and(|probe| probe.is_recent);
+    let voters = facts.reports().filter(|(id, _)| facts.voters().any(|voter| voter.id == *id));
+    let nodes: Vec<_> = voters.filter(|(_, report)| !is_inspected(report)).map(|(id, _)| id).collect();
+    if nodes.is_empty() || facts.backups.is_none() {
+        return Vec::new();
+    }
+    let message = format!("the backup destination has not been tested recently on {}", node_list(nodes));
+    let action = "Nodes test it 15 seconds after they start, and after the first backup. If this persists, check that \
+                  the destination responds, and that they run release 0.7 or later";
+    vec![Finding::unknown(Check::BackupDestination, message, action)]
 }
 
 #[cfg(test)]

@@ -14,7 +14,10 @@ pub mod endpoints;
 mod expiry;
 mod history;
 mod host_names;
+mod identity_providers;
 mod joins;
+mod keyfile;
+mod monitoring;
 mod next_start;
 mod paused;
 pub mod production;
@@ -23,6 +26,7 @@ mod replication;
 mod resources;
 mod rotations;
 mod sealed;
+mod secret_keys;
 mod settings;
 mod standbys;
 mod stored_bytes;
@@ -38,6 +42,7 @@ use crate::format::host;
 
 pub use self::availability::has_quorum;
 pub use self::certificates::{ca_warning_period, client_certificate};
+pub use self::monitoring::REGULAR_SCRAPES;
 pub use self::resources::client_clock;
 pub use self::sealed::explain_seal;
 
@@ -78,6 +83,9 @@ const CHECKS: &[fn(&ClusterFacts) -> Vec<Finding>] = &[
     client_cas::unlisted,
     client_cas::predecessor,
     expiry::review_credentials,
+    identity_providers::own,
+    identity_providers::tenants,
+    secret_keys::unusable,
     expiry::secrets,
     read_only_access::legacy,
     host_names::missing,
@@ -89,8 +97,10 @@ const CHECKS: &[fn(&ClusterFacts) -> Vec<Finding>] = &[
     settings::differences,
     settings::unapplied,
     settings::proxies,
+    keyfile::credentials,
     backups::schedule,
     backups::destination,
+    backups::unwritable,
     rotations::failing,
     rotations::overdue,
     alarms::undelivered,

@@ -83,6 +83,15 @@ pub(super) fn names(facts: &ClusterFacts) -> Vec<Finding> {
     findings.collect()
 }
 
+/// Returns the nodes that have no result yet, for the production checklist.
+pub(super) fn unchecked(facts: &ClusterFacts) -> Vec<Finding> {
+    let findings = facts.reports().filter(|(_, report)| report.next_start.is_none()).map(|(id, _)| {
+        let message = format!("node {id} has not finished checking its next start");
+        Finding::unknown(Check::NextStart, message, "If this persists, check its mounts and name servers").on(id)
+    });
+    findings.collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -20,6 +20,7 @@ const MIN_FREE_INODES: u64 = 1_000;
 const CLOCK_WARNING: Duration = Duration::from_secs(1);
 /// The difference between a client's clock and the cluster's that causes a warning. It exceeds a request's duration.
 const CLIENT_CLOCK_WARNING: Duration = Duration::from_mins(1);
+const CHECK_LATENCY: &str = "If this persists, check its load and network";
 const SYNCHRONIZE: &str = "timedatectl set-ntp true";
 
 pub(super) fn missing_reports(facts: &ClusterFacts) -> Vec<Finding> {
@@ -89,16 +90,37 @@ pub(super) fn repairs(facts: &ClusterFacts) -> Vec<Finding> {
 
 /// Compares each clock with the median, so that the result does not depend on which node collected the facts.
 pub(super) fn clocks(facts: &ClusterFacts) -> Vec<Finding> {
+    let Some(median) = median_clock(facts) else { return Vec::new() };
+    facts.running().filter_map(|(member, node)| Some(clock(member.id, node.clock, median)?.on(member.id))).collect()
+}
+
+/// Returns the nodes that [`clocks`] gives the benefit of the doubt, for the production checklist.
+pub(super) fn uncertain_clocks(facts: &ClusterFacts) -> Vec<Finding> {
+    let Some(median) = median_clock(facts) else {
+        return vec![Finding::unknown(Check::Clock, "no clock could be read in time", CHECK_LATENCY)];
+    };
+    let findings = facts.running().filter_map(|(member, node)| {
+        let id = member.id;
+        let offset = node.clock?;
+        let error_ms = offset.error_ms.saturating_add(median.error_ms);
+        let largest = Duration::from_millis(offset.ahead_ms.abs_diff(median.ahead_ms).saturating_add(error_ms));
+        let is_uncertain = largest > CLOCK_WARNING && clock(id, Some(offset), median).is_none();
+        let message = format!("node {id} responded too slowly to tell whether its clock is within a second");
+        is_uncertain.then(|| Finding::unknown(Check::Clock, message, CHECK_LATENCY).on(id))
+    });
+    findings.collect()
+}
+
+fn median_clock(facts: &ClusterFacts) -> Option<ClockOffset> {
     let mut offsets: Vec<ClockOffset> = facts.running().filter_map(|(_, node)| node.clock).collect();
     offsets.sort_by_key(|offset| offset.ahead_ms);
-    let Some(median) = offsets.get(offsets.len() / 2) else { return Vec::new() };
-    facts.running().filter_map(|(member, node)| Some(clock(member.id, node.clock, *median)?.on(member.id))).collect()
+    offsets.get(offsets.len() / 2).copied()
 }
 
 fn clock(id: NodeId, offset: Option<ClockOffset>, median: ClockOffset) -> Option<Finding> {
     let Some(offset) = offset else {
         let message = format!("the clock of node {id} could not be read in time");
-        return Some(Finding::unknown(Check::Clock, message, "If this persists, check its load and network"));
+        return Some(Finding::unknown(Check::Clock, message, CHECK_LATENCY));
     };
     let measured = Duration::from_millis(offset.ahead_ms.abs_diff(median.ahead_ms));
     let certain = measured.saturating_sub(Duration::from_millis(offset.error_ms.saturating_add(median.error_ms)));

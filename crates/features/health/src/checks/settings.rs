@@ -36,6 +36,15 @@ pub(super) fn proxies(facts: &ClusterFacts) -> Vec<Finding> {
     findings.collect()
 }
 
+/// Returns the nodes that the comparison has omitted, for the production checklist.
+pub(super) fn uncompared(facts: &ClusterFacts) -> Vec<Finding> {
+    let findings = facts.reports().filter(|(id, _)| !facts.settings.compared.contains(id)).map(|(id, _)| {
+        let message = format!("node {id} has not reported the current settings");
+        Finding::unknown(Check::Settings, message, "If this persists, check its log").on(id)
+    });
+    findings.collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -7,6 +7,7 @@ pub(crate) mod capacity;
 mod collectors;
 pub(crate) mod health;
 pub(crate) mod load;
+mod scrapes;
 mod stored_bytes;
 
 use std::sync::Arc;
@@ -15,6 +16,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::Mutex;
 
 use self::health::LatestHealth;
+use self::scrapes::Scrapes;
 
 pub(crate) use self::collectors::{MetricSources, basic_metrics};
 
@@ -26,7 +28,7 @@ pub(crate) struct Metrics {
     health: LatestHealth,
     /// The cached text and when it was rendered.
     cached: Mutex<Option<(Instant, String)>>,
-    last_scrape: parking_lot::Mutex<Option<Instant>>,
+    scrapes: parking_lot::Mutex<Scrapes>,
 }
 
 impl std::fmt::Debug for Metrics {
@@ -41,16 +43,17 @@ impl Metrics {
             sources,
             health: LatestHealth::default(),
             cached: Mutex::default(),
-            last_scrape: parking_lot::Mutex::default(),
+            scrapes: parking_lot::Mutex::default(),
         })
     }
 
-    pub(crate) fn scrape_age(&self) -> Option<Duration> {
-        self.last_scrape.lock().map(|at| at.elapsed())
+    /// Returns the seconds since each of the latest scrapes, newest first.
+    pub(crate) fn scrape_ages(&self) -> Vec<u64> {
+        self.scrapes.lock().ages(Instant::now())
     }
 
     pub(crate) async fn text(self: &Arc<Self>) -> String {
-        *self.last_scrape.lock() = Some(Instant::now());
+        self.scrapes.lock().record(Instant::now());
         // Holding the lock makes concurrent scrapes share one rendering.
         let mut cached = self.cached.lock().await;
         if let Some((_, text)) = cached.as_ref().filter(|(at, _)| at.elapsed() < CACHE_TTL) {

@@ -38,6 +38,7 @@ pub(super) async fn assemble(node: &OpenedNode, services: Services, args: &Optio
     let service = start_service(node, &trail, counts.clone()).await;
 
     service.restrict_key_sources(key_sources, other_ports.clone());
+    service.maintain_provider_keys(&config.node.data_dir).await;
     service.spawn_backup_scheduler(other_ports.clone());
     service.rotate(rotation);
     service.monitor(monitoring, sinks.max_lag(&trail));

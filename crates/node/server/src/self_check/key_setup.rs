@@ -1,17 +1,26 @@
-//! Finds out how this node's keyfile is protected, for the production checklist and for the nodes that join through it.
+//! Finds out how this node's keyfile is protected, for the health checks and for the nodes that join through it.
 
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
 
-use ::health::KeySetup;
+use ::health::{Credential, KeySetup};
+use anyhow::Context;
+use key_service::Keyring;
+use parking_lot::Mutex;
 
-use crate::config::Keys;
+use super::{credential_header, keyfile_copies};
+use crate::config::{Config, Keys};
 
 /// The name of the file or credential that `--protect-keyfile` creates. It distinguishes the option, which joining nodes
 /// inherit, from an operator's own arrangement. A configuration key would prevent a rollback.
 pub const PROTECTED_KEYFILE: &str = "conclave.keyfile";
 /// Where systemd keeps its host key for credentials.
 const HOST_KEY_DIR: &str = "/var/lib/systemd";
+const INSPECTION_INTERVAL: Duration = Duration::from_secs(2);
+/// An older inspection counts as unknown.
+const MAX_INSPECTION_AGE: Duration = Duration::from_secs(30);
 
 /// Returns whether `path` exists on the file system that holds `data_dir`, or that will once it has been created.
 pub fn is_on_data_disk(path: &Path, data_dir: &Path) -> bool {
@@ -19,18 +28,96 @@ pub fn is_on_data_disk(path: &Path, data_dir: &Path) -> bool {
     device(path).is_some_and(|own| data_dir.ancestors().find_map(device) == Some(own))
 }
 
-/// Returns whether the data disk holds everything that is needed to decrypt a systemd credential.
-pub fn is_host_key_on_data_disk(data_dir: &Path) -> bool {
-    !platform::hardening::has_tpm() && is_on_data_disk(Path::new(HOST_KEY_DIR), data_dir)
+/// Returns where the node finds a credential in its encrypted form. Only root can read systemd's credential store, so
+/// the unit copies it here before every start.
+pub fn readable_credential_path(name: &str) -> PathBuf {
+    PathBuf::from(format!("/run/{name}.encrypted"))
 }
 
-pub(crate) fn inspect(keys: &Keys, data_dir: &Path) -> KeySetup {
-    KeySetup {
-        protect_keyfile: protection(keys).map(str::to_owned),
-        peer_unseal: keys.peer_unseal,
-        has_keyfile_with_data: keys.keyfile.as_ref().is_some_and(|path| is_on_data_disk(path, data_dir)),
-        has_host_key_with_data: keys.keyfile_credential.is_some() && is_host_key_on_data_disk(data_dir),
+impl Config {
+    /// Returns whether the node was installed with `--protect-keyfile systemd`.
+    pub fn has_encrypted_keyfile(&self) -> bool {
+        self.keys.keyfile_credential.as_deref() == Some(PROTECTED_KEYFILE)
     }
+
+    /// Loads the node's keyring without unsealing it.
+    pub fn load_keyring(&self) -> anyhow::Result<Keyring> {
+        crate::sealed::keyring(self)
+    }
+}
+
+/// Keeps a node's [`KeySetup`] up to date until it is dropped.
+pub(crate) struct KeyInspector {
+    keys: Keys,
+    config_dir: PathBuf,
+    data_dir: PathBuf,
+    latest: Mutex<Option<(Instant, KeySetup)>>,
+}
+
+impl KeyInspector {
+    /// Uses its own thread, because shutdown waits for the blocking pool, and a dead mount blocks indefinitely.
+    pub(crate) fn start(config: &Config) -> Arc<Self> {
+        let inspector = Arc::new(Self {
+            keys: config.keys.clone(),
+            config_dir: config.dir.clone(),
+            data_dir: config.node.data_dir.clone(),
+            latest: Mutex::default(),
+        });
+        let weak = Arc::downgrade(&inspector);
+        // If the thread cannot start, the setup stays unknown.
+        let _detached = std::thread::Builder::new().name("key-setup".to_owned()).spawn(move || Self::run(&weak));
+        inspector
+    }
+
+    pub(crate) fn latest(&self) -> KeySetup {
+        let latest = self.latest.lock().clone().filter(|(at, _)| at.elapsed() < MAX_INSPECTION_AGE);
+        latest.map_or_else(|| self.configured(), |(_, setup)| setup)
+    }
+
+    fn run(weak: &Weak<Self>) {
+        while let Some(inspector) = weak.upgrade() {
+            let setup = inspector.inspect();
+            *inspector.latest.lock() = Some((Instant::now(), setup));
+            std::thread::sleep(INSPECTION_INTERVAL);
+        }
+    }
+
+    fn configured(&self) -> KeySetup {
+        KeySetup {
+            protect_keyfile: protection(&self.keys).map(str::to_owned),
+            peer_unseal: self.keys.peer_unseal,
+            ..KeySetup::default()
+        }
+    }
+
+    fn inspect(&self) -> KeySetup {
+        let Self { keys, data_dir, .. } = self;
+        let credential = keys.keyfile_credential.as_deref().map(|name| {
+            read_credential(&readable_credential_path(name))
+                .unwrap_or_else(|error| Credential::Unknown(format!("{error:#}")))
+        });
+        let has_only_host_key = matches!(credential, Some(Credential::HostKey { .. }));
+        let has_keyfile_with_data = keys.keyfile.as_ref().is_some_and(|path| is_on_data_disk(path, data_dir));
+        let copies = if has_keyfile_with_data {
+            // Further copies expose nothing more.
+            Some(Vec::new())
+        } else {
+            let keyring = Keyring::load(&keys.keyring).ok();
+            keyring.and_then(|keyring| keyfile_copies::find(&self.config_dir, data_dir, &keyring).ok())
+        };
+        KeySetup {
+            has_keyfile_with_data,
+            has_host_key_with_data: has_only_host_key && is_on_data_disk(Path::new(HOST_KEY_DIR), data_dir),
+            credential,
+            copies,
+            ..self.configured()
+        }
+    }
+}
+
+fn read_credential(path: &Path) -> anyhow::Result<Credential> {
+    let text = files::read_bytes(path)?;
+    credential_header::parse(&text, platform::hardening::has_tpm()).with_context(|| path.display().to_string())
 }
 
 fn protection(keys: &Keys) -> Option<&str> {

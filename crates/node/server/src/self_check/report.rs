@@ -8,14 +8,14 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use ::health::{AuditFacts, AuditForecast, Disk, KeySetup, NextStart, NodeReport, RepairFacts, SinkFacts};
+use ::health::{AuditFacts, AuditForecast, AuditTraffic, Disk, NextStart, NodeReport, RepairFacts, SinkFacts};
 use audit::{GapCause, NodeTrail, Trail};
 use files::validity::seconds;
 use net::ClientIdentity;
 use parking_lot::Mutex;
 use tokio::sync::watch::Receiver;
 
-use super::key_setup;
+use super::key_setup::KeyInspector;
 use crate::clock::NodeClock;
 use crate::config::Config;
 use crate::health::Readiness;
@@ -50,7 +50,7 @@ pub(crate) async fn publish(
         metrics: metrics.clone(),
         readiness: readiness.clone(),
         next_start,
-        keys: key_setup::inspect(&config.keys, &config.node.data_dir),
+        keys: KeyInspector::start(config),
         sampled: Mutex::default(),
     });
     let history = reporter.clone().sample(History::default()).await;
@@ -72,7 +72,7 @@ struct Reporter {
     metrics: Arc<Metrics>,
     readiness: Arc<Readiness>,
     next_start: Receiver<Option<NextStart>>,
-    keys: KeySetup,
+    keys: Arc<KeyInspector>,
     /// The sampled fields of the report, and when they were sampled.
     sampled: Mutex<Option<(Instant, NodeReport)>>,
 }
@@ -96,6 +96,8 @@ impl Reporter {
         let replica = sources.service.replica();
         let last_check = sources.certificates.last_check().clone();
         let unreachable = replica.links().into_iter().filter(|(_, link)| link.is_none());
+        let (backup_destination, destination_probe) = sources.service.backup_destination_probe();
+        let scrape_ages = self.metrics.scrape_ages();
         NodeReport {
             disk: sampled.disk.filter(|_| is_fresh),
             slow_sync_ms: notable_delay().and_then(|delay| delay.as_millis().try_into().ok()),
@@ -110,7 +112,8 @@ impl Reporter {
             missing_hosts: last_check.missing_hosts,
             next_start: self.next_start.borrow().clone(),
             audit: AuditFacts { failure: sources.trail.ready().err().map(|it| it.to_string()), ..sampled.audit },
-            backup_destination: sources.service.backup_destination_fault(),
+            backup_destination,
+            destination_probe,
             has_unlocked_keys: crate::hardening::has_unlocked_keys(),
             is_overloaded: sources.overload.is_recent(),
             is_refilling: replica.is_refilling(),
@@ -121,8 +124,9 @@ impl Reporter {
             clock_jump_ms: Some(NodeClock::ignored_jump_ms()),
             panicked_tasks: replica.supervisor().panicked_tasks().into_iter().map(str::to_owned).collect(),
             memory_bytes: replica.memory_bytes(),
-            keys: Some(self.keys.clone()),
-            scrape_age_s: self.metrics.scrape_age().map(|age| age.as_secs()),
+            keys: Some(self.keys.latest()),
+            scrape_age_s: scrape_ages.first().copied(),
+            scrape_ages_s: Some(scrape_ages),
             ..sampled
         }
     }
@@ -158,7 +162,9 @@ fn sample(sources: &MetricSources, history: &mut History) -> NodeReport {
     let now = Instant::now();
     let written = trail.written + trail.waiting;
     let refused_headers = sources.clients.get().map_or(0, |clients| clients.refused_proxy_headers());
-    history.record(Counters { at: now, committed, written, evicted: trail.evicted, refused_headers });
+    let counters = Counters { at: now, committed, written, evicted: trail.evicted, refused_headers };
+    history.record(counters);
+    let first = *history.first.get_or_insert(counters);
     let replica = sources.service.replica();
     history.record_quorum(now, replica.has_quorum() && replica.members().contains_key(&replica.id()));
     let refused_earlier = history.before(now, DELIVERY_PERIOD).map_or(0, |then| then.refused_headers);
@@ -186,12 +192,19 @@ fn sample(sources: &MetricSources, history: &mut History) -> NodeReport {
                 max_bytes: limits.archive_bytes,
                 needed_bytes,
             }),
+            traffic: sources.trail.retention_limits().map(|limits| AuditTraffic {
+                days: limits.days,
+                max_bytes: limits.archive_bytes,
+                records: written.saturating_sub(first.written),
+                seconds: (now - first.at).as_secs(),
+            }),
             is_evicting: history.is_evicting(now),
             is_copying: sources.trail.is_copying(),
             contradicted: sources.trail.contradicted_chains().into_iter().map(|id| id.0).collect(),
             ..gap_facts(&sources.trail, trail.evicted)
         },
         sinks: sinks.collect(),
+        provider_failures: sources.service.provider_failures(),
         capacity: capacity::measure(sources),
         refused_proxy_headers: refused_headers.saturating_sub(refused_earlier),
         ..NodeReport::default()
@@ -242,6 +255,8 @@ struct Counters {
 #[derive(Default)]
 struct History {
     samples: VecDeque<Counters>,
+    /// The first sample since the node started.
+    first: Option<Counters>,
     last_eviction: Option<Instant>,
     /// The first and latest sample of the current period with a quorum and without a pause.
     connected: Option<(Instant, Instant)>,

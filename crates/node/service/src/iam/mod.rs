@@ -71,8 +71,8 @@ pub(crate) use mfa_devices::{
     ListMFADevices, ListVirtualMFADevices, ResyncMFADevice, TagMFADevice, UntagMFADevice,
 };
 pub(crate) use oidc_providers::{
-    AddClientIDToOpenIDConnectProvider, CreateOpenIDConnectProvider, DeleteOpenIDConnectProvider,
-    GetOpenIDConnectProvider, ListOpenIDConnectProviderTags, ListOpenIDConnectProviders,
+    AddClientIDToOpenIDConnectProvider, CheckOpenIDConnectProviderKeys, CreateOpenIDConnectProvider,
+    DeleteOpenIDConnectProvider, GetOpenIDConnectProvider, ListOpenIDConnectProviderTags, ListOpenIDConnectProviders,
     RemoveClientIDFromOpenIDConnectProvider, TagOpenIDConnectProvider, UntagOpenIDConnectProvider,
     UpdateOpenIDConnectProviderKeys, UpdateOpenIDConnectProviderSignIn, UpdateOpenIDConnectProviderThumbprint,
     UpdateOpenIDConnectProviderTokenReview,

@@ -8,32 +8,36 @@ use types::{ApiError, ErrorCode, Plaintext, Tag, limits};
 
 use super::errors::refusal;
 use super::messages::{
-    AddClientIDToOpenIDConnectProviderInput, CreateOpenIDConnectProviderInput, CreateOpenIDConnectProviderOutput,
-    DeleteOpenIDConnectProviderInput, GetOpenIDConnectProviderInput, GetOpenIDConnectProviderOutput,
-    ListOpenIDConnectProviderTagsInput, ListOpenIDConnectProvidersInput, ListOpenIDConnectProvidersOutput,
-    ListTagsOutput, RemoveClientIDFromOpenIDConnectProviderInput, TagOpenIDConnectProviderInput,
-    UntagOpenIDConnectProviderInput, UpdateOpenIDConnectProviderKeysInput, UpdateOpenIDConnectProviderSignInInput,
+    AddClientIDToOpenIDConnectProviderInput, CheckOpenIDConnectProviderKeysInput, CheckOpenIDConnectProviderKeysOutput,
+    CreateOpenIDConnectProviderInput, CreateOpenIDConnectProviderOutput, DeleteOpenIDConnectProviderInput,
+    GetOpenIDConnectProviderInput, GetOpenIDConnectProviderOutput, ListOpenIDConnectProviderTagsInput,
+    ListOpenIDConnectProvidersInput, ListOpenIDConnectProvidersOutput, ListTagsOutput,
+    RemoveClientIDFromOpenIDConnectProviderInput, TagOpenIDConnectProviderInput, UntagOpenIDConnectProviderInput,
+    UpdateOpenIDConnectProviderKeysInput, UpdateOpenIDConnectProviderSignInInput,
     UpdateOpenIDConnectProviderThumbprintInput, UpdateOpenIDConnectProviderTokenReviewInput,
 };
 use super::validate::{
     ApiServerParams, ClientId, Entity, IdentityRequest, KeySource, NewProviderParams, Page, SsoParams, Thumbprints,
-    add_client_id_to_open_id_connect_provider, create_open_id_connect_provider, delete_open_id_connect_provider,
-    get_open_id_connect_provider, list_open_id_connect_provider_tags, list_open_id_connect_providers, no_such_provider,
-    remove_client_id_from_open_id_connect_provider, tag_open_id_connect_provider, untag_open_id_connect_provider,
-    update_open_id_connect_provider_keys, update_open_id_connect_provider_sign_in,
-    update_open_id_connect_provider_thumbprint, update_open_id_connect_provider_token_review,
+    add_client_id_to_open_id_connect_provider, check_open_id_connect_provider_keys, create_open_id_connect_provider,
+    delete_open_id_connect_provider, get_open_id_connect_provider, list_open_id_connect_provider_tags,
+    list_open_id_connect_providers, no_such_provider, remove_client_id_from_open_id_connect_provider,
+    tag_open_id_connect_provider, untag_open_id_connect_provider, update_open_id_connect_provider_keys,
+    update_open_id_connect_provider_sign_in, update_open_id_connect_provider_thumbprint,
+    update_open_id_connect_provider_token_review,
 };
 use super::{change, note, tags};
 use crate::pipeline::authorize::{Action, Authorized, may_tag};
 use crate::pipeline::macros::{changes, use_case};
 use crate::pipeline::{Plan, Read, RequestContext, UseCase, Write};
-use crate::sts::web_identity::IdentityProviders;
+use crate::sts::web_identity::{IdentityProviders, WaiterSlot};
 
 use_case! {
     CreateOpenIDConnectProvider(CreateOpenIDConnectProviderInput => IdentityRequest<NewProviderParams>)
         -> CreateOpenIDConnectProviderOutput = create_open_id_connect_provider;
     GetOpenIDConnectProvider(GetOpenIDConnectProviderInput => IdentityRequest<()>) -> GetOpenIDConnectProviderOutput
         = get_open_id_connect_provider;
+    CheckOpenIDConnectProviderKeys(CheckOpenIDConnectProviderKeysInput => IdentityRequest<()>)
+        -> CheckOpenIDConnectProviderKeysOutput = check_open_id_connect_provider_keys, action = GetOpenIDConnectProvider;
     ListOpenIDConnectProviders(ListOpenIDConnectProvidersInput => IdentityRequest<()>)
         -> ListOpenIDConnectProvidersOutput = list_open_id_connect_providers;
     ListOpenIDConnectProviderTags(ListOpenIDConnectProviderTagsInput => IdentityRequest<Page>) -> ListTagsOutput
@@ -207,6 +211,19 @@ impl Read for GetOpenIDConnectProvider {
             sign_in_scopes: client.map_or_else(Vec::new, |client| texts(&client.scopes)),
             sign_in_has_client_secret: client.map(|client| client.client_secret.is_some()),
         })
+    }
+}
+
+impl Read for CheckOpenIDConnectProviderKeys {
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+        let provider = provider(&request.entity, ctx)?;
+        let is_first_account = ctx.state().is_first_account(provider.account);
+        let waiter = WaiterSlot::new(ctx.caller.peer);
+        let failure = ctx.extension::<IdentityProviders>().try_fetch(provider, is_first_account, &waiter).await?;
+        // The cause would let a tenant map the nodes' network.
+        let redact =
+            |cause| if is_first_account { cause } else { "an operator can find the cause in the node's log".into() };
+        Ok(CheckOpenIDConnectProviderKeysOutput { failure: failure.map(redact) })
     }
 }
 

@@ -6,6 +6,7 @@
 
 mod aliases;
 mod crypto;
+pub(crate) mod dependents;
 mod grants;
 mod lifecycle;
 mod list;
@@ -36,6 +37,7 @@ pub(crate) use aliases::{CreateAlias, DeleteAlias, ListAliases, UpdateAlias};
 pub(crate) use crypto::{
     Decrypt, Encrypt, GenerateDataKey, GenerateDataKeyWithoutPlaintext, GenerateRandom, ReEncrypt,
 };
+pub(crate) use dependents::CountDependentSecrets;
 pub(crate) use grants::{CreateGrant, ListGrants, ListRetirableGrants, RetireGrant, RevokeGrant, retired_grant};
 pub(crate) use lifecycle::{
     CancelKeyDeletion, CreateKey, DescribeKey, DisableKey, EnableKey, ScheduleKeyDeletion, UpdateKeyDescription,

@@ -242,6 +242,7 @@ operations! {
 
     // KMS
     read kms::DescribeKey;
+    read kms::CountDependentSecrets;
     read kms::Encrypt, fast_path;
     read kms::Decrypt, fast_path;
     read kms::ReEncrypt;
@@ -372,6 +373,7 @@ operations! {
     read iam::ListMFADeviceTags;
     write iam::CreateOpenIDConnectProvider;
     read iam::GetOpenIDConnectProvider;
+    read iam::CheckOpenIDConnectProviderKeys;
     read iam::ListOpenIDConnectProviders;
     write iam::DeleteOpenIDConnectProvider;
     write iam::AddClientIDToOpenIDConnectProvider;

@@ -101,6 +101,11 @@ impl State {
         self.keys.destroyed.by_uid.get(self.keys.destroyed.by_id.get(id)?)
     }
 
+    /// Returns whether any key is disabled, pending deletion or destroyed.
+    pub fn has_unusable_keys(&self) -> bool {
+        !self.keys.destroyed.by_id.is_empty() || self.keys.by_id.values().any(|key| !key.is_enabled())
+    }
+
     /// Destroys the listed keys whose deletion windows have expired, and skips the others.
     ///
     /// As with secrets, a window must have expired according to both the leader that appended the command and the

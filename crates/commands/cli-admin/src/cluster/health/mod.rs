@@ -11,7 +11,8 @@ use std::collections::BTreeSet;
 use std::io::{self, Write};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use ::health::{Check, ClientCertificate, Finding, Severity, production};
+use ::health::production::{self, Verdict};
+use ::health::{Check, ClientCertificate, Finding, Severity};
 use cli::connection::Connection;
 use cli::error::Unhealthy;
 use cli::output::Output;
@@ -22,7 +23,8 @@ use types::format::counted;
 use self::survey::Survey;
 
 /// The items of the production checklist that no node can check.
-const MANUAL_ITEMS: [&str; 5] = [
+const MANUAL_ITEMS: [&str; 6] = [
+    "no two voters share a physical machine, and each runs a time service",
     "clients can fail over, through a load balancer, the agent or a list of endpoints",
     "the firewall opens the peer port only to nodes, and the other ports only to your own machines",
     "the operator directory is off the nodes, and stored encrypted in two places",
@@ -33,7 +35,7 @@ const MANUAL_ITEMS: [&str; 5] = [
 /// Prints the findings.
 ///
 /// # Errors
-/// Returns [`Unhealthy`] if one of them is a problem.
+/// Returns [`Unhealthy`] if one of them is a problem, or if an item of the production checklist is unknown.
 pub(super) async fn run(connection: &Connection, is_production: bool, output: Output) -> anyhow::Result<()> {
     let survey = Survey::run(connection).await?;
     let node = survey.reporting_node();
@@ -48,22 +50,24 @@ pub(super) async fn run(connection: &Connection, is_production: bool, output: Ou
         findings.retain(|finding| !(own.is(Check::RootCertificate) && finding.is(Check::RootCertificate)));
         findings.push(own);
     }
-    if is_production {
-        production::apply(&mut findings, checklist);
-    }
+    let verdict = is_production.then(|| production::apply(&mut findings, checklist));
     dev::adapt(&mut findings, connection.ca.as_deref());
     ::health::sort(&mut findings);
-    let healthy = findings.iter().all(|finding| finding.severity != Severity::Problem);
+    let unknown_items = verdict.as_ref().map_or(0, |verdict| verdict.unknown.len());
+    let healthy = unknown_items == 0 && findings.iter().all(|finding| finding.severity != Severity::Problem);
     let listed: Vec<Value> = findings.iter().map(json).collect();
     let mut json = json!({ "healthy": healthy, "node": node, "endpoints": endpoints, "findings": listed });
-    if is_production {
-        json["passed"] = json!(production::passed(&findings));
+    if let Some(Verdict { passed, unmet, unknown }) = &verdict {
+        json["passed"] = json!(passed);
+        json["unmet"] = json!(unmet);
+        json["unknown"] = json!(unknown);
     }
     let printed = output.print(&json, |out| {
-        if is_production {
-            write_checklist(out, &production::passed(&findings))?;
+        if let Some(verdict) = &verdict {
+            write_checklist(out, verdict)?;
         }
-        write(out, &findings)
+        write(out, &findings)?;
+        writeln!(out, "{}", summary(&findings, unknown_items))
     });
     // A closed pipe must not hide the verdict.
     if healthy { printed } else { Err(Unhealthy.into()) }
@@ -106,10 +110,12 @@ fn fragment(check: &str) -> String {
     format!("#check-{check}")
 }
 
-fn write_checklist(out: &mut dyn Write, passed: &[&str]) -> io::Result<()> {
+fn write_checklist(out: &mut dyn Write, Verdict { passed, unmet, unknown }: &Verdict) -> io::Result<()> {
     MANUAL_ITEMS.iter().try_for_each(|item| writeln!(out, "by hand  confirm that {item}"))?;
-    if !passed.is_empty() {
-        writeln!(out, "passed   {}", passed.join(", "))?;
+    for (result, items) in [("passed", passed), ("unmet", unmet), ("unknown", unknown)] {
+        if !items.is_empty() {
+            writeln!(out, "{result:<7}  {}", items.join(", "))?;
+        }
     }
     Ok(())
 }
@@ -125,10 +131,10 @@ fn write(out: &mut dyn Write, findings: &[Finding]) -> io::Result<()> {
         let fragments = Vec::from_iter(fragments).join(", ");
         writeln!(out, "see manual.html{fragments} (`conclave manual --out manual.html` writes it)")?;
     }
-    writeln!(out, "{}", summary(findings))
+    Ok(())
 }
 
-fn summary(findings: &[Finding]) -> String {
+fn summary(findings: &[Finding], unknown_items: usize) -> String {
     let count = |severity| findings.iter().filter(|finding| finding.severity == severity).count();
     let counts = Severity::ALL.into_iter().filter_map(|severity| match count(severity) {
         0 => None,
@@ -137,6 +143,7 @@ fn summary(findings: &[Finding]) -> String {
     });
     let counts = counts.collect::<Vec<_>>().join(", ");
     match (count(Severity::Problem), count(Severity::Unknown)) {
+        (0, _) if unknown_items > 0 => format!("not verified: {} unknown", counted(unknown_items, "checklist item")),
         _ if findings.is_empty() => "healthy".to_owned(),
         (0, 0) => format!("healthy: {counts}"),
         (0, _) => format!("no problems found: {counts}"),
@@ -162,15 +169,19 @@ mod tests {
         let mut out = Vec::new();
         write(&mut out, &[example("problem", Some("df -h")), example("warning", None)]).unwrap();
         let expected = "problem  disk  it is full. Free it: df -h\nwarning  disk  it is full. Free it\n\
-                        see manual.html#check-disk (`conclave manual --out manual.html` writes it)\n\
-                        unhealthy: 1 problem, 1 warning\n";
+                        see manual.html#check-disk (`conclave manual --out manual.html` writes it)\n";
         assert_eq!(String::from_utf8(out).unwrap(), expected);
     }
 
     #[test]
     fn unknown_facts_are_not_called_healthy() {
-        assert_eq!(summary(&[]), "healthy");
-        assert_eq!(summary(&[example("warning", None), example("warning", None)]), "healthy: 2 warnings");
-        assert_eq!(summary(&[example("unknown", None)]), "no problems found: 1 unknown");
+        assert_eq!(summary(&[], 0), "healthy");
+        assert_eq!(summary(&[example("warning", None), example("warning", None)], 0), "healthy: 2 warnings");
+        assert_eq!(summary(&[example("unknown", None)], 0), "no problems found: 1 unknown");
+        assert_eq!(summary(&[example("unknown", None)], 2), "not verified: 2 checklist items unknown");
+        assert_eq!(
+            summary(&[example("problem", None), example("warning", None)], 2),
+            "unhealthy: 1 problem, 1 warning"
+        );
     }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use ::health::endpoints::{self, History};
+use ::health::production::Checklist;
 use ::health::{Check, Endpoint, EndpointFailure, Finding, SealFacts};
 use cli::commands::connect;
 use cli::connection::Connection;
@@ -89,8 +90,8 @@ impl Survey {
     }
 
     /// Returns that node's findings about the production checklist.
-    pub(super) fn checklist(&self) -> Option<Vec<Finding>> {
-        self.best()?.checklist.clone()
+    pub(super) fn checklist(&self) -> Checklist {
+        self.best().map(|best| best.checklist.clone()).unwrap_or_default()
     }
 
     /// Returns the configured endpoints and the members' client addresses.
@@ -135,7 +136,8 @@ impl Survey {
         Ok(findings)
     }
 
-    /// Prefers a configured endpoint, then production over a drill, and then a node that sees a quorum.
+    /// Prefers a configured endpoint, then production over a drill, then a node that sees a quorum, and then one
+    /// whose release says which checklist items it has observed.
     fn best(&self) -> Option<&View> {
         let views = self.0.values().filter_map(|target| match &target.response {
             Some(Response::View(view)) => Some((target.is_listed, view)),
@@ -143,9 +145,10 @@ impl Survey {
         });
         let unreachable = |view: &View| view.findings.iter().filter(|finding| finding.is(Check::NodeDown)).count();
         let is_drill = |view: &View| view.history.as_ref().is_some_and(|history| history.is_drill);
-        views
-            .min_by_key(|(is_listed, view)| (!is_listed, is_drill(view), !view.has_quorum, unreachable(view)))
-            .map(|(_, view)| view)
+        let rank = |(is_listed, view): &(bool, &View)| {
+            (!is_listed, is_drill(view), !view.has_quorum, unreachable(view), view.checklist.observed.is_empty())
+        };
+        views.min_by_key(rank).map(|(_, view)| view)
     }
 
     /// Omits the hosts of join tokens, which `env` lists before a node runs there.

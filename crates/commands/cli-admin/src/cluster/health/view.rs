@@ -3,6 +3,7 @@
 use std::time::SystemTime;
 
 use ::health::endpoints::History;
+use ::health::production::Checklist;
 use ::health::{BackupFacts, Check, ClusterFacts, EndpointFailure, Finding, Member, NodeState, Running, Severity};
 use cli::tls_failure::TlsFailure;
 use client::health::{CheckHealthRequest, HealthEndpoint, HealthFinding};
@@ -17,8 +18,8 @@ pub(super) struct View {
     pub(super) node: Option<u64>,
     pub(super) has_quorum: bool,
     pub(super) findings: Vec<Finding>,
-    /// `None` if the node's release has no production checklist.
-    pub(super) checklist: Option<Vec<Finding>>,
+    /// Empty if the node's release has no production checklist.
+    pub(super) checklist: Checklist,
     /// Empty if the node's release does not list them.
     pub(super) endpoints: Vec<HealthEndpoint>,
     /// `None` if the node has no data yet, or its release does not report it.
@@ -40,7 +41,10 @@ pub(super) async fn view(client: &Client) -> Result<View, client::Error> {
         node: Some(response.node),
         has_quorum: response.quorum,
         findings,
-        checklist: response.has_checklist.then(|| response.checklist.into_iter().map(finding).collect()),
+        checklist: Checklist {
+            findings: response.checklist.into_iter().map(finding).collect(),
+            observed: response.observed,
+        },
         endpoints: response.endpoints,
         history,
     })
@@ -84,7 +88,7 @@ fn view_from_status(ClusterHealth { status, without_quorum, held, backups, voter
         node: None,
         has_quorum: ::health::has_quorum(&facts),
         findings: ::health::evaluate(&facts),
-        checklist: None,
+        checklist: Checklist::default(),
         endpoints: Vec::new(),
         history: None,
     }

@@ -2,7 +2,7 @@
 
 use client::Client;
 use client::identity::CreateRoleRequest;
-use client::sessions::{CreateOidcProviderRequest, GetOidcProviderRequest};
+use client::sessions::{CheckOidcProviderKeysRequest, CreateOidcProviderRequest, GetOidcProviderRequest};
 use serde_json::json;
 use types::ErrorCode;
 use types::report::Usage;
@@ -38,6 +38,7 @@ pub(super) async fn create_role(
         CreateRoleRequest { role_name: args.name.clone(), assume_role_policy_document: trust, ..Default::default() };
     let response = client.identity().create_role(request).await?;
     created.identity = Some(format!("role/{}", args.name));
+    try_keys(client, &provider.arn).await;
     Ok(JobRole { arn: response.role.ok_or(client::Error::Incomplete("role"))?.arn, audience: provider.audience })
 }
 
@@ -94,6 +95,20 @@ async fn find_or_register(
             quoted(&arn),
             quoted(&audience)
         ),
+    }
+}
+
+/// Only warns, because the provider may be down, or not installed yet.
+async fn try_keys(client: &Client, arn: &str) {
+    let request = CheckOidcProviderKeysRequest { open_id_connect_provider_arn: arn.to_owned() };
+    match client.oidc_providers().check_oidc_provider_keys(request).await.map(|response| response.failure) {
+        Ok(None) => {}
+        Ok(Some(failure)) => warn(&format!(
+            "the cluster cannot fetch the issuer's keys, which it needs to accept the job's tokens: {failure}. To set \
+             a CA file, another URL or static keys, run `conclave iam oidc-provider set-keys {}`",
+            quoted(arn)
+        )),
+        Err(error) => warn(&format!("cannot test whether the cluster can fetch the issuer's keys: {error}")),
     }
 }
 

@@ -2,6 +2,7 @@
 
 pub mod args;
 mod create;
+mod dependents;
 mod hints;
 mod policy_reset;
 mod shredding;
@@ -22,6 +23,7 @@ use serde_json::{Value, json};
 use types::report::Usage;
 
 use self::args::{AliasCommand, GrantCommand, KeyCommand, KeyPolicyCommand, SingleKeyArgs};
+use self::dependents::{Unusable, warn_about_secrets};
 use super::secret::policy;
 use super::{block_on, connect, connect_for};
 use crate::connection::Connection;
@@ -64,11 +66,14 @@ fn execute(command: KeyCommand, connection: &Connection, output: Output) -> anyh
                 done(output)
             }
             KeyCommand::Disable(SingleKeyArgs { key_id }) => {
-                keys(connection)?.disable_key(key_id).await?;
+                let keys = keys(connection)?;
+                keys.disable_key(&key_id).await?;
+                warn_about_secrets(&keys, &key_id, Unusable::Disabled).await;
                 done(output)
             }
             KeyCommand::ScheduleDeletion { key_id, pending_window_in_days } => {
-                let scheduled = keys(connection)?.schedule_key_deletion(key_id, pending_window_in_days).await?;
+                let keys = keys(connection)?;
+                let scheduled = keys.schedule_key_deletion(&key_id, pending_window_in_days).await?;
                 let json = json!({
                     "KeyId": scheduled.key_id,
                     "DeletionDate": date(scheduled.deletion_date),
@@ -76,6 +81,7 @@ fn execute(command: KeyCommand, connection: &Connection, output: Output) -> anyh
                     "PendingWindowInDays": scheduled.pending_window_in_days,
                 });
                 let date = format_seconds(scheduled.deletion_date);
+                warn_about_secrets(&keys, &key_id, Unusable::PendingDeletion(&date)).await;
                 output.print(&json, |out| writeln!(out, "{}: deletion date {date}", scheduled.key_id))
             }
             KeyCommand::ShredStatus { key_id, compact } => {
@@ -83,7 +89,10 @@ fn execute(command: KeyCommand, connection: &Connection, output: Output) -> anyh
                 shredding::print(&client, &client.shred_status(&key_id, compact).await?, output).await
             }
             KeyCommand::CancelDeletion(SingleKeyArgs { key_id }) => {
-                print_key_id(&keys(connection)?.cancel_key_deletion(key_id).await?, output)
+                let keys = keys(connection)?;
+                let arn = keys.cancel_key_deletion(&key_id).await?;
+                warn_about_secrets(&keys, &key_id, Unusable::Disabled).await;
+                print_key_id(&arn, output)
             }
             KeyCommand::Rotate(SingleKeyArgs { key_id }) => {
                 print_key_id(&keys(connection)?.rotate_key_on_demand(key_id).await?, output)

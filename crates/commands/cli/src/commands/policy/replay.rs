@@ -122,6 +122,8 @@ fn reevaluate(policy: &Policy, event: &Event, record: &Value) -> Option<(bool, b
     let action = match (service, event.event_name.as_str()) {
         // These operations are authorized under a different action name.
         ("kms", "ReEncrypt") => "kms:ReEncryptTo".to_owned(),
+        ("kms", "CountDependentSecrets") => "kms:DescribeKey".to_owned(),
+        ("iam", "CheckOpenIDConnectProviderKeys") => "iam:GetOpenIDConnectProvider".to_owned(),
         ("cloudtrail", "SearchEvents" | "ListSecretReaders") => "cloudtrail:LookupEvents".to_owned(),
         ("iam", "ListAccessGrants") => "iam:ListPolicies".to_owned(),
         ("iam", "ListPathAccess" | "ListAllowedPrincipals") => "iam:SimulatePrincipalPolicy".to_owned(),

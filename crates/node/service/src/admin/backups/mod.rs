@@ -91,12 +91,12 @@ pub(crate) struct BackupState {
     reach: OnceLock<Arc<EgressPolicy>>,
     /// Keyed by principal, because only one account may read backups.
     pub(crate) searches: FairPool<Option<String>>,
-    fault: probe::LastFault,
+    probe: probe::LastProbe,
 }
 
 impl Default for BackupState {
     fn default() -> Self {
-        Self { reach: OnceLock::new(), searches: FairPool::new(BACKUP_SEARCHES), fault: probe::LastFault::default() }
+        Self { reach: OnceLock::new(), searches: FairPool::new(BACKUP_SEARCHES), probe: probe::LastProbe::default() }
     }
 }
 

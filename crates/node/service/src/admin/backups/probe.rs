@@ -1,17 +1,17 @@
 //! Inspects the backup destination from this node, for the health checks.
 //!
 //! The leader verifies each backup once, when it writes it. This probe notices a backup that is deleted or damaged
-//! later, a node that could not use the destination if it became the leader, and backups from a fork.
+//! later, a node that could not read or write the destination if it became the leader, and backups from a fork.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ::backup_store::{BackupDestination, BackupInfo, Relation};
-use ::health::{DestinationFault, NodeReport};
+use ::backup_store::{BackupDestination, BackupInfo, BackupName, Relation};
+use ::health::{DestinationFault, DestinationProbe, NodeReport};
 use consensus::Replica;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
-use state::{BackupSchedule, CompletedBackup, State};
+use state::{BackupSchedule, CompletedBackup, Effect, State};
 use tasks::Ticker;
 
 use super::{BackupState, destination};
@@ -25,28 +25,50 @@ const BUCKET_INTERVAL: Duration = Duration::from_mins(10);
 const FAULTY_BUCKET_INTERVAL: Duration = Duration::from_mins(1);
 /// A listing that takes longer is reported as a fault until it completes.
 const SLOW_LISTING: Duration = Duration::from_mins(2);
+/// How long a probe may be late before the previous result no longer counts as evidence.
+const GRACE_PERIOD: Duration = Duration::from_secs(30);
 
-/// The fault that the last probe found, with the [`BackupSchedule::since`] of the schedule that it applies to.
+/// What the last probe found.
 #[derive(Default)]
-pub(super) struct LastFault(Mutex<Option<(u64, DestinationFault)>>);
+pub(super) struct LastProbe(Mutex<Option<Outcome>>);
 
-impl LastFault {
-    fn set(&self, schedule: &BackupSchedule, fault: Option<DestinationFault>) {
-        *self.0.lock() = fault.map(|fault| (schedule.since, fault));
+#[derive(Clone)]
+struct Outcome {
+    /// The [`BackupSchedule::since`] of the schedule that was probed.
+    since: u64,
+    fault: Option<DestinationFault>,
+    write_failure: Option<String>,
+    /// When the next result is overdue.
+    expires: Instant,
+}
+
+impl Outcome {
+    fn new(schedule: &BackupSchedule, fault: Option<DestinationFault>) -> Self {
+        let is_bucket = BackupDestination::is_bucket(&schedule.settings.to);
+        let interval = if is_bucket { BUCKET_INTERVAL } else { DIRECTORY_INTERVAL };
+        Self { since: schedule.since, fault, write_failure: None, expires: Instant::now() + interval + GRACE_PERIOD }
+    }
+}
+
+impl LastProbe {
+    fn set(&self, outcome: Outcome) {
+        *self.0.lock() = Some(outcome);
     }
 
-    /// Returns the fault, unless a new schedule has made it obsolete.
-    fn current(&self, state: &State) -> Option<DestinationFault> {
-        let (since, fault) = self.0.lock().clone()?;
+    /// Returns the outcome, unless a new schedule has made it obsolete.
+    fn current(&self, state: &State) -> Option<Outcome> {
+        let outcome = self.0.lock().clone()?;
         let (schedule, _) = latest_backup(state)?;
-        (schedule.since == since).then_some(fault)
+        (schedule.since == outcome.since).then_some(outcome)
     }
 }
 
 impl Service {
-    /// Returns what this node last found wrong with the backup destination.
-    pub fn backup_destination_fault(&self) -> Option<DestinationFault> {
-        self.pipeline.extension::<BackupState>().fault.current(&self.replica().local_state().state)
+    /// Returns what this node last found wrong with the backup destination, and the rest of that probe's result.
+    pub fn backup_destination_probe(&self) -> (Option<DestinationFault>, Option<DestinationProbe>) {
+        let outcome = self.pipeline.extension::<BackupState>().probe.current(&self.replica().local_state().state);
+        let Some(Outcome { fault, write_failure, expires, .. }) = outcome else { return (None, None) };
+        (fault, Some(DestinationProbe { is_recent: Instant::now() < expires, write_failure }))
     }
 }
 
@@ -72,18 +94,18 @@ pub(super) async fn run(ticker: Ticker<Pipeline<Replica>>) {
     let mut probed = Instant::now();
     while let Some(pipeline) = ticker.after(POLL_INTERVAL).await {
         let published = pipeline.replicated.local_state();
-        let last_fault = &pipeline.extension::<BackupState>().fault;
+        let last_probe = &pipeline.extension::<BackupState>().probe;
         let Some((schedule, last)) = latest_backup(&published.state).filter(|_| !published.state.is_drill()) else {
             probed = Instant::now();
             continue;
         };
-        let interval = match (BackupDestination::is_bucket(&schedule.settings.to), last_fault.current(&published.state))
-        {
+        let last_fault = last_probe.current(&published.state).map(|outcome| outcome.fault);
+        let interval = match (BackupDestination::is_bucket(&schedule.settings.to), last_fault) {
             // A newer backup clears the fault only if this node can see it.
-            (_, Some(DestinationFault::Missing(name))) if *name != *last.name => Duration::ZERO,
-            (false, _) => DIRECTORY_INTERVAL,
-            (true, None) => BUCKET_INTERVAL,
-            (true, Some(_)) => FAULTY_BUCKET_INTERVAL,
+            (_, Some(Some(DestinationFault::Missing(name)))) if *name != *last.name => Duration::ZERO,
+            (false, _) | (true, None) => DIRECTORY_INTERVAL,
+            (true, Some(None)) => BUCKET_INTERVAL,
+            (true, Some(Some(_))) => FAULTY_BUCKET_INTERVAL,
         };
         drop(published);
         // Reading a bucket's credentials needs a quorum, and stale state may name a backup that has expired.
@@ -91,15 +113,16 @@ pub(super) async fn run(ticker: Ticker<Pipeline<Replica>>) {
             continue;
         }
         let mut probe = Box::pin(probe(&pipeline, &schedule, &last));
-        let fault = match tokio::time::timeout(SLOW_LISTING, &mut probe).await {
-            Ok(fault) => fault,
+        let outcome = match tokio::time::timeout(SLOW_LISTING, &mut probe).await {
+            Ok(outcome) => outcome,
             // Keep waiting, because each abandoned listing of a hung mount would occupy another thread.
             Err(_) => {
-                last_fault.set(&schedule, Some(DestinationFault::Inaccessible("it is not responding".to_owned())));
+                let fault = DestinationFault::Inaccessible("it is not responding".to_owned());
+                last_probe.set(Outcome::new(&schedule, Some(fault)));
                 probe.await
             }
         };
-        last_fault.set(&schedule, fault);
+        last_probe.set(outcome);
         probed = Instant::now();
     }
 }
@@ -108,20 +131,39 @@ fn latest_backup(state: &State) -> Option<(Arc<BackupSchedule>, CompletedBackup)
     Some((state.backup_schedule()?.clone(), state.backup_progress()?.last.clone()?))
 }
 
-async fn probe(
+async fn probe(pipeline: &Pipeline<Replica>, schedule: &BackupSchedule, last: &CompletedBackup) -> Outcome {
+    let destination = match destination::open_destination(pipeline, &schedule.settings).await {
+        Ok(destination) => destination,
+        Err(reason) => return Outcome::new(schedule, Some(DestinationFault::Inaccessible(reason))),
+    };
+    let fault = inspect(pipeline, &destination, last).await;
+    let write_failure = write_failure(pipeline, &destination, last).await;
+    Outcome { write_failure, ..Outcome::new(schedule, fault) }
+}
+
+async fn write_failure(
     pipeline: &Pipeline<Replica>,
-    schedule: &BackupSchedule,
+    destination: &BackupDestination,
+    last: &CompletedBackup,
+) -> Option<String> {
+    // The destination of a restored cluster may still belong to the original.
+    if !pipeline.replicated.local_state().state.allows(Effect::ScheduledBackup) {
+        return None;
+    }
+    let Some(name) = BackupName::parse(&last.name) else {
+        return Some(format!("{} is not the name of a backup", last.name));
+    };
+    destination.check_writable(&name).await.err().map(|error| error.with_causes())
+}
+
+async fn inspect(
+    pipeline: &Pipeline<Replica>,
+    destination: &BackupDestination,
     last: &CompletedBackup,
 ) -> Option<DestinationFault> {
-    let listing = match destination::open_destination(pipeline, &schedule.settings).await {
-        Ok(destination) => {
-            destination.list_of(pipeline.replicated.cluster()).await.map_err(|error| error.with_causes())
-        }
-        Err(reason) => Err(reason),
-    };
-    let listing = match listing {
+    let listing = match destination.list_of(pipeline.replicated.cluster()).await {
         Ok(listing) => listing,
-        Err(reason) => return Some(DestinationFault::Inaccessible(reason)),
+        Err(error) => return Some(DestinationFault::Inaccessible(error.with_causes())),
     };
     let history = super::history(pipeline);
     let mut own = listing.backups.iter().filter(|found| history.relation(found) == Relation::Own);

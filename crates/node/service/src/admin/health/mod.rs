@@ -3,9 +3,12 @@
 mod alarms;
 pub(crate) mod client_cas;
 mod expiring;
+pub(crate) mod operators;
 mod read_only_access;
 mod rotations;
+pub(crate) mod secret_keys;
 
+use ::health::production::{self, Checklist};
 use ::health::{
     BackupFacts, ClockOffset, ClusterFacts, Finding, JoinFacts, JoinStage, Member, NodeReport, NodeState, Running,
     StorageFacts,
@@ -14,11 +17,12 @@ use api::health::CheckHealthInput;
 use api::{Entries, Value, responses};
 use consensus::{MemberProbe, PeerError, PeerStatus, Replica, Role, StorageStatus};
 use futures_util::future::join_all;
-use state::{BuiltInPolicy, PolicyRef};
-use types::{ApiError, ErrorCode, NodeId, Principal, Timestamp};
+use types::{ApiError, ErrorCode, Namespace, NodeId, Principal, Timestamp};
 
+use self::secret_keys::UnusableKeys;
 use super::backups;
 use crate::pipeline::authorize::Authorized;
+use crate::pipeline::caller::Caller;
 use crate::pipeline::macros::use_case;
 use crate::service::Service;
 use crate::service::administration::{Administration, ClusterWide, not_in_cluster};
@@ -32,8 +36,8 @@ pub struct HealthOutput {
     /// True if that node can reach a leader and a majority of the voters.
     pub quorum: bool,
     pub findings: Vec<Finding>,
-    /// The unmet items of the production checklist that `findings` does not cover.
-    pub checklist: Vec<Finding>,
+    /// Empty unless a client has requested the checks.
+    pub checklist: Checklist,
     /// The client address of each member, and of each node that is about to become one.
     pub endpoints: Vec<(NodeId, String)>,
     /// Identifies the cluster and its last restore or recovery. `None` while the node has no data.
@@ -51,8 +55,9 @@ responses! {
         "Findings": Entries(&output.findings, |finding, to| to(Value::Object(&FindingFields(finding)))),
         "Endpoints": Entries(&output.endpoints, |it, to| to(Value::Object(&EndpointFields(it.0, &it.1)))),
         "History": output.history,
-        "Checklist": Entries(&output.checklist, |finding, to| to(Value::Object(&FindingFields(finding)))),
+        "Checklist": Entries(&output.checklist.findings, |finding, to| to(Value::Object(&FindingFields(finding)))),
         "HasChecklist": true,
+        "Observed": output.checklist.observed,
     }
     EndpointFields<'_>: |endpoint| {
         "Node": endpoint.0,
@@ -81,7 +86,9 @@ impl Administration for CheckHealth {
         service: &Service,
         _: &Principal,
     ) -> Result<HealthOutput, ApiError> {
-        service.check_health().await
+        let (facts, has_operator) = tokio::join!(service.health_facts(), service.has_operator());
+        let facts = ClusterFacts { has_operator, ..facts? };
+        Ok(HealthOutput { checklist: production::checklist(&facts), ..service.evaluate_health(&facts) })
     }
 }
 
@@ -91,6 +98,39 @@ impl Service {
     /// # Errors
     /// ServiceUnavailable if this node is not a member of the cluster.
     pub async fn check_health(&self) -> Result<HealthOutput, ApiError> {
+        Ok(self.evaluate_health(&self.health_facts().await?))
+    }
+
+    fn evaluate_health(&self, facts: &ClusterFacts) -> HealthOutput {
+        let replica = self.replica();
+        let state = &replica.local_state().state;
+        let lineage = state.lineage().map(|lineage| format!("/{lineage}")).unwrap_or_default();
+        HealthOutput {
+            node: replica.id(),
+            checked: facts.now,
+            quorum: ::health::has_quorum(facts),
+            findings: ::health::evaluate(facts),
+            checklist: Checklist::default(),
+            endpoints: endpoints(replica, state),
+            history: state.cluster().map(|_| format!("{}{lineage}", self.pipeline.barrier().cluster())),
+        }
+    }
+
+    /// Analyzes policies, which is too expensive for the periodic checks.
+    async fn has_operator(&self) -> Option<bool> {
+        let pipeline = self.pipeline.clone();
+        let analyze = move || {
+            let published = pipeline.replicated.local_state();
+            let region = pipeline.regions().first()?.clone();
+            let namespace = Namespace { account: published.state.cluster()?.account, region: region.clone() };
+            let caller = Caller::cluster(region);
+            operators::has_operator(&pipeline.system_view(&caller, published, namespace))
+        };
+        tasks::blocking(analyze).await.ok().flatten()
+    }
+
+    /// Collects all facts but [`ClusterFacts::has_operator`].
+    async fn health_facts(&self) -> Result<ClusterFacts, ApiError> {
         let replica = self.replica();
         let (members, settings) = tokio::join!(probe_members(replica), self.settings_facts());
         let members = members?;
@@ -100,18 +140,22 @@ impl Service {
         // Jobs are judged by the time that they follow.
         let settled = self.pipeline.clock.settled();
         let voters = replica.voter_ids();
+        let pipeline = self.pipeline.clone();
         let counted = tasks::blocking(move || {
             (
                 alarms::undelivered(&state, settled),
                 rotations::failing(&state, settled),
                 read_only_access::legacy(&state),
                 client_cas::facts(&state, &voters),
+                pipeline.extension::<UnusableKeys>().count(&state),
             )
         })
         .await;
-        let (alarms, rotations, legacy_read_only, client_cas) = counted.map_err(|_| ErrorCode::InternalService)?;
-        let facts = ClusterFacts {
+        let (alarms, rotations, legacy_read_only, client_cas, unusable_keys) =
+            counted.map_err(|_| ErrorCode::InternalService)?;
+        Ok(ClusterFacts {
             now,
+            is_current: replica.has_quorum() && replica.has_caught_up(),
             members,
             standbys: self.standby_lags(),
             joins: published.state.joins().filter_map(|join| join_facts(join)).collect(),
@@ -138,19 +182,8 @@ impl Service {
             log_time: published.state.time(),
             storage: Some(storage_facts(replica)),
             unused_tokens: unused_tokens(&published.state, now),
-            has_operator: has_operator(&published.state),
-        };
-        let quorum = ::health::has_quorum(&facts);
-        let findings = ::health::evaluate(&facts);
-        let lineage = published.state.lineage().map(|lineage| format!("/{lineage}")).unwrap_or_default();
-        Ok(HealthOutput {
-            node: replica.id(),
-            checked: now,
-            quorum,
-            findings,
-            checklist: ::health::production::checklist(&facts),
-            endpoints: endpoints(replica, &published.state),
-            history: published.state.cluster().map(|_| format!("{}{lineage}", self.pipeline.barrier().cluster())),
+            unusable_keys,
+            has_operator: None,
         })
     }
 }
@@ -183,13 +216,6 @@ fn endpoints(replica: &Replica, state: &state::State) -> Vec<(NodeId, String)> {
 fn unused_tokens(state: &state::State, now: Timestamp) -> Vec<NodeId> {
     let unused = state.joins().filter(|join| join.stage == state::JoinStage::Unused && !join.is_expired(now));
     unused.map(|join| join.node).collect()
-}
-
-/// Only the first account can administer the cluster.
-fn has_operator(state: &state::State) -> bool {
-    let Some(cluster) = state.cluster() else { return false };
-    let is_attached = |policy| state.attachment_count(PolicyRef::BuiltIn(policy), cluster.account) > 0;
-    is_attached(BuiltInPolicy::ConclaveOperator) || is_attached(BuiltInPolicy::AdministratorAccess)
 }
 
 fn storage_facts(replica: &Replica) -> StorageFacts {

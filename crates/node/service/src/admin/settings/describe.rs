@@ -121,10 +121,12 @@ impl Service {
         };
         let local_audit_sizes =
             nodes.iter().filter(|it| it.settings.iter().any(is_local_size)).map(|it| it.id).collect();
+        let compared = nodes.iter().filter(|node| node.status == Status::Current).map(|node| node.id).collect();
         let reachable = nodes.into_iter().filter(|node| node.status != Status::Unavailable);
         let unapplied =
             reachable.flat_map(|NodeSettings { id, problems, .. }| problems.into_iter().map(move |it| (id, it)));
         SettingsFacts {
+            compared,
             differences: differences.into_iter().map(|difference| difference.description).collect(),
             unapplied: unapplied.collect(),
             reductions: reductions.into_iter().map(|reduction| reduction.0).collect(),

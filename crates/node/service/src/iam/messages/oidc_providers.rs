@@ -38,6 +38,12 @@ pub struct GetOpenIDConnectProviderOutput {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CheckOpenIDConnectProviderKeysOutput {
+    /// Why the keys could not be fetched, if they could not.
+    pub failure: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListOpenIDConnectProvidersOutput {
     pub open_id_connect_provider_list: Vec<String>,
 }
@@ -49,6 +55,9 @@ responses! {
     CreateOpenIDConnectProviderOutput: |output| {
         "OpenIDConnectProviderArn": output.open_id_connect_provider_arn,
         "Tags": omit_if_empty(&output.tags),
+    }
+    CheckOpenIDConnectProviderKeysOutput: |output| {
+        "Failure": output.failure,
     }
     GetOpenIDConnectProviderOutput: |output| {
         "Url": output.url,

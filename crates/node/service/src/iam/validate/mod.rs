@@ -62,10 +62,11 @@ pub(crate) use mfa_devices::{
 };
 pub(crate) use oidc_providers::{
     ApiServerParams, ClientId, KeySource, NewProviderParams, SsoParams, SubjectName, Thumbprints,
-    add_client_id_to_open_id_connect_provider, create_open_id_connect_provider, delete_open_id_connect_provider,
-    get_open_id_connect_provider, list_open_id_connect_provider_tags, list_open_id_connect_providers, no_such_provider,
-    remove_client_id_from_open_id_connect_provider, revoke_subject_sessions, tag_open_id_connect_provider,
-    untag_open_id_connect_provider, update_open_id_connect_provider_keys, update_open_id_connect_provider_sign_in,
+    add_client_id_to_open_id_connect_provider, check_open_id_connect_provider_keys, create_open_id_connect_provider,
+    delete_open_id_connect_provider, get_open_id_connect_provider, list_open_id_connect_provider_tags,
+    list_open_id_connect_providers, no_such_provider, remove_client_id_from_open_id_connect_provider,
+    revoke_subject_sessions, tag_open_id_connect_provider, untag_open_id_connect_provider,
+    update_open_id_connect_provider_keys, update_open_id_connect_provider_sign_in,
     update_open_id_connect_provider_thumbprint, update_open_id_connect_provider_token_review,
 };
 pub(crate) use revoke_sessions::{revoke_role_sessions, revoke_user_sessions};

@@ -7,11 +7,12 @@ use types::{ApiError, ErrorCode, Namespace, Plaintext, Tag, limits};
 use super::target::{Entity, IdentityRequest};
 use super::{Constraints, Page, tags, take_arn, take_page};
 use crate::iam::messages::{
-    AddClientIDToOpenIDConnectProviderInput, CreateOpenIDConnectProviderInput, DeleteOpenIDConnectProviderInput,
-    GetOpenIDConnectProviderInput, ListOpenIDConnectProviderTagsInput, ListOpenIDConnectProvidersInput,
-    RemoveClientIDFromOpenIDConnectProviderInput, RevokeSubjectSessionsInput, TagOpenIDConnectProviderInput,
-    UntagOpenIDConnectProviderInput, UpdateOpenIDConnectProviderKeysInput, UpdateOpenIDConnectProviderSignInInput,
-    UpdateOpenIDConnectProviderThumbprintInput, UpdateOpenIDConnectProviderTokenReviewInput,
+    AddClientIDToOpenIDConnectProviderInput, CheckOpenIDConnectProviderKeysInput, CreateOpenIDConnectProviderInput,
+    DeleteOpenIDConnectProviderInput, GetOpenIDConnectProviderInput, ListOpenIDConnectProviderTagsInput,
+    ListOpenIDConnectProvidersInput, RemoveClientIDFromOpenIDConnectProviderInput, RevokeSubjectSessionsInput,
+    TagOpenIDConnectProviderInput, UntagOpenIDConnectProviderInput, UpdateOpenIDConnectProviderKeysInput,
+    UpdateOpenIDConnectProviderSignInInput, UpdateOpenIDConnectProviderThumbprintInput,
+    UpdateOpenIDConnectProviderTokenReviewInput,
 };
 use crate::sts::web_identity::Keys;
 
@@ -127,6 +128,13 @@ pub(crate) fn create_open_id_connect_provider(
 
 pub(crate) fn get_open_id_connect_provider(
     input: GetOpenIDConnectProviderInput,
+    _: &Namespace,
+) -> Result<IdentityRequest<()>, ApiError> {
+    provider_request(input.open_id_connect_provider_arn, |_| ())
+}
+
+pub(crate) fn check_open_id_connect_provider_keys(
+    input: CheckOpenIDConnectProviderKeysInput,
     _: &Namespace,
 ) -> Result<IdentityRequest<()>, ApiError> {
     provider_request(input.open_id_connect_provider_arn, |_| ())

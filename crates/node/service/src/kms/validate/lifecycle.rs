@@ -11,9 +11,10 @@ use super::{
     unsupported,
 };
 use crate::kms::messages::{
-    CancelKeyDeletionInput, CreateKeyInput, DescribeKeyInput, DisableKeyInput, DisableKeyRotationInput, EnableKeyInput,
-    EnableKeyRotationInput, GetKeyRotationStatusInput, ListKeyRotationsInput, ListKeysInput, ListResourceTagsInput,
-    RotateKeyOnDemandInput, ScheduleKeyDeletionInput, TagResourceInput, UntagResourceInput, UpdateKeyDescriptionInput,
+    CancelKeyDeletionInput, CountDependentSecretsInput, CreateKeyInput, DescribeKeyInput, DisableKeyInput,
+    DisableKeyRotationInput, EnableKeyInput, EnableKeyRotationInput, GetKeyRotationStatusInput, ListKeyRotationsInput,
+    ListKeysInput, ListResourceTagsInput, RotateKeyOnDemandInput, ScheduleKeyDeletionInput, TagResourceInput,
+    UntagResourceInput, UpdateKeyDescriptionInput,
 };
 use crate::pipeline::resource_id::KeyTarget;
 use crate::pipeline::validate::{Constraints, Pattern};
@@ -218,6 +219,7 @@ parse_key_requests! {
     enable_key(EnableKeyInput);
     disable_key(DisableKeyInput);
     cancel_key_deletion(CancelKeyDeletionInput);
+    count_dependent_secrets(CountDependentSecretsInput);
     disable_key_rotation(DisableKeyRotationInput);
     get_key_rotation_status(GetKeyRotationStatusInput);
     rotate_key_on_demand(RotateKeyOnDemandInput);

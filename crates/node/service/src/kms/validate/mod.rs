@@ -37,9 +37,9 @@ pub(crate) use grants::{
 pub(crate) use lifecycle::{
     CreateKeyRequest, EnableKeyRotationRequest, ListKeyRotationsRequest, ListKeysRequest, ListResourceTagsRequest,
     ScheduleKeyDeletionRequest, TagKeyRequest, UntagKeyRequest, UpdateKeyDescriptionRequest, cancel_key_deletion,
-    create_key, describe_key, disable_key, disable_key_rotation, enable_key, enable_key_rotation,
-    get_key_rotation_status, list_key_rotations, list_keys, list_resource_tags, rotate_key_on_demand,
-    schedule_key_deletion, tag_key, untag_key, update_key_description,
+    count_dependent_secrets, create_key, describe_key, disable_key, disable_key_rotation, enable_key,
+    enable_key_rotation, get_key_rotation_status, list_key_rotations, list_keys, list_resource_tags,
+    rotate_key_on_demand, schedule_key_deletion, tag_key, untag_key, update_key_description,
 };
 pub(crate) use policies::{
     GetKeyPolicyRequest, ListKeyPoliciesRequest, ParsedPolicy, PutKeyPolicyRequest, get_key_policy, list_key_policies,

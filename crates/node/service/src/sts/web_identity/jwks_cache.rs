@@ -3,10 +3,11 @@
 //! Anyone can send a token, and a token can trigger a fetch of its provider's keys. Fetches are therefore limited to
 //! one at a time per provider, with a cooldown in between, regardless of the key IDs in the tokens. Expired keys may
 //! have been withdrawn, so they are used only just after a fetch has failed, and only up to a maximum age.
+//! Fetched keys are also saved, so that a restart during a provider's outage does not lock out its users.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use http::StatusCode;
@@ -18,17 +19,18 @@ use state::{OidcProvider, ProviderFacts};
 use tasks::{FairPool, Permit, PoolLimits, Source};
 use tokio::sync::{Notify, OnceCell};
 use tokio::time::{Instant, timeout};
-use types::{AccountId, ApiError, ErrorCode, limits};
+use types::{AccountId, ApiError, ErrorCode, Timestamp, limits};
 
 use super::code_flow::DiscoveryCache;
 use super::jwks::Keys;
+use super::saved_keys::{SavedKeyStore, SavedKeys};
 use super::stopwatch::Stopwatch;
 use super::token_review::{ApiServer, Reviews};
 use crate::pipeline::egress::{DNS_TIMEOUT, EgressPolicy};
 use crate::pipeline::live::Live;
 
 /// The maximum number of cached providers, across all accounts.
-const MAX_CACHED_PROVIDERS: usize = 1_024;
+pub(super) const MAX_CACHED_PROVIDERS: usize = 1_024;
 /// The maximum number of requests waiting for one provider. Further requests queue for up to [`QUEUE_TIME`].
 const MAX_WAITERS_PER_PROVIDER: usize = 64;
 /// How long a request queues for one of a provider's waiter slots. Queueing absorbs bursts. After this time, the
@@ -45,6 +47,8 @@ const SOURCE_SHARE_PERCENT: u8 = 50;
 const OUTAGE_MEMORY: Duration = limits::IDENTITY_KEYS_MIN_INTERVAL.saturating_mul(2);
 /// The maximum duration of a key fetch, which takes two requests: the discovery document, then the JWKS.
 const MAX_FETCH_TIME: Duration = DNS_TIMEOUT.saturating_add(limits::IDENTITY_PROVIDER_TIMEOUT.saturating_mul(2));
+/// A key ID that no provider uses. Asking for it causes a fetch even if the cached keys are fresh.
+const ABSENT_KEY_ID: &str = "\0";
 
 /// One request's slot within [`MAX_TOTAL_WAITERS`]. It is acquired when the request first waits, and covers every
 /// provider that the request waits for.
@@ -69,6 +73,8 @@ pub(crate) struct IdentityProviders {
     /// Decrypts the credentials for Kubernetes API servers.
     pub(super) barrier: Arc<Barrier>,
     pub(super) reviews: Reviews,
+    /// Unset until the saved keys have been loaded.
+    pub(super) store: OnceLock<Arc<SavedKeyStore>>,
 }
 
 pub(super) struct Provider {
@@ -82,20 +88,42 @@ pub(super) struct Provider {
     pub(super) discovery: DiscoveryCache,
 }
 
+/// Identifies one configuration of a provider. Keys that were fetched for another one are never used.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Revision {
+    /// Distinguishes providers that have the same UID in different histories of a cluster.
+    pub(super) created: Timestamp,
+    pub(super) changed_at: u64,
+}
+
+impl Revision {
+    pub(super) const fn of(provider: &OidcProvider) -> Self {
+        Self { created: provider.created, changed_at: provider.changed_at }
+    }
+}
+
+/// What this node knows about fetching a provider's keys.
+pub(super) struct FetchStatus {
+    /// The age and the cause of the last fetch, if it failed.
+    pub(super) failure: Option<(Duration, String)>,
+    pub(super) key_age: Option<Duration>,
+}
+
 #[derive(Default)]
 struct CachedKeys {
-    /// The log index of the provider configuration that these keys belong to.
-    changed_at: u64,
+    revision: Revision,
     keys: Option<Arc<Keys>>,
     fetched: Option<Stopwatch>,
-    failed: Option<Instant>,
+    /// When and why the last fetch failed, if it did.
+    failed: Option<(Instant, String)>,
+    /// When the last fetch for a request started.
     fetch_started: Option<Stopwatch>,
     is_fetch_finished: bool,
 }
 
 impl CachedKeys {
     fn usable(&self) -> Option<Arc<Keys>> {
-        let is_outage = self.failed.is_some_and(|at| at.elapsed() < OUTAGE_MEMORY);
+        let is_outage = self.failed.as_ref().is_some_and(|(at, _)| at.elapsed() < OUTAGE_MEMORY);
         let max_age = if is_outage { limits::IDENTITY_KEYS_MAX_AGE } else { limits::IDENTITY_KEYS_AGE };
         self.keys.clone().filter(|_| self.fetched.is_some_and(|at| at.elapsed() < max_age))
     }
@@ -111,7 +139,16 @@ impl IdentityProviders {
         let providers = Mutex::default();
         let waiting = FairPool::new(limits);
         let waiting_by_source = FairPool::new(PoolLimits { share_percent: SOURCE_SHARE_PERCENT, ..limits });
-        Self { providers, waiting, waiting_by_source, reach: Live::default(), barrier, reviews: Reviews::default() }
+        let reach = Live::default();
+        Self {
+            providers,
+            waiting,
+            waiting_by_source,
+            reach,
+            barrier,
+            reviews: Reviews::default(),
+            store: OnceLock::new(),
+        }
     }
 
     /// Sets the egress policy for calls to providers.
@@ -136,10 +173,7 @@ impl IdentityProviders {
         // Subscribe first, so that no completed fetch is missed.
         let fetch_finished = entry.fetch_finished.notified();
         let should_fetch = {
-            let mut known = entry.known();
-            if known.changed_at != provider.changed_at {
-                *known = CachedKeys { changed_at: provider.changed_at, ..CachedKeys::default() };
-            }
+            let mut known = entry.known_for(provider);
             if let Some(text) = &provider.facts.keys {
                 if known.keys.is_none() {
                     known.keys = Keys::parse(text.as_bytes()).ok().map(Arc::new);
@@ -160,14 +194,7 @@ impl IdentityProviders {
             should_fetch
         };
         if should_fetch {
-            let entry = entry.clone();
-            let provider = provider.clone();
-            let barrier = self.barrier.clone();
-            let reach = self.egress_policy();
-            tasks::spawn(async move {
-                let calls = ProviderClient::new(&reach, allow_loopback).await;
-                entry.refresh_keys(&provider, &barrier, &calls).await;
-            });
+            self.spawn_fetch(provider, allow_loopback, true);
         }
         if let Some(keys) = entry.known().usable().filter(|keys| keys.has(key)) {
             return Ok(keys);
@@ -176,6 +203,78 @@ impl IdentityProviders {
         self.admit(provider.account, waiter).await?;
         _ = timeout(MAX_FETCH_TIME, fetch_finished).await;
         entry.known().usable().ok_or_else(unavailable)
+    }
+
+    /// Fetches a provider's keys, unless a request has just done so, and returns why that failed.
+    ///
+    /// # Errors
+    /// Throttling if too many requests are waiting.
+    pub(crate) async fn try_fetch(
+        &self,
+        provider: &OidcProvider,
+        allow_loopback: bool,
+        waiter: &WaiterSlot,
+    ) -> Result<Option<String>, ApiError> {
+        let keys = self.keys(provider, Some(ABSENT_KEY_ID), allow_loopback, waiter).await;
+        let failure = self.status(provider).and_then(|status| status.failure);
+        match keys {
+            Err(error) if error.code == ErrorCode::Throttling => Err(error),
+            _ if failure.is_some() => Ok(failure.map(|(_, cause)| cause)),
+            Err(_) => Ok(Some(FetchError::Timeout.to_string())),
+            Ok(_) => Ok(None),
+        }
+    }
+
+    /// Fetches a provider's keys in the background. This does not start the cooldown, during which a token with a new
+    /// key would be rejected.
+    pub(super) fn refresh(&self, provider: &OidcProvider, allow_loopback: bool) {
+        drop(self.provider_entry(provider).known_for(provider));
+        self.spawn_fetch(provider, allow_loopback, false);
+    }
+
+    fn spawn_fetch(&self, provider: &OidcProvider, allow_loopback: bool, is_for_request: bool) {
+        let entry = self.provider_entry(provider);
+        let provider = provider.clone();
+        let barrier = self.barrier.clone();
+        let reach = self.egress_policy();
+        let store = self.store.get().cloned();
+        tasks::spawn(async move {
+            let started = Stopwatch::start();
+            let calls = ProviderClient::new(&reach, allow_loopback).await;
+            let fetched = fetch(&provider, &barrier, &calls).await;
+            let jwks = entry.record_fetch(&provider, started, fetched);
+            if is_for_request {
+                entry.finish_fetch(&provider);
+            }
+            if let Some((store, jwks)) = store.zip(jwks) {
+                store.save(SavedKeys::new(&provider, started.elapsed(), jwks)).await;
+            }
+        });
+    }
+
+    /// Adds keys that an earlier process has fetched, unless they are too old.
+    pub(super) fn restore(&self, saved: &SavedKeys) {
+        let fetched = Stopwatch::resume(saved.fetched).filter(|at| at.elapsed() < limits::IDENTITY_KEYS_MAX_AGE);
+        if let (Some(_), Ok(keys)) = (fetched, Keys::parse(saved.jwks.as_bytes())) {
+            let keys = Some(Arc::new(keys));
+            let restored = CachedKeys { revision: saved.revision(), keys, fetched, ..CachedKeys::default() };
+            *self.entry(saved.account, saved.uid).known() = restored;
+        }
+    }
+
+    /// Returns `None` if the cache has nothing about the provider's current configuration.
+    pub(super) fn status(&self, provider: &OidcProvider) -> Option<FetchStatus> {
+        let entry = self.providers.lock().get(&provider.account)?.iter().find(|it| it.uid == provider.uid)?.clone();
+        let known = entry.known();
+        (known.revision == Revision::of(provider)).then(|| FetchStatus {
+            failure: known.failed.as_ref().map(|(at, cause)| (at.elapsed(), cause.clone())),
+            key_age: known.fetched.map(Stopwatch::elapsed),
+        })
+    }
+
+    /// Returns the accounts that have cached providers.
+    pub(super) fn accounts(&self) -> Vec<AccountId> {
+        self.providers.lock().keys().copied().collect()
     }
 
     /// Rejects a provider's URL if the egress policy evidently blocks it, in which case retrying cannot help.
@@ -215,10 +314,14 @@ impl IdentityProviders {
 
     /// Returns a provider's cache entry. If the cache is full, the account with the most entries loses one.
     pub(super) fn provider_entry(&self, provider: &OidcProvider) -> Arc<Provider> {
+        self.entry(provider.account, provider.uid)
+    }
+
+    fn entry(&self, account: AccountId, uid: u64) -> Arc<Provider> {
         let mut accounts = self.providers.lock();
-        let cached = accounts.entry(provider.account).or_default();
-        let position = cached.iter().rposition(|entry| entry.uid == provider.uid);
-        let entry = position.map_or_else(|| Arc::new(Provider::new(provider.uid)), |position| cached.remove(position));
+        let cached = accounts.entry(account).or_default();
+        let position = cached.iter().rposition(|entry| entry.uid == uid);
+        let entry = position.map_or_else(|| Arc::new(Provider::new(uid)), |position| cached.remove(position));
         cached.push(entry.clone());
         if position.is_none() && accounts.values().map(Vec::len).sum::<usize>() > MAX_CACHED_PROVIDERS {
             if let Some(largest) = accounts.values_mut().max_by_key(|entries| entries.len()) {
@@ -251,6 +354,15 @@ impl Provider {
         self.known.lock()
     }
 
+    /// Like [`Self::known`], but first discards whatever belongs to another configuration of the provider.
+    fn known_for(&self, provider: &OidcProvider) -> MutexGuard<'_, CachedKeys> {
+        let mut known = self.known();
+        if known.revision != Revision::of(provider) {
+            *known = CachedKeys { revision: Revision::of(provider), ..CachedKeys::default() };
+        }
+        known
+    }
+
     /// Rate-limits log messages about the provider's servers. Returns `true`, and restarts the interval, if nothing
     /// was logged within `pause`.
     pub(super) fn should_log_failure(&self, pause: Duration) -> bool {
@@ -262,21 +374,40 @@ impl Provider {
         may
     }
 
-    async fn refresh_keys(&self, provider: &OidcProvider, barrier: &Barrier, calls: &ProviderClient) {
-        let keys = fetch(provider, barrier, calls).await;
+    /// Stores the result of a fetch, and returns the JWKS if it is now in use.
+    fn record_fetch(
+        &self,
+        provider: &OidcProvider,
+        started: Stopwatch,
+        fetched: Result<(Keys, String), String>,
+    ) -> Option<String> {
         let mut known = self.known();
-        if known.changed_at == provider.changed_at {
-            known.is_fetch_finished = true;
-            known.failed = keys.is_err().then(Instant::now);
-            match keys {
-                Ok(keys) => (known.keys, known.fetched) = (Some(Arc::new(keys)), Some(Stopwatch::start())),
-                // Keep the cached keys, so that a provider outage does not lock out its users.
-                Err(error) => {
-                    let url = &*provider.facts.url;
-                    tracing::warn!(provider = url, error, "failed to fetch identity provider keys");
-                }
+        // A slow response must not bring back keys that a later one has withdrawn.
+        let is_superseded = known.fetched.is_some_and(|at| at.is_after(started));
+        if known.revision != Revision::of(provider) || is_superseded {
+            return None;
+        }
+        match fetched {
+            Ok((keys, jwks)) => {
+                known.keys = Some(Arc::new(keys));
+                known.fetched = Some(started);
+                known.failed = None;
+                Some(jwks)
+            }
+            // Keep the cached keys, so that a provider outage does not lock out its users.
+            Err(error) => {
+                let url = &*provider.facts.url;
+                tracing::warn!(provider = url, error, "failed to fetch identity provider keys");
+                known.failed = Some((Instant::now(), error));
+                None
             }
         }
+    }
+
+    /// Wakes the requests that wait for a fetch.
+    fn finish_fetch(&self, provider: &OidcProvider) {
+        let mut known = self.known();
+        known.is_fetch_finished |= known.revision == Revision::of(provider);
         drop(known);
         self.fetch_finished.notify_waiters();
     }
@@ -370,12 +501,13 @@ pub(super) fn describe_fetch_error(error: &FetchError) -> String {
 }
 
 /// Returns the URL that [`fetch`] connects to first.
-fn key_source(provider: &OidcProvider) -> &str {
+pub(super) fn key_source(provider: &OidcProvider) -> &str {
     let api_server = provider.review.as_ref().map(|review| &*review.server);
     provider.facts.keys_url.as_deref().or(api_server).unwrap_or_else(|| provider.facts.token_issuer())
 }
 
-async fn fetch(provider: &OidcProvider, barrier: &Barrier, calls: &ProviderClient) -> Result<Keys, String> {
+/// Returns the keys and their JWKS.
+async fn fetch(provider: &OidcProvider, barrier: &Barrier, calls: &ProviderClient) -> Result<(Keys, String), String> {
     let facts = &provider.facts;
     let get = async |address: &str| {
         calls.send(get_request(address, trust(facts))).await.map_err(|error| describe_fetch_error(&error))
@@ -386,7 +518,7 @@ async fn fetch(provider: &OidcProvider, barrier: &Barrier, calls: &ProviderClien
         (None, Some(_)) => ApiServer::open(provider, barrier)?.keys(calls).await?,
         (None, None) => get(&calls.discover(facts).await?.jwks_uri).await?,
     };
-    Keys::parse(&text).map_err(str::to_owned)
+    Ok((Keys::parse(&text)?, String::from_utf8_lossy(&text).into_owned()))
 }
 
 #[cfg(test)]
@@ -397,6 +529,9 @@ mod tests {
     use types::ClusterId;
 
     use super::*;
+
+    const JWKS: &str =
+        r#"{"keys":[{"kty":"OKP","kid":"old","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}"#;
 
     fn providers() -> IdentityProviders {
         IdentityProviders::new(Arc::new(Barrier::ephemeral(ClusterId([1; 16]))))
@@ -446,12 +581,10 @@ mod tests {
     async fn expired_keys_are_used_only_after_a_failed_fetch_and_for_a_day() {
         let (_listener, provider) = silent().await;
         let providers = providers();
-        let jwks =
-            r#"{"keys":[{"kty":"OKP","kid":"old","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}"#;
-        let keys = Some(Arc::new(Keys::parse(jwks.as_bytes()).unwrap()));
+        let keys = Some(Arc::new(Keys::parse(JWKS.as_bytes()).unwrap()));
         let fetched = Some(Stopwatch::start());
         *providers.provider_entry(&provider).known() =
-            CachedKeys { changed_at: 7, keys, fetched, ..CachedKeys::default() };
+            CachedKeys { revision: Revision::of(&provider), keys, fetched, ..CachedKeys::default() };
         let lookup = async || providers.keys(&provider, Some("old"), true, &slot(1)).await.is_ok();
         assert_eq!(lookup().now_or_never(), Some(true));
         for (hours, is_accepted) in [(2, true), (21, true), (2, false)] {
@@ -460,6 +593,72 @@ mod tests {
             assert_eq!(lookup().await, is_accepted);
             assert_eq!(lookup().now_or_never(), Some(is_accepted));
         }
+    }
+
+    /// Returns whether a new process accepts the key of `saved` while `provider` does not respond.
+    async fn is_accepted_after_restart(saved: &SavedKeys, provider: &OidcProvider) -> bool {
+        let providers = providers();
+        providers.restore(saved);
+        providers.keys(provider, Some("old"), true, &slot(1)).await.is_ok()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn restart_neither_shortens_nor_extends_the_lifetime_of_keys() {
+        let (_listener, provider) = silent().await;
+        for (hours, is_accepted) in [(0, true), (23, true), (25, false)] {
+            let saved = SavedKeys::new(&provider, Duration::from_hours(hours), JWKS.to_owned());
+            assert_eq!(is_accepted_after_restart(&saved, &provider).await, is_accepted, "after {hours} hours");
+        }
+
+        let mut from_the_future = SavedKeys::new(&provider, Duration::ZERO, JWKS.to_owned());
+        from_the_future.fetched += Duration::from_hours(1);
+        assert!(!is_accepted_after_restart(&from_the_future, &provider).await);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn saved_keys_do_not_apply_to_a_changed_or_new_provider() {
+        let (_listener, provider) = silent().await;
+        let saved = SavedKeys::new(&provider, Duration::ZERO, JWKS.to_owned());
+
+        let changed = OidcProvider { changed_at: 8, ..provider.clone() };
+        let created_again = OidcProvider { uid: 2, ..provider.clone() };
+        let of_another_history = OidcProvider { created: Timestamp::from_millis(1), ..provider };
+        for other in [changed, created_again, of_another_history] {
+            assert!(!is_accepted_after_restart(&saved, &other).await);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn slow_fetch_does_not_replace_newer_keys() {
+        let (_listener, provider) = silent().await;
+        let entry = Provider::new(provider.uid);
+        drop(entry.known_for(&provider));
+        let fetched = || Ok((Keys::parse(JWKS.as_bytes()).unwrap(), JWKS.to_owned()));
+        let earlier = Stopwatch::start();
+        tokio::time::advance(Duration::from_secs(1)).await;
+
+        assert!(entry.record_fetch(&provider, Stopwatch::start(), fetched()).is_some());
+        assert!(entry.record_fetch(&provider, earlier, fetched()).is_none());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn background_refresh_does_not_keep_a_request_from_fetching() {
+        let (_listener, provider) = silent().await;
+        let providers = providers();
+        providers.refresh(&provider, true);
+
+        providers.keys(&provider, Some("new"), true, &slot(1)).now_or_never();
+        assert!(providers.provider_entry(&provider).known().is_fetch_in_flight());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn trial_fetch_fails_although_keys_are_cached() {
+        let (_listener, provider) = silent().await;
+        let providers = providers();
+        providers.restore(&SavedKeys::new(&provider, Duration::ZERO, JWKS.to_owned()));
+
+        let failure = providers.try_fetch(&provider, true, &slot(1)).await.unwrap();
+        assert_eq!(failure, Some(FetchError::Timeout.to_string()));
     }
 
     #[tokio::test]

@@ -10,6 +10,8 @@ pub(crate) mod code_flow;
 mod jwks;
 mod jwks_cache;
 pub(crate) mod jwt;
+mod refresh;
+mod saved_keys;
 mod session_claims;
 mod stopwatch;
 #[cfg(test)]
@@ -51,6 +53,7 @@ use crate::pipeline::authorize::claim_keys::invalid;
 pub(crate) use jwks::Keys;
 pub(crate) use jwks_cache::{IdentityProviders, WaiterSlot};
 use jwt::{Token, VerifiedIdentity, no_provider};
+pub(crate) use refresh::trusted_providers;
 
 /// Steps charged per byte of a verified token, for parsing and flattening its claims.
 pub(crate) const STEPS_PER_TOKEN_BYTE: u64 = 200;

@@ -10,15 +10,28 @@ use tokio::time::Instant;
 pub(super) struct Stopwatch {
     monotonic: Instant,
     system: SystemTime,
+    /// The time that had passed when `monotonic` was read.
+    head_start: Duration,
 }
 
 impl Stopwatch {
     pub(super) fn start() -> Self {
-        Self { monotonic: Instant::now(), system: SystemTime::now() }
+        Self { monotonic: Instant::now(), system: SystemTime::now(), head_start: Duration::ZERO }
+    }
+
+    /// Continues a measurement of an earlier process. Returns `None` if the clock has been set back to before
+    /// `started`, because the age is then unknown.
+    pub(super) fn resume(started: SystemTime) -> Option<Self> {
+        Some(Self { monotonic: Instant::now(), system: started, head_start: started.elapsed().ok()? })
+    }
+
+    /// Returns whether this measurement started, or was resumed, after `other`.
+    pub(super) fn is_after(self, other: Self) -> bool {
+        self.monotonic > other.monotonic
     }
 
     pub(super) fn elapsed(self) -> Duration {
-        self.monotonic.elapsed().max(self.system.elapsed().unwrap_or_default())
+        (self.head_start + self.monotonic.elapsed()).max(self.system.elapsed().unwrap_or_default())
     }
 }
 

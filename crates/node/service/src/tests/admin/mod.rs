@@ -3,5 +3,6 @@
 mod barrier_terms;
 mod certificates;
 mod join_tokens;
+mod operators;
 mod recover_secret;
 mod settings;

@@ -1,6 +1,7 @@
 //! Tests of the KMS operations and of secrets whose keys change.
 
 mod crypto;
+mod dependents;
 mod grants;
 mod list;
 mod lockout;

@@ -3,7 +3,7 @@
 use super::*;
 
 const HOME: &str = "us-east-1";
-const OTHER_REGION: &str = "eu-central-1";
+pub(super) const OTHER_REGION: &str = "eu-central-1";
 const FAR: &str = "us-west-2";
 
 /// Returns a cluster that also serves a third region.
@@ -13,7 +13,7 @@ fn world() -> World {
     world
 }
 
-fn switch_region(world: &mut World, to: &str) {
+pub(super) fn switch_region(world: &mut World, to: &str) {
     world.caller.region = region(to);
 }
 
@@ -45,7 +45,7 @@ async fn promote(world: &World, name: &str) -> Result<(), ApiError> {
 }
 
 /// Creates a secret with three versions under a key in the home region, and a replica under a key in another region.
-async fn replicated() -> (World, KeyMetadata, KeyMetadata) {
+pub(super) async fn replicated() -> (World, KeyMetadata, KeyMetadata) {
     let mut world = world();
     let here = new_key(&world).await;
     let there = key_in(&mut world, OTHER_REGION).await;

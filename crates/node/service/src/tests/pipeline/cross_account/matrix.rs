@@ -249,6 +249,7 @@ matrix! {
     write k::DeleteAlias: DeleteAliasInput { alias_name: ALIAS };
     read k::ListAliases: ListAliasesInput { key_id: KEY };
     write k::EnableKey: EnableKeyInput { key_id: KEY };
+    read k::CountDependentSecrets: CountDependentSecretsInput { key_id: KEY };
     write k::DisableKey: DisableKeyInput { key_id: KEY };
     write k::ScheduleKeyDeletion: ScheduleKeyDeletionInput { key_id: KEY };
     write k::CancelKeyDeletion: CancelKeyDeletionInput { key_id: KEY };
@@ -378,6 +379,7 @@ matrix! {
     write i::ResyncMFADevice: ResyncMFADeviceInput { user_name: MALLORY, serial_number: MFA_DEVICE, authentication_code1: CODE, authentication_code2: CODE };
     write i::DeactivateMFADevice: DeactivateMFADeviceInput { user_name: MALLORY, serial_number: MFA_DEVICE };
     write i::DeleteVirtualMFADevice: DeleteVirtualMFADeviceInput { serial_number: MFA_DEVICE };
+    read i::CheckOpenIDConnectProviderKeys: CheckOpenIDConnectProviderKeysInput { open_id_connect_provider_arn: PROVIDER };
     read i::GetOpenIDConnectProvider: GetOpenIDConnectProviderInput { open_id_connect_provider_arn: PROVIDER };
     write i::DeleteOpenIDConnectProvider: DeleteOpenIDConnectProviderInput { open_id_connect_provider_arn: PROVIDER };
     write i::AddClientIDToOpenIDConnectProvider: AddClientIDToOpenIDConnectProviderInput { open_id_connect_provider_arn: PROVIDER, client_id: INLINE };

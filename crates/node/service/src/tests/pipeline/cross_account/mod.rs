@@ -252,6 +252,10 @@ impl Tenants {
         let device = self.write::<iam::CreateVirtualMFADevice>(root, device).await.unwrap();
         let provider = CreateOpenIDConnectProviderInput {
             url: text("https://idp.example"),
+            // With static keys, no operation connects to the provider.
+            keys: text(
+                r#"{"keys":[{"kty":"OKP","kid":"one","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}"#,
+            ),
             client_id_list: Some(vec!["app".to_owned()]),
             tags: tags(),
             ..Default::default()
