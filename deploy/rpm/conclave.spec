@@ -20,6 +20,8 @@ Summary: %{conclave_summary}
 License: Apache-2.0
 Requires(pre): shadow-utils
 Recommends: ca-certificates
+# Without it, systemd cannot encrypt the keyfile with a TPM.
+Recommends: tpm2-tss
 Provides: user(conclave) group(conclave)
 
 %description
@@ -44,6 +46,15 @@ fi
 %post
 if [ -d /run/systemd/system ]; then
     systemctl daemon-reload || true
+    # Reads only the mount table, because the share may be down.
+    for path in $(systemctl show --value --property ReadWritePaths conclave || true); do
+        grep -E '^[^ ]+ [^ ]+ (nfs4?|cifs|smb3) ' /proc/mounts | while read -r _ share _; do
+            case "${path#-}/" in "$share"/*)
+                echo "warning: the node cannot start while $share is down, because its unit has ReadWritePaths=$path." \
+                    'See "Shares and the systemd unit" in the manual.' >&2
+            esac
+        done
+    done
 fi
 # The argument is the number of installed versions.
 if [ "$1" = 1 ]; then

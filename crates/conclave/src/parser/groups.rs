@@ -193,7 +193,7 @@ const CLUSTER: Groups = &[
 
 const OPERATOR: Groups = &[
     ("Setup and certificates", &["init", "issue-node", "issue-client", "issue-root", "renew-root", "rebuild"]),
-    ("Sealing", &["seal-status", "seal", "unseal"]),
+    ("Sealing", &["seal-status", "seal", "unseal", "protect-keyfile"]),
     ("Root and barrier keys", &["provider", "rekey", "rotate-root", "rotate-barrier"]),
 ];
 

@@ -44,6 +44,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
         "access",
         &[
             "conclave access add-person anna --group developers",
+            "conclave access add-person olga --operator --operator-dir /media/safe",
             "conclave access grant dev/ --to developers --write",
             "conclave access add-service shop --out shop-login",
             "conclave access grant prod/shop --to shop",
@@ -337,6 +338,10 @@ const EXAMPLES: &[(&str, &[&str])] = &[
     ("operator renew-root", &["conclave operator renew-root --dir operator"]),
     ("operator issue-root", &["conclave operator issue-root --dir operator --account-id 210987654321 --out payments"]),
     ("operator rebuild", &["conclave operator rebuild --config /etc/conclave/conclave.toml --out operator"]),
+    (
+        "operator protect-keyfile",
+        &["conclave operator protect-keyfile", "conclave operator protect-keyfile --keyfile /media/safe/root.keyfile"],
+    ),
     ("operator seal-status", &["conclave operator seal-status", "conclave operator seal-status --exit-code"]),
     ("operator unseal", &["conclave operator unseal", "conclave operator unseal --with-shares"]),
     (

@@ -145,6 +145,11 @@ impl KeyfileKey {
         Some(Self::new(LockedKey::copy_from(bytes.try_into().ok()?)))
     }
 
+    /// Parses the content of a keyfile. The error describes the content without quoting it.
+    pub fn parse(content: &[u8]) -> Result<Self, String> {
+        parse_key(content).map(Self::new)
+    }
+
     fn new(key: LockedKey) -> Self {
         Self { id: fingerprint(&key), key }
     }

@@ -61,6 +61,17 @@ pub fn has_tpm() -> bool {
     fs::read_dir("/sys/class/tpmrm").is_ok_and(|mut devices| devices.next().is_some())
 }
 
+/// Returns whether a PCR of the TPM is known not to be zero. Kernels before 5.12 do not show PCRs.
+pub fn is_pcr_extended(pcr: u8) -> bool {
+    let value = fs::read_to_string(format!("/sys/class/tpm/tpm0/pcr-sha256/{pcr}"));
+    value.is_ok_and(|digits| digits.trim().bytes().any(|digit| digit != b'0'))
+}
+
+/// Returns whether systemd's `PrivateTmp` hides the machine's temporary files from this process.
+pub fn has_private_tmp() -> bool {
+    fs::read_to_string("/proc/self/mountinfo").is_ok_and(|mounts| mounts.contains("/systemd-private-"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

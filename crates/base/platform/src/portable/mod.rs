@@ -104,6 +104,14 @@ pub mod hardening {
     pub const fn has_tpm() -> bool {
         false
     }
+
+    pub const fn is_pcr_extended(_pcr: u8) -> bool {
+        false
+    }
+
+    pub const fn has_private_tmp() -> bool {
+        false
+    }
 }
 
 pub mod memory {

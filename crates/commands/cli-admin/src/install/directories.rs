@@ -116,7 +116,12 @@ impl Owner {
 
     /// Runs this process's command line again as the owner, in place of this process. Returns only on failure.
     pub(crate) fn rerun_command(self) -> anyhow::Error {
-        let mut arguments = env::args_os();
+        self.rerun_command_with(&[])
+    }
+
+    /// Like [`Self::rerun_command`], with additional options.
+    pub(crate) fn rerun_command_with(self, options: &[&str]) -> anyhow::Error {
+        let mut arguments = env::args_os().chain(options.iter().map(Into::into));
         let mut command = Command::new(platform::process::executable());
         let error =
             command.arg0(arguments.next().unwrap_or_default()).args(arguments).uid(self.user).gid(self.group).exec();

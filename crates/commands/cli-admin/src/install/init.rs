@@ -20,7 +20,7 @@ use types::NodeId;
 use types::report::Usage;
 use types::shell::{path_text, quoted};
 
-use super::keyfile::KeyfileStore;
+use super::keyfile::{KeyfileStore, report_source};
 use super::systemd::Launcher;
 use super::{bind_ports, directories, existing};
 use crate::install::args::{InitArgs, NewCluster, NodeArgs};
@@ -89,7 +89,8 @@ fn protect_keyfile(args: &InitArgs, node: &NodeArgs, cluster: &NewCluster) -> an
         "the interrupted command had another --protect-keyfile. Repeat it with the same options"
     );
     let Some(store) = store else { return Ok(()) };
-    store.store(&keyfile).context("cannot store the node's keyfile. Fix the cause, and run the same command again")
+    store.store(&keyfile).context("cannot store the node's keyfile. Fix the cause, and run the same command again")?;
+    report_source(&keyfile, &node.dir, &node.data_dir)
 }
 
 /// Writes the operator directory and the node. Prints the result if it contains shares.
@@ -103,6 +104,9 @@ fn create(args: &InitArgs, node: &NodeArgs, options: &NodeOptions, output: Outpu
         _ => error,
     })?;
     let store = KeyfileStore::check(args.protect_keyfile.as_ref(), node, None)?;
+    if let Some(store) = &store {
+        store.test_encryption()?;
+    }
     let external = ExternalKeys { keyfile: store.as_ref().map(KeyfileStore::location), pin_file: None };
     // Holding the port keeps a concurrent command from clearing the directories.
     let _listener = bind_ports(node)?;

@@ -2,26 +2,24 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
 
 use anyhow::{Context, ensure};
+use cli::operator_dir::OperatorDir;
 use cli::output::warn;
 use files::Access;
 use files::ownership::user;
-use server::{PROTECTED_KEYFILE, is_host_key_on_data_disk, is_on_data_disk};
+use server::{KeyfileSource, PROTECTED_KEYFILE, is_on_data_disk};
 use zeroize::Zeroizing;
 
 use super::directories::{Owner, check_writable};
 use super::join::machine::ASIDE_PREFIX;
 use super::systemd::{Launcher, systemctl};
+use super::{credential, systemd_creds};
 use crate::install::args::NodeArgs;
 use crate::operator::{ExternalKeyfile, KeyfileProtection};
 
-const CREDENTIAL_STORE: &str = "/etc/credstore.encrypted";
-/// The first release of systemd that searches [`CREDENTIAL_STORE`].
+/// The first release of systemd that searches [`credential::STORE`].
 const MIN_SYSTEMD: u32 = 251;
-/// The packaged unit loads no credential itself, because that fails in some containers.
-const DROP_IN_DIR: &str = "/etc/systemd/system/conclave.service.d";
 /// The unit's sandbox hides these directories.
 const HIDDEN_DIRS: [&str; 5] = ["/home", "/root", "/run/user", "/tmp", "/var/tmp"];
 
@@ -44,7 +42,7 @@ impl KeyfileStore {
             None | Some(KeyfileProtection::None) => return Ok(None),
             Some(KeyfileProtection::Systemd) => {
                 check_systemd(node).context("cannot use --protect-keyfile systemd")?;
-                Path::new(CREDENTIAL_STORE)
+                Path::new(credential::STORE)
             }
             Some(KeyfileProtection::Directory(dir)) => {
                 check_directory(dir, node)
@@ -63,6 +61,14 @@ impl KeyfileStore {
         Ok(Some(store))
     }
 
+    /// Fails if [`Self::store`] could not encrypt a key. This is separate from [`Self::check`] because a TPM is slow.
+    pub(crate) fn test_encryption(&self) -> anyhow::Result<()> {
+        if self.is_credential {
+            systemd_creds::encrypt(b"test").context("cannot use --protect-keyfile systemd")?;
+        }
+        Ok(())
+    }
+
     /// Returns the location for the node's configuration.
     pub(crate) fn location(&self) -> ExternalKeyfile {
         if self.is_credential {
@@ -74,10 +80,12 @@ impl KeyfileStore {
 
     /// Stores a copy of `keyfile`. An interrupted call can be repeated.
     pub(crate) fn store(&self, keyfile: &Path) -> anyhow::Result<()> {
+        let is_stored = self.holds(Some(keyfile))?;
         if self.is_credential {
-            return self.store_credential(keyfile);
+            // An existing credential may skip the TPM or depend on the firmware.
+            return credential::store(&read(keyfile)?, &self.data_dir);
         }
-        if !self.holds(Some(keyfile))? {
+        if !is_stored {
             files::create(&self.path, Access::Private, &read(keyfile)?)?;
         }
         Owner::of(&self.data_dir).take(&self.path)
@@ -95,31 +103,13 @@ impl KeyfileStore {
         }
         copies.retain(|path| path.is_file() && read(path).is_ok_and(|copy| copy == key));
         // The drop-in can stay, because systemd ignores a credential that is missing from its store.
-        let credential = Path::new(CREDENTIAL_STORE).join(PROTECTED_KEYFILE);
-        let is_unused = !self.is_credential && credential.exists() && matches!(Launcher::of(node), Launcher::Systemd);
-        if is_unused && systemd_creds("decrypt", &credential).is_ok_and(|copy| copy == key) {
-            copies.push(credential);
+        let is_unused =
+            !self.is_credential && credential::path().exists() && matches!(Launcher::of(node), Launcher::Systemd);
+        if is_unused && credential::load().is_ok_and(|copy| copy == key) {
+            copies.push(credential::path());
         }
         copies.iter().try_for_each(|path| files::remove(path))?;
         Ok(copies)
-    }
-
-    fn store_credential(&self, keyfile: &Path) -> anyhow::Result<()> {
-        if !self.holds(Some(keyfile))? {
-            files::private_dir(Path::new(CREDENTIAL_STORE))?;
-            files::create(&self.path, Access::Private, &systemd_creds("encrypt", keyfile)?)?;
-        }
-        fs::create_dir_all(DROP_IN_DIR).with_context(|| format!("cannot create {DROP_IN_DIR}"))?;
-        let drop_in = format!("[Service]\nLoadCredentialEncrypted={PROTECTED_KEYFILE}\n");
-        files::replace(&Path::new(DROP_IN_DIR).join("protect-keyfile.conf"), Access::Public, drop_in.as_bytes())?;
-        systemctl(&["daemon-reload"]).context("`systemctl daemon-reload` failed")?;
-        if is_host_key_on_data_disk(&self.data_dir) {
-            warn(
-                "this machine has no TPM, so systemd encrypted the keyfile with a key in /var/lib/systemd. That protects \
-                 copies of the node's directories, but not a stolen disk",
-            );
-        }
-        Ok(())
     }
 
     /// Returns whether `keyfile` is already stored. Fails if another key is, because it may be the only copy.
@@ -130,10 +120,26 @@ impl KeyfileStore {
         let occupied =
             || format!("{} is not this cluster's keyfile. If no node uses it, move it away", self.path.display());
         let wanted = read(keyfile.with_context(occupied)?)?;
-        let stored = if self.is_credential { systemd_creds("decrypt", &self.path) } else { read(&self.path) };
-        ensure!(stored.with_context(occupied)? == wanted, occupied());
+        let stored = if self.is_credential { credential::load() } else { read(&self.path) };
+        let unreadable =
+            || format!("cannot tell which key {} holds. If no node uses it, move it away", self.path.display());
+        ensure!(stored.with_context(unreadable)? == wanted, occupied());
         Ok(true)
     }
+}
+
+/// If the file from which a protected keyfile was installed remains on the data disk, warns, and has the node's health
+/// report it until it is gone.
+pub(crate) fn report_source(keyfile: &Path, config_dir: &Path, data_dir: &Path) -> anyhow::Result<()> {
+    if !keyfile.is_file() || !is_on_data_disk(keyfile, data_dir) {
+        return Ok(());
+    }
+    let path = keyfile.canonicalize()?;
+    let is_in_operator_directory = path.parent().is_some_and(|dir| OperatorDir(dir.to_owned()).cluster().exists());
+    let remedy = if is_in_operator_directory { "move the operator directory off this machine" } else { "delete it" };
+    warn(&format!("{} is on the data disk, so a stolen disk exposes the secrets until you {remedy}", path.display()));
+    let record = KeyfileSource { path, is_in_operator_directory }.record(config_dir)?;
+    Owner::of(data_dir).take(&record)
 }
 
 fn check_systemd(node: &NodeArgs) -> anyhow::Result<()> {
@@ -160,19 +166,6 @@ fn check_directory(dir: &Path, node: &NodeArgs) -> anyhow::Result<()> {
     let owner = Owner::of(&node.data_dir);
     ensure!(owner.can_enter(&dir), "user {} may not enter it. Change its owner or mode", user(owner.user));
     Ok(())
-}
-
-fn systemd_creds(verb: &str, input: &Path) -> anyhow::Result<Zeroizing<Vec<u8>>> {
-    let mut command = Command::new("systemd-creds");
-    command.args([verb, "--name", PROTECTED_KEYFILE, "--"]).arg(input).arg("-").stdin(Stdio::null());
-    let output = command.output().context("cannot run systemd-creds")?;
-    let result = Zeroizing::new(output.stdout);
-    ensure!(
-        output.status.success(),
-        "`systemd-creds {verb}` failed: {}",
-        String::from_utf8_lossy(&output.stderr).trim()
-    );
-    Ok(result)
 }
 
 fn read(path: &Path) -> anyhow::Result<Zeroizing<Vec<u8>>> {

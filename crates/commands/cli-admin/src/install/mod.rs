@@ -1,12 +1,14 @@
 //! Installs a node on this machine: `conclave init` for the first node of a cluster, and `conclave join` for the others.
 
 pub mod args;
+pub mod credential;
 pub(crate) mod directories;
 mod existing;
 pub mod init;
 pub mod join;
 pub(crate) mod keyfile;
 pub(crate) mod systemd;
+mod systemd_creds;
 
 use std::net::{SocketAddr, TcpListener};
 

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use types::report::Usage;
 
+use crate::install::credential::ProtectKeyfileArgs;
 use crate::seal::args::{LiveCommand, PassphraseArgs, ProviderChoice, TokenArgs};
 
 #[derive(Debug, Subcommand)]
@@ -35,6 +36,11 @@ pub enum OperatorCommand {
     /// Recovers the node CA, the server CA and root's access key, and generates a new client CA and root certificate. The
     /// cluster trusts them once the node is running again. The command is recorded in the audit trail.
     Rebuild(super::RebuildArgs),
+    /// Encrypt this machine's keyfile again, on a node installed with `--protect-keyfile systemd`.
+    ///
+    /// Run it as root when `cluster health` says so, after the TPM was replaced or cleared, or to install a new keyfile.
+    /// The node may be running or stopped, and the old credential stays in place until the new one has been decrypted.
+    ProtectKeyfile(ProtectKeyfileArgs),
     #[command(flatten)]
     Live(LiveCommand),
 }

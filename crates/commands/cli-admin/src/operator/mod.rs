@@ -180,6 +180,7 @@ pub fn run(command: OperatorCommand, output: Output) -> anyhow::Result<()> {
         }
         OperatorCommand::RenewRoot { dir } => renew_root::run(dir, output),
         OperatorCommand::Rebuild(args) => rebuild::run(&args, output),
+        OperatorCommand::ProtectKeyfile(args) => crate::install::credential::protect(&args, output),
         OperatorCommand::Live(command) => crate::seal::run(command, output),
     }
 }

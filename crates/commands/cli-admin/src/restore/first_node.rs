@@ -20,7 +20,7 @@ use super::audit_trail::AuditRestore;
 use super::client_cas::{ClientCas, has_rotated_server_ca};
 use super::decrypt::RestoreInputs;
 use crate::install::directories;
-use crate::install::keyfile::KeyfileStore;
+use crate::install::keyfile::{KeyfileStore, report_source};
 use crate::operator::{ExternalKeys, RestoredFiles, regions, write_restored};
 use crate::restore::args::RestoreArgs;
 
@@ -223,7 +223,10 @@ impl RestoredCluster {
         let audit = self.audit.write(data_dir, node, &self.barrier, &self.state, region)?;
         write_restored(&options, &files)?;
         match store.zip(self.keyfile.as_deref()) {
-            Some((store, keyfile)) => store.store(keyfile)?,
+            Some((store, keyfile)) => {
+                store.store(keyfile)?;
+                report_source(keyfile, dir, data_dir)?;
+            }
             None => directories::Owner::of(data_dir).take_keys(&external),
         }
         Ok(RestoredNode { node, config: dir.join("conclave.toml"), data_dir: data_dir.to_owned(), audit })
@@ -255,7 +258,7 @@ pub(super) fn check_directories(args: &RestoreArgs) -> anyhow::Result<()> {
     let dir = std::path::absolute(&args.dir)?;
     let data_dir = std::path::absolute(&args.data_dir)?;
     directories::check_empty(&dir, &data_dir)?;
-    keyfile_store(args).map(drop)
+    keyfile_store(args)?.map_or(Ok(()), |store| store.test_encryption())
 }
 
 fn keyfile_store(args: &RestoreArgs) -> anyhow::Result<Option<KeyfileStore>> {

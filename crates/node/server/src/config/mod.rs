@@ -113,6 +113,9 @@ pub struct Config {
     /// The [`KeyScope::Uniform`] keys that this file or the environment sets.
     #[serde(skip)]
     pub(crate) uniform: Vec<&'static str>,
+    /// The directory that contains the file.
+    #[serde(skip)]
+    pub dir: PathBuf,
 }
 
 /// The `[node]` section.
@@ -727,7 +730,9 @@ impl Config {
         }
         let text = files::read_text(path).map_err(|error| Usage(format!("{error:#}")))?;
         let environment = utf8_variables(std::env::vars_os())?;
-        Self::parse_file(path, &text, &environment).map_err(Into::into)
+        let mut config = Self::parse_file(path, &text, &environment)?;
+        config.dir = std::path::absolute(dir)?;
+        Ok(config)
     }
 
     /// Returns the addresses that the node advertises.

@@ -20,6 +20,8 @@ pub struct CheckReport {
     pub node: NodeId,
     /// Problems that do not prevent startup.
     pub warnings: Vec<String>,
+    /// True if the node could not be unsealed because only the systemd unit receives its keyfile.
+    pub lacks_credential: bool,
     /// The cluster version of the data directory, if it has data.
     pub level: Option<Level>,
     /// The cluster versions that the node supports.
@@ -35,10 +37,11 @@ pub(crate) async fn run(prepared: Prepared, levels: Levels) -> anyhow::Result<Ch
     let defects: Vec<String> = defects.iter().map(|defect| format!("{defect:#}")).collect();
     ensure!(defects.is_empty(), "{}", defects.join("; "));
     let level = consensus::level_of_data(&config.node.data_dir)?;
+    let mut lacks_credential = false;
     match sealed::first_attempt(&config).await? {
         Ok(barrier) => bootstrap::check(&barrier, config.cluster.bootstrap_file.as_deref())?,
         Err(_) if config.keys.keyfile_credential.is_some() && config.keys.credentials_dir.is_none() => {
-            warnings.push("unsealing was not tested, because only the systemd unit receives the keyfile".to_owned());
+            lacks_credential = true;
         }
         Err(reason) => ensure!(sealed::needs_an_operator(&config)?, "the node would stay sealed: {reason}"),
     }
@@ -46,7 +49,7 @@ pub(crate) async fn run(prepared: Prepared, levels: Levels) -> anyhow::Result<Ch
     for (name, address) in ports(&config) {
         warnings.extend(in_use(name, address)?);
     }
-    Ok(CheckReport { node: config.node.id, warnings, level, levels })
+    Ok(CheckReport { node: config.node.id, warnings, lacks_credential, level, levels })
 }
 
 /// Returns the name and address of each listener.

@@ -10,6 +10,9 @@ use super::staging::Staging;
 use super::{archive, package_files};
 use crate::step::Step;
 
+/// systemd only suggests these, and cannot use a TPM without them. Debian 13 and Ubuntu 24.04 have renamed them.
+const TPM_LIBRARIES: &str = "libtss2-esys-3.0.2-0 | libtss2-esys-3.0.2-0t64, libtss2-rc0 | libtss2-rc0t64, \
+                             libtss2-tcti-device0 | libtss2-tcti-device0t64";
 /// Files in `deploy/deb/` and their paths in the package.
 const FILES: [(&str, &str); 3] =
     [("copyright", "usr/share/doc/conclave/copyright"), ("postinst", "DEBIAN/postinst"), ("postrm", "DEBIAN/postrm")];
@@ -68,7 +71,7 @@ Architecture: {ARCH}
 Maintainer: {MAINTAINER}
 Installed-Size: {kibibytes}
 Depends: libc6 (>= {glibc}), libgcc-s1, passwd
-Recommends: ca-certificates
+Recommends: ca-certificates, {TPM_LIBRARIES}
 Section: admin
 Priority: optional
 Description: {SUMMARY}

@@ -23,7 +23,7 @@ use net::LeafKey;
 use net::pki::CertificateAndKey;
 use proto::raft::v1 as pb;
 use serde_json::json;
-use server::InheritedConfig;
+use server::{InheritedConfig, PROTECTED_KEYFILE};
 use service::JoinToken;
 use state::{JoinStage, Level, Levels};
 use types::Reason;
@@ -35,11 +35,13 @@ use self::former_settings::FormerSettings;
 use self::machine::Machine;
 use self::protocol::{Cluster, Redemption};
 use super::directories::Owner;
-use super::keyfile::KeyfileStore;
+use super::keyfile::{KeyfileStore, report_source};
 use super::systemd::Launcher;
 use super::{bind_ports, existing};
 use crate::install::args::{JoinArgs, NodeArgs};
-use crate::operator::{ConfiguredNode, ExternalKeyfile, ExternalKeys, RestoredFiles, bracketed, write_adjusted};
+use crate::operator::{
+    ConfiguredNode, ExternalKeyfile, ExternalKeys, KeyfileProtection, RestoredFiles, bracketed, write_adjusted,
+};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How often to report that the join is still in the same stage.
@@ -168,9 +170,13 @@ impl Joiner<'_> {
         machine.ensure_no_member(&offer)?;
         let keyring = Keyring::decode(&offer.keyring).context("the cluster sent an unreadable keyring")?;
         anyhow::ensure!(keyring.cluster() == self.token.cluster, "the keyring belongs to another cluster");
-        let is_reused =
-            machine.configured_id().is_some() || FormerSettings::find(self.node, self.token.cluster)?.is_some();
-        self.keyfile_store(offer.inherited.as_ref().filter(|_| !is_reused))?;
+        let former_keys = match machine.configured_id() {
+            Some(_) => Some(ExternalKeys::configured(&files::read_text(&self.node.config())?, &[&self.node.dir])?),
+            None => FormerSettings::find(self.node, self.token.cluster)?.map(|it| it.external_keys()).transpose()?,
+        };
+        if let Some(store) = self.keyfile_store(former_keys.as_ref(), offer.inherited.as_ref())? {
+            store.test_encryption()?;
+        }
         let server_key = LeafKey::generate()?;
         let grant = self.redeem(machine, &attempt, &keyring, &server_key, listener).await?;
         self.report(&format!("redeemed the token for node {} of cluster {}", self.token.node, self.token.cluster));
@@ -213,11 +219,22 @@ impl Joiner<'_> {
         Ok(())
     }
 
-    /// Returns where to store the keyfile, if the options or the cluster's nodes ask for its protection.
-    fn keyfile_store(&self, inherited: Option<&pb::InheritedOptions>) -> anyhow::Result<Option<KeyfileStore>> {
+    /// Returns where to store the keyfile, if the options, this machine's former node or the cluster's nodes ask for its
+    /// protection, in that order.
+    fn keyfile_store(
+        &self,
+        former: Option<&ExternalKeys>,
+        inherited: Option<&pb::InheritedOptions>,
+    ) -> anyhow::Result<Option<KeyfileStore>> {
         let keyfile = self.args.keyfile.as_deref();
         if keyfile.is_none() || self.args.no_copy || self.args.protect_keyfile.is_some() {
             return KeyfileStore::check(self.args.protect_keyfile.as_ref(), self.node, keyfile);
+        }
+        if let Some(former) = former {
+            // The former credential may be missing, skip the TPM or depend on the firmware, so it is created again.
+            let is_encrypted = former.keyfile == Some(ExternalKeyfile::Credential(PROTECTED_KEYFILE.to_owned()))
+                && matches!(Launcher::of(self.node), Launcher::Systemd);
+            return KeyfileStore::check(is_encrypted.then_some(&KeyfileProtection::Systemd), self.node, keyfile);
         }
         let Some(text) = inherited.and_then(|options| options.protect_keyfile.as_ref()) else { return Ok(None) };
         let store = text.parse().and_then(|protection| KeyfileStore::check(Some(&protection), self.node, keyfile));
@@ -268,12 +285,10 @@ impl Joiner<'_> {
             options.peer_unseal = true;
             self.report("enabled peer unseal, as on the other nodes");
         }
-        let mut external = match &former {
-            _ if self.args.no_copy => given.clone(),
-            Some(former) => former.external_keys()?,
-            None => ExternalKeys::default(),
-        };
-        let protected = self.keyfile_store(from_cluster.as_ref())?.zip(self.args.keyfile.as_deref());
+        let former_keys = former.as_ref().map(FormerSettings::external_keys).transpose()?;
+        let protected =
+            self.keyfile_store(former_keys.as_ref(), from_cluster.as_ref())?.zip(self.args.keyfile.as_deref());
+        let mut external = if self.args.no_copy { given.clone() } else { former_keys.unwrap_or_default() };
         if let Some((store, keyfile)) = &protected {
             store.store(keyfile)?;
             external.keyfile = Some(store.location());
@@ -306,6 +321,12 @@ impl Joiner<'_> {
             for copy in store.remove_former_copies(self.node, keyfile)? {
                 self.report(&format!("deleted the former node's keyfile {}", copy.display()));
             }
+        }
+        if let Some(keyfile) = given.keyfile_path()
+            && external.keyfile.is_some()
+            && external.keyfile != given.keyfile
+        {
+            report_source(keyfile, &self.node.dir, &self.node.data_dir)?;
         }
         Ok(inherited)
     }
