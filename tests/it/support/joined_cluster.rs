@@ -9,10 +9,12 @@ use std::fs;
 use std::io::Write;
 use std::net::{Ipv4Addr, TcpStream};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Stdio};
+use std::process::{Child, ExitStatus, Stdio};
 
+use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
+use testkit::process::signal;
 use testkit::{Program, Provision, WAIT_TIMEOUT, free_port, until};
 
 pub(crate) const HOST: &str = "127.0.0.1";
@@ -265,6 +267,13 @@ impl JoinedCluster {
             Ok(TcpStream::connect((Ipv4Addr::LOCALHOST, machine.client_port)).ok())
         })
         .unwrap();
+    }
+
+    /// Sends SIGTERM to a node, and waits for it to exit.
+    pub(crate) fn stop(&mut self, id: u64) -> ExitStatus {
+        let server = self.machines.get_mut(&id).unwrap().server.as_mut().unwrap();
+        signal(server.id(), Signal::TERM);
+        until(&format!("node {id} to exit"), WAIT_TIMEOUT, || Ok(server.try_wait()?)).unwrap()
     }
 
     pub(crate) fn kill(&mut self, id: u64) {

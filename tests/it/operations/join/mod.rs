@@ -2,6 +2,7 @@
 
 mod audit_trail;
 mod crashes;
+mod dead_share;
 mod lifecycle;
 mod load;
 mod production;

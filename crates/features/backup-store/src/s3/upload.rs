@@ -15,7 +15,7 @@ use super::request::{S3Request, parse};
 use super::response::text;
 use super::retry::{Retry, is_transient};
 use super::versioning::{NULL_VERSION, is_unsupported};
-use crate::destination::{BackupChunks, WrittenDigest};
+use crate::destination::{BackupChunks, WrittenDigest, blocking};
 use crate::error::DestinationError;
 
 /// Age at which an unfinished multipart upload counts as abandoned.
@@ -108,7 +108,7 @@ impl Bucket {
         let mut retry = Retry::default();
         loop {
             match self.download(key).await {
-                Ok(object) => return written.compare(object, barrier).await,
+                Ok(object) => return blocking(move || written.compare(object, barrier)).await,
                 // The store may still be assembling the object.
                 Err(error) if is_unknown && error.status() == Some(StatusCode::NOT_FOUND) && retry.pause().await => {}
                 Err(error) => return Err(error),

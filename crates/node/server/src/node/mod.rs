@@ -17,6 +17,7 @@ mod shutdown;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 use std::sync::Arc;
+use std::time::Duration;
 
 use net::Overflow;
 use tasks::Supervisor;
@@ -33,6 +34,9 @@ use crate::startup::validation::{Prepared, Services};
 use crate::startup::{ballast, bootstrap};
 use crate::tls::renewal::CertificateRenewer;
 use crate::tls::{known_peers, pending_client_cas, root_certificates};
+
+/// How long a stopped node waits for file system calls. One on a share whose server is down never returns.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The result of a successful [`run`].
 #[derive(Debug)]
@@ -65,15 +69,17 @@ pub fn run(args: &Options) -> anyhow::Result<Outcome> {
     }
     let supervisor = Supervisor::default();
     let overflow = runtime.start_balancing(&supervisor.isolated());
-    match runtime.block_on(Box::pin(serve(config, renewer, services, overflow, args, &supervisor)))? {
-        ExitReason::Stopped => Ok(Outcome::Stopped),
-        ExitReason::InterruptedDuringStartup => {
-            // Do not wait for a large state that may still be loading.
-            runtime.shutdown_background();
-            Ok(Outcome::Stopped)
-        }
-        ExitReason::Sealed => Err(reexec()),
+    let ended = runtime.block_on(Box::pin(serve(config, renewer, services, overflow, args, &supervisor)));
+    let timeout = match ended {
+        Ok(ExitReason::Sealed) => return Err(reexec()),
+        // Do not wait for a large state that may still be loading.
+        Ok(ExitReason::InterruptedDuringStartup) => Duration::ZERO,
+        Ok(ExitReason::Stopped) | Err(_) => EXIT_TIMEOUT,
+    };
+    if !runtime.shut_down(timeout) {
+        tracing::info!("exiting without waiting for background work");
     }
+    ended.map(|_| Outcome::Stopped)
 }
 
 /// Why a node stopped serving.

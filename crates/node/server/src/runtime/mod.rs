@@ -7,7 +7,9 @@
 
 mod balance;
 
-use std::io;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
+use std::{io, thread};
 
 use net::Overflow;
 use tasks::Spawner;
@@ -22,7 +24,7 @@ pub(crate) struct Runtimes {
 impl Runtimes {
     /// Builds runtimes with `threads` threads in total, including the calling thread, but at most one per core.
     pub(crate) fn new(threads: usize) -> io::Result<Self> {
-        let threads = std::thread::available_parallelism().map_or(threads, |cores| threads.min(cores.get()));
+        let threads = thread::available_parallelism().map_or(threads, |cores| threads.min(cores.get()));
         let pool = || {
             Builder::new_multi_thread()
                 .worker_threads(threads - 1)
@@ -50,8 +52,15 @@ impl Runtimes {
         self.main.block_on(future)
     }
 
-    /// Shuts down without waiting for blocking work.
-    pub(crate) fn shutdown_background(self) {
-        [self.main].into_iter().chain(self.pool).for_each(Runtime::shutdown_background);
+    /// Cancels all tasks, and waits up to `timeout` for blocking work. Returns whether that work has finished.
+    pub(crate) fn shut_down(self, timeout: Duration) -> bool {
+        // Tokio's `shutdown_timeout` would cancel the main runtime's tasks only after the wait, although blocking work
+        // may be waiting for them.
+        let (running, finished) = mpsc::channel::<()>();
+        let _detached = thread::Builder::new().name("shutdown".to_owned()).spawn(move || {
+            drop(self);
+            drop(running);
+        });
+        finished.recv_timeout(timeout) == Err(RecvTimeoutError::Disconnected)
     }
 }

@@ -170,7 +170,7 @@ impl Loader {
         if component == Component::AuditFile {
             // Whether the directory exists depends on the node, and each node reports that itself.
             let file = Shared::parse(&input)?.audit.file;
-            return file.map_or(Ok(()), |file| self.confinement.check(&file.path).context("[audit.file]"));
+            return file.map_or(Ok(()), |file| self.confinement.validate(&file.path).context("[audit.file]"));
         }
         if component == Component::Client {
             return proxies::check_lockout(&Shared::parse(&input)?.client.trusted_proxies, caller);

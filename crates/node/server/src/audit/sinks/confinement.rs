@@ -9,6 +9,8 @@ use std::path::{Component, Path, PathBuf};
 
 use anyhow::{Context, bail, ensure};
 
+use super::inspection::inspect;
+
 const EXTENSIONS: [&str; 4] = ["json", "jsonl", "ndjson", "log"];
 /// Allowed despite the other rules, because containers log there.
 const STDOUT: &str = "/dev/stdout";
@@ -32,8 +34,15 @@ impl Confinement {
         Self { protected: config_dir.into_iter().chain([data_dir]).map(resolve).collect() }
     }
 
+    /// Like [`Self::check`], but within a time limit.
+    pub(crate) fn validate(&self, path: &Path) -> anyhow::Result<()> {
+        let rules = self.clone();
+        let owned = path.to_owned();
+        inspect(path, move || rules.check(&owned))
+    }
+
     /// Checks that the sink may write to `path`. The file and its directory need not exist.
-    pub(crate) fn check(&self, path: &Path) -> anyhow::Result<()> {
+    pub(super) fn check(&self, path: &Path) -> anyhow::Result<()> {
         if path == Path::new(STDOUT) {
             return Ok(());
         }

@@ -11,6 +11,7 @@ use rustix::fs::{Access, access};
 use super::confinement::Confinement;
 use super::event::lines;
 use super::feed::Feed;
+use super::inspection::inspect;
 use super::{BATCH_BYTES, Step};
 
 /// Mode of a new file. It is group-readable so that a log shipper in the node's group can read it.
@@ -40,8 +41,14 @@ impl FileSink {
         self.confinement.as_ref().map_or(Ok(()), |confinement| confinement.check(&self.path))
     }
 
-    /// Checks that the file can be written. It is not opened, because opening a FIFO blocks.
+    /// Checks that the file can be written, within a time limit.
     pub(super) fn validate(&self) -> anyhow::Result<()> {
+        let copy = Self { confinement: self.confinement.clone(), ..Self::new(self.path.clone()) };
+        inspect(&self.path, move || copy.check_writable())
+    }
+
+    /// Does not open the file, because opening a FIFO blocks.
+    fn check_writable(&self) -> anyhow::Result<()> {
         let path = self.path.display();
         let directory = self.directory();
         ensure!(!self.path.as_os_str().is_empty(), "path is empty");

@@ -11,6 +11,7 @@ mod event;
 mod feed;
 mod file;
 mod https;
+mod inspection;
 mod removed_nodes;
 mod running;
 mod syslog;
