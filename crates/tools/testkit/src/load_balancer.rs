@@ -1,4 +1,5 @@
-//! Runs the manual's load balancer configurations in front of a three-node cluster, changing only addresses and paths.
+//! Runs the manual's load balancer configurations in front of a three-node cluster, changing only addresses, paths
+//! and the user.
 
 use std::fs::{self, File};
 use std::net::TcpStream;
@@ -33,6 +34,8 @@ impl LoadBalancer {
         let libraries = root.join(format!("usr/lib/{}-linux-gnu", std::env::consts::ARCH));
         let program = Program::new(root.join("usr/sbin/haproxy"), home.path()).envs([("LD_LIBRARY_PATH", libraries)]);
         let config = manual_config("HAProxy")?.replace("/etc/haproxy/ca.pem", cluster.variable("CONCLAVE_CA")?);
+        // The package is only unpacked, so its user does not exist.
+        let config = config.replace("user haproxy", "").replace("group haproxy", "");
         Self::start(cluster, program.args(["-n", &max_connections.to_string(), "-f"]), &config, home)
     }
 
