@@ -190,7 +190,7 @@ pub struct Running {
     /// The log index and value of the latest hourly state digest.
     pub digest: Option<(u64, [u8; 32])>,
     pub clock: Option<ClockOffset>,
-    /// `None` if the node's release predates reports.
+    /// `None` if the node has not published a report yet.
     pub report: Option<NodeReport>,
 }
 
@@ -247,7 +247,7 @@ pub struct NodeReport {
     /// The names in `cluster.hosts` that the client port's certificate lacks.
     #[serde(default)]
     pub missing_hosts: Vec<String>,
-    /// `None` before the node's first check, and if its release has none.
+    /// `None` before the node's first check.
     pub next_start: Option<NextStart>,
     /// Root's client certificate, if the node has seen it recently and it expires soon: its account and expiry time.
     pub expiring_root: Option<(String, u64)>,

@@ -88,7 +88,7 @@ pub fn checklist(facts: &ClusterFacts) -> Checklist {
     let mut checklist = Checklist::default();
     for member in facts.members.iter().filter(|member| !reports(member)) {
         let subject = format!("node {}", member.id);
-        let finding = unchecked(&subject, "it is down, sealed or too old", "Start, unseal or upgrade it");
+        let finding = unchecked(&subject, "it is down, sealed or starting", "Start or unseal it");
         checklist.findings.push(finding.on(member.id));
     }
     for item in ITEMS {
@@ -134,7 +134,7 @@ fn all_nodes_report(facts: &ClusterFacts) -> bool {
     facts.members.iter().all(reports)
 }
 
-/// Returns whether a member is unsealed, and runs a release that has the checklist.
+/// Returns whether a member is unsealed, and has published a complete report.
 fn reports(member: &Member) -> bool {
     member.running().and_then(|node| node.report.as_ref()).is_some_and(|report| report.keys.is_some())
 }

@@ -29,7 +29,8 @@ pub(super) fn missing_reports(facts: &ClusterFacts) -> Vec<Finding> {
             "node {} (release {}) does not report its disk, certificates, audit trail or sinks",
             member.id, node.version
         );
-        Finding::unknown(Check::NodeReport, message, "Upgrade it, and watch its metrics until then").on(member.id)
+        Finding::unknown(Check::NodeReport, message, "If this persists after it has started, check its log")
+            .on(member.id)
     });
     silent.collect()
 }

@@ -86,7 +86,7 @@ impl Survey {
 
     /// Returns the node whose findings are reported.
     pub(super) fn reporting_node(&self) -> Option<u64> {
-        self.best()?.node
+        Some(self.best()?.node)
     }
 
     /// Returns that node's findings about the production checklist.
@@ -194,7 +194,7 @@ impl Target {
     /// Returns the node that has identified itself at this address.
     fn responder(&self) -> Option<NodeId> {
         match self.response.as_ref()? {
-            Response::View(view) => view.node.map(NodeId),
+            Response::View(view) => Some(NodeId(view.node)),
             Response::Failed(_, status) => status.as_ref().map(|status| NodeId(status.node)),
             Response::Refused(_) => None,
         }
