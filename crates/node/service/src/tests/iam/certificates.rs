@@ -70,13 +70,13 @@ async fn binding_requires_permission_on_its_principal() {
 }
 
 #[tokio::test]
-async fn suggested_bind_command_is_shell_quoted() {
+async fn rejection_does_not_suggest_reviving_the_certificate() {
     let people = People::new();
-    let nobody = caller(certificate("spiffe://corp/app?of='a'&b"), "us-east-1");
+    let nobody = caller(certificate(APP), "us-east-1");
     let input = GetSecretValueInput { secret_id: text("db"), ..Default::default() };
     let rejected = people.world.pipeline.read::<GetSecretValue>(&nobody, input).await.unwrap_err();
-    let option = r"--certificate-uri 'spiffe://corp/app?of='\''a'\''&b' --user-name";
-    assert!(rejected.message.contains(option), "{rejected}");
+    assert!(rejected.message.contains("a new certificate with a new URI"), "{rejected}");
+    assert!(!rejected.message.contains("bind-certificate"), "{rejected}");
 }
 
 #[tokio::test]
