@@ -148,9 +148,9 @@ fn installed_key(keyring: &Keyring) -> anyhow::Result<Zeroizing<Vec<u8>>> {
     let current = |key: Zeroizing<Vec<u8>>| ensure_current(&key, keyring).map(|()| key);
     load().and_then(current).or_else(|error| {
         read_running().and_then(current).map_err(|_| {
-            error.context(
-                "neither the stored credential nor a running node has the keyfile. Pass the operator directory's with \
-                 `--keyfile OPERATOR_DIR/root.keyfile`",
+            anyhow::anyhow!(
+                "no node is running with the current keyfile, and the stored credential is unusable: {error:#}\n\
+                 Pass the operator directory's keyfile with `--keyfile OPERATOR_DIR/root.keyfile`"
             )
         })
     })
