@@ -18,15 +18,28 @@ const SERVICE_BLOCKERS: [(&str, &str, &str); 2] = [
     ("postgresql", "/etc/postgresql-common/createcluster.d/none-for-tests.conf", "create_main_cluster = false\n"),
 ];
 
+/// What the scenarios in `tests/boot/` need. `tpm2-tools` brings the other TPM libraries.
+const GUEST_PACKAGES: &str = "systemd-sysv,systemd-timesyncd,udev,dbus,kmod,procps,linux-image-cloud-amd64,\
+    ca-certificates,sudo,curl,iproute2,nftables,nfs-kernel-server,efitools,haproxy,tpm2-tools,libtss2-rc0";
+
 /// Installs a Debian package unless its `program` is already installed.
 pub(crate) fn debian_program(program: &str, package: &str) -> Result<()> {
     if on_path(program).is_some() { Ok(()) } else { install(&[package]) }
 }
 
-/// Returns a Debian root file system with systemd, CA certificates and a kernel for virtual machines.
+/// Returns a Debian root file system with systemd and a kernel for virtual machines.
 pub(crate) fn bootable_debian(target: &Path) -> Result<PathBuf> {
     debian_program("debootstrap", "debootstrap")?;
-    bootstrap(target.join("debian-bootable"), &["--include=systemd-sysv,linux-image-cloud-amd64,ca-certificates"])
+    bootstrap(target.join("debian-bootable"), &[&format!("--include={GUEST_PACKAGES}")])
+}
+
+/// Returns the directory of the UEFI firmware for virtual machines.
+pub(crate) fn uefi_firmware() -> Result<PathBuf> {
+    let directory = PathBuf::from("/usr/share/OVMF");
+    if !directory.is_dir() {
+        install(&["ovmf"])?;
+    }
+    Ok(directory)
 }
 
 pub(super) fn can_install() -> bool {
@@ -111,7 +124,7 @@ pub(super) fn bootstrap(directory: PathBuf, options: &[&str]) -> Result<PathBuf>
     let system = fs::read_to_string("/etc/os-release").context("cannot determine this machine's Debian release")?;
     let release = system.lines().find_map(|line| line.strip_prefix("VERSION_CODENAME="));
     let release = release.context("/etc/os-release does not specify a Debian release")?;
-    install_once(&directory, release, || {
+    install_once(&directory, &[&[release], options].concat().join(" "), || {
         // A private mount namespace cleans up debootstrap's mounts even if it is killed.
         let debootstrap = Step::new("clean debian", "unshare").args(["--mount", "debootstrap", "--variant=minbase"]);
         debootstrap.args(options).args([release]).args([&directory]).run_quietly()

@@ -16,7 +16,7 @@ use anyhow::{Context, Result, bail};
 
 pub(crate) use cargo::{build_cargo_tool, cargo_tool};
 pub(crate) use conda::{minimum_rust, portable_compiler};
-pub(crate) use debian::{bootable_debian, debian_program, unpack_from_release};
+pub(crate) use debian::{bootable_debian, debian_program, uefi_firmware, unpack_from_release};
 pub(crate) use interpreters::gunicorn_environment;
 pub(crate) use privileges::{
     check_can_chroot, check_can_isolate_network, check_can_mount, check_can_switch_user, check_can_trace,

@@ -30,6 +30,8 @@ pub(crate) struct CheckArgs {
     /// minisign public key, which the `bundle` check requires
     #[arg(long, value_name = "FILE")]
     public_key: Option<PathBuf>,
+    #[command(flatten)]
+    boot: boot::BootArgs,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -44,7 +46,7 @@ enum Check {
     Image,
     /// The bundle verifies without a network, and changed bytes are detected
     Bundle,
-    /// The deb runs under systemd in a virtual machine, across a reboot
+    /// The manual's installation and an upgrade work in a virtual machine with UEFI, a TPM and NFS
     Boot,
     /// The Compose file and the `dev` container run under runc, and survive the loss of a node
     Compose,
@@ -77,7 +79,7 @@ pub(crate) fn run(args: &CheckArgs) -> Result<()> {
             Check::Lintian => check_lintian(&deb(&dir)?),
             Check::Image => image::check(&dir),
             Check::Bundle => bundle::check(&dir, &public_key()?),
-            Check::Boot => boot::check(&deb(&dir)?),
+            Check::Boot => boot::check(&deb(&dir)?, &args.boot),
             Check::Compose => containers::check_compose(&dir),
             Check::Chart => containers::check_chart(&dir),
             Check::Client => vendored_client::check(),
