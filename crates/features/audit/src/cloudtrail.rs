@@ -11,8 +11,9 @@ use serde::ser::SerializeMap;
 use serde::{Serialize, Serializer};
 use types::{Reason, Timestamp};
 
+use crate::query::LocatedRecord;
+use crate::record::caller::invoked_by;
 use crate::record::{Actor, ActorKind, Decided, Kind, Record, Resource, Session, Value};
-use crate::search::query::LocatedRecord;
 
 /// CloudTrail's `eventVersion`.
 const VERSION: &str = "1.11";
@@ -118,15 +119,6 @@ impl<'a> Event<'a> {
 
 fn is_global(source: &str) -> bool {
     ["iam.amazonaws.com", "sts.amazonaws.com"].contains(&source)
-}
-
-/// Returns the `invokedBy` name that a service uses in its own events.
-pub(crate) fn invoked_by(source: &str) -> &'static str {
-    match source {
-        "secretsmanager.amazonaws.com" => "secretsmanager.amazonaws.com",
-        "kms.amazonaws.com" => "AWS Internal",
-        _ => "conclave.internal",
-    }
 }
 
 /// Formats a timestamp with one-second precision, as CloudTrail does.

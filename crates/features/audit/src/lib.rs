@@ -6,30 +6,36 @@
 //!
 //! A record is typed and has no field for a secret value. It is converted to CloudTrail's format when it is read.
 //!
-//! [`NodeTrail`] stores a node's own records and copies of the other nodes' records:
+//! [`NodeTrail`] stores a node's own records and copies of the other nodes' records. Each module uses only those listed
+//! before it:
 //!
 //! ```text
-//! record       the record type and its encoding; cloudtrail renders it as a CloudTrail event
-//! trail        the Trail trait and its implementations; the scrub, and repair from peers
-//! write        group commit, intent records and witnesses
-//! store        hash-chained runs, archives and their index, and the summary that shortens a start
+//! unavailable  the error of a trail that cannot be written
+//! record       the record type and its encoding
+//! gaps         the periods that a copy may lack, and the records that declare a loss
+//! query        searches and their results
+//! cloudtrail   renders a record as a CloudTrail event
+//! store        every file: hash-chained runs, intents, archives and their index, retained records, the eviction list
 //! replication  copies of the other nodes' records
+//! write        group commit and witnesses
 //! retention    expiry, and fair eviction from a full trail
-//! search       queries
-//! gaps         what a copy lacks, and the records that declare a loss
+//! search       evaluates a query
 //! verify       hash chain verification
 //! backup       export to a backup destination, and import during a restore
+//! trail        the Trail trait and its implementations; the scrub, and repair from peers
 //! ```
 
 pub mod backup;
 mod cloudtrail;
 mod gaps;
+mod query;
 mod record;
 mod replication;
 mod retention;
 mod search;
 mod store;
 mod trail;
+mod unavailable;
 mod verify;
 mod write;
 
@@ -41,6 +47,9 @@ mod tests;
 pub use cloudtrail::cloudtrail;
 pub use gaps::declaration::MissingRange;
 pub use gaps::{Gap, GapCause, KNOWN_GAP};
+pub use query::caller::{caller_attribute_key, is_named_caller};
+pub use query::resource::AliasFilter;
+pub use query::{Attribute, LocatedRecord, Page, RecordPosition, Search};
 pub use record::caller::caller_name;
 pub use record::error_names::matches_error_name;
 pub use record::secret_read::{OUTCOME_UNKNOWN, READ_SEARCHES, is_read_of};
@@ -49,9 +58,6 @@ pub use record::{
     UNAUTHENTICATED, Value, is_global_service,
 };
 pub use replication::copies::{Parcel, ParcelError};
-pub use search::caller::{caller_attribute_key, is_named_caller};
-pub use search::query::{Attribute, LocatedRecord, Page, RecordPosition, Search};
-pub use search::resource::AliasFilter;
 pub use store::past::{Past, write_past};
 pub use store::run::Head;
 pub use trail::before_rejoin::FormerTrail;
@@ -60,6 +66,8 @@ pub use trail::memory::MemoryTrail;
 pub use trail::node::{NodeTrail, RetentionLimits, TrailMetrics, TrailOptions};
 pub use trail::repair::Hole;
 pub use trail::verification::OfflineVerification;
-pub use trail::{MIN_INTENT_LIFETIME, Ticket, Trail, TrailFuture, Unavailable};
+pub use trail::{MIN_INTENT_LIFETIME, Trail, TrailFuture};
+pub use unavailable::Unavailable;
 pub use verify::chain::Anchor;
+pub use write::ticket::Ticket;
 pub use write::witness::Receipt;

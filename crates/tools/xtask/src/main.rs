@@ -28,6 +28,8 @@ mod dependencies;
 #[cfg(test)]
 mod docs;
 #[cfg(test)]
+mod layers;
+#[cfg(test)]
 mod layout;
 
 use std::io::Write;

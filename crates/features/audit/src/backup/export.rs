@@ -8,11 +8,11 @@ use prost::Message;
 use types::{NodeId, Timestamp};
 
 use super::format::{BackupFile, Chunk, End, Listed, PackedRun, Series};
-use crate::replication::compressed_run::Packed;
 use crate::replication::copies::{RecordSpan, read_after};
-use crate::retention::retained::{Records, is_damage};
 use crate::store::catalog::Catalog;
+use crate::store::compressed_run::Packed;
 use crate::store::files::{Reader, Store};
+use crate::store::retained::{Records, is_damage};
 use crate::store::run::{Head, time};
 
 /// Size at which a segment is full.

@@ -11,12 +11,12 @@ use types::{NodeId, Timestamp};
 use super::format::{Chunk, FileError, PackedRun};
 use crate::gaps::declaration::MissingRange;
 use crate::record::Record;
-use crate::replication::compressed_run::Packed;
 use crate::replication::copies::rest_of;
-use crate::retention::retained::Records;
 use crate::store::catalog::Catalog;
+use crate::store::compressed_run::Packed;
 use crate::store::files::{Store, append_durably};
 use crate::store::replay::ReplayMode;
+use crate::store::retained::Records;
 use crate::store::run::{Damaged, Head, Run, push_record};
 use crate::verify::chain::Anchor;
 

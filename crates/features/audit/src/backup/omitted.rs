@@ -10,7 +10,6 @@ use prost::Message;
 use super::format::{FileError, Listed, Segment, Series};
 use super::names::ManifestName;
 use crate::record::{Kind, Record, Value};
-use crate::trail::{Trail, Unavailable};
 
 /// The action of the first record in a restored node's chain.
 pub const RESTORE_ACTION: &str = "conclave:RestoreCluster";
@@ -26,22 +25,6 @@ pub struct Omission {
 }
 
 impl Omission {
-    /// Returns the omission of the latest restore whose record is still in `trail`. Blocks on disk I/O.
-    pub fn latest(trail: &dyn Trail) -> Result<Option<Self>, Unavailable> {
-        // A restored node has a higher ID than all earlier nodes.
-        for node in trail.last_sequences().into_keys().rev() {
-            let mut found = None;
-            trail.each_after(node, 0, &mut |first| {
-                found = Self::of_record(&first.record);
-                false
-            })?;
-            if found.is_some() {
-                return Ok(found);
-            }
-        }
-        Ok(None)
-    }
-
     /// Returns the fields for the restore's audit record.
     pub fn details(&self) -> [(String, Value); 2] {
         [
@@ -50,7 +33,7 @@ impl Omission {
         ]
     }
 
-    fn of_record(record: &Record) -> Option<Self> {
+    pub(crate) fn of_record(record: &Record) -> Option<Self> {
         if record.kind != Kind::Service || record.action != RESTORE_ACTION {
             return None;
         }

@@ -2,8 +2,8 @@ use serde_json::{Value as Json, json};
 use types::{AccountId, TlsDetails};
 
 use super::*;
+use crate::query::RecordPosition;
 use crate::record::{Failure, Federation, SessionIssuer};
-use crate::search::query::RecordPosition;
 
 const ARN: &str = "arn:aws:secretsmanager:us-east-1:123456789012:secret:prod/db-AbCdEf";
 

@@ -15,8 +15,8 @@ use crate::record::{Kind, Record, Value};
 pub(crate) const GAP_ACTION: &str = "conclave:AuditGap";
 const END_ACTION: &str = "conclave:AuditChainEnd";
 const RECOVERY_ACTION: &str = "conclave:RecoverCluster";
-pub(super) const ACTIONS: [&str; 3] = [GAP_ACTION, END_ACTION, RECOVERY_ACTION];
-pub(super) const ACTION_PREFIX: &str = "conclave:";
+pub(crate) const ACTIONS: [&str; 3] = [GAP_ACTION, END_ACTION, RECOVERY_ACTION];
+pub(crate) const ACTION_PREFIX: &str = "conclave:";
 const RANGES: &str = "missingRecords";
 const REASON: &str = "reason";
 /// The reason of a declaration that follows the arrival of some missing records.

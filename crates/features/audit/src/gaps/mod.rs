@@ -4,9 +4,7 @@
 //! records cannot show: that a chain may have continued, or where it really ended. They are audit records themselves, and
 //! are therefore anchored, replicated and backed up.
 
-pub(crate) mod chain_status;
 pub(crate) mod declaration;
-pub(crate) mod scan;
 
 use std::fmt;
 use std::ops::RangeInclusive;

@@ -27,6 +27,15 @@ pub fn caller_name(event: &Value) -> String {
     }
 }
 
+/// Returns the `invokedBy` name that a service uses in its own events.
+pub(crate) fn invoked_by(source: &str) -> &'static str {
+    match source {
+        "secretsmanager.amazonaws.com" => "secretsmanager.amazonaws.com",
+        "kms.amazonaws.com" => "AWS Internal",
+        _ => "conclave.internal",
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;

@@ -15,9 +15,9 @@ use parking_lot::Mutex;
 use storage::log::LogEntry;
 use types::{NodeId, Timestamp};
 
-use crate::replication::compressed_run::Packed;
 use crate::replication::recent_runs::RecentRuns;
 use crate::store::catalog::{Catalog, Index};
+use crate::store::compressed_run::Packed;
 use crate::store::files::{ReadError, Reader, Store};
 use crate::store::run::{Damaged, Head, RUN_BYTES, Run, RunSummary, frames, open};
 

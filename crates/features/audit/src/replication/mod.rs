@@ -1,5 +1,4 @@
 //! Replication of audit records, so that every node holds a copy of every other node's trail.
 
-pub(crate) mod compressed_run;
 pub(crate) mod copies;
 pub(crate) mod recent_runs;

@@ -15,13 +15,13 @@ use parking_lot::RwLockWriteGuard;
 use types::{NodeId, Timestamp};
 
 use crate::gaps::declaration::Declaration;
-use crate::retention::eviction_log::{Evicted, EvictionList, SavedRecord};
-use crate::retention::fair_share::{Owner, Usage, account_of};
-use crate::retention::retained::{FILE_BYTES, Records, Retained, is_damage};
 use crate::store::archive::ArchiveError;
 use crate::store::catalog::{Catalog, Slot};
+use crate::store::eviction_log::{Evicted, EvictionList, SavedRecord};
 use crate::store::files::Store;
+use crate::store::retained::{FILE_BYTES, Records, Retained, is_damage};
 use crate::store::run::{Run, RunSummary, message, time};
+use crate::store::usage::{Owner, Usage, account_of};
 
 /// Time budget for each of expiring, measuring and evicting, before the maintenance thread returns to archiving.
 const TIME_BUDGET: Duration = Duration::from_secs(1);
@@ -29,13 +29,6 @@ const TIME_BUDGET: Duration = Duration::from_secs(1);
 const HEADROOM_DIVISOR: u64 = 4;
 /// A retained file whose body is smaller than this is merged into the next retained file that is written.
 const SMALL_FILE_BYTES: u64 = FILE_BYTES as u64 / 4;
-
-/// The state that retention keeps between rounds. It belongs to one open [`Store`].
-#[derive(Debug, Default)]
-pub(crate) struct Retention {
-    /// Usage by archive file.
-    measured: BTreeMap<u32, Usage>,
-}
 
 /// One round of retention.
 pub(crate) struct Round<'a> {
@@ -62,8 +55,20 @@ enum Source {
     Archive(u32),
 }
 
-impl Retention {
-    pub(crate) fn run(&mut self, round: &Round<'_>, report: &mut Report) -> io::Result<()> {
+impl Round<'_> {
+    pub(crate) fn run(&self, report: &mut Report) -> io::Result<()> {
+        Retention { measured: &mut self.store.retention.lock() }.run(self, report)
+    }
+}
+
+/// The state that a [`Store`] keeps between rounds.
+struct Retention<'a> {
+    /// Usage by archive file.
+    measured: &'a mut BTreeMap<u32, Usage>,
+}
+
+impl Retention<'_> {
+    fn run(&mut self, round: &Round<'_>, report: &mut Report) -> io::Result<()> {
         let store = round.store;
         let began = Instant::now();
         while round.delete_expired()? {

@@ -175,7 +175,7 @@ mod tests {
 
     use super::*;
     use crate::fixtures::{encoded, full, read};
-    use crate::search::query::Attribute;
+    use crate::query::Attribute;
 
     fn write(builder: &Builder, file: &mut File) -> Index {
         let bytes = builder.bytes();

@@ -24,18 +24,18 @@ use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 use storage::log::{LogEntry, LogError, LogId, LogOptions, LogStore, SegmentLog};
 use types::{NodeId, limits};
 
-use crate::gaps::scan::Declarations;
-use crate::retention::enforce::Retention;
-use crate::retention::eviction_log::Evictions;
-use crate::retention::retained::Retained;
 use crate::store::archive::{Archive, ArchiveError};
 use crate::store::catalog::{Catalog, Index, Slot};
+use crate::store::declarations::Declarations;
+use crate::store::eviction_log::Evictions;
+use crate::store::intents::{self, PendingIntents};
 use crate::store::keys::{TrailKeys, TrailKeysError};
 use crate::store::replay::{ReplayMode, SkippedEntries};
+use crate::store::retained::Retained;
 use crate::store::run::{Damaged, Head, Run, RunSummary};
 use crate::store::salvage::install_rescued_log;
 use crate::store::summary;
-use crate::write::intents::{self, PendingIntents};
+use crate::store::usage::Usage;
 
 pub(crate) const LOG: &str = "log";
 pub(crate) const ARCHIVE: &str = "archive";
@@ -62,7 +62,8 @@ pub(crate) struct Store {
     pub(crate) has_lost_retained: bool,
     pub(crate) evictions: Evictions,
     pub(crate) declarations: Declarations,
-    pub(crate) retention: Mutex<Retention>,
+    /// The usage of the archive files that retention has measured. Held while the eviction list changes.
+    pub(crate) retention: Mutex<BTreeMap<u32, Usage>>,
     /// True if the log ended before the archive, which means that any records newer than the archive were lost.
     pub(crate) has_lost_log: bool,
     /// This node's intents that had no final record when the store was opened.

@@ -4,12 +4,12 @@
 
 use prost::encoding::{WireType, decode_key, decode_varint, encode_varint};
 
+use crate::query::caller::{CallerForm, SUBJECT_DETAIL};
+use crate::query::resource::{name_in, unresolved_stem};
+use crate::query::{Attribute, Search};
 use crate::record::error_names::{matching_stems, stem};
 use crate::record::schema as pb;
 use crate::record::secret_read::READ_EVENTS;
-use crate::search::caller::{CallerForm, SUBJECT_DETAIL};
-use crate::search::query::{Attribute, Search};
-use crate::search::resource::{name_in, unresolved_stem};
 
 /// The index version that this release writes.
 pub(crate) const VERSION: u32 = 2;

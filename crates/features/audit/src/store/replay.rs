@@ -12,8 +12,8 @@ use types::{NodeId, limits};
 
 use crate::store::catalog::{Catalog, Index, Slot};
 use crate::store::files::{OpenError, Store};
+use crate::store::intents::{self, PendingIntents};
 use crate::store::run::{Head, RunSummary};
-use crate::write::intents::{self, PendingIntents};
 
 /// How much of the log is read when a store is opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

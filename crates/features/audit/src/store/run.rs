@@ -13,7 +13,7 @@ use types::{NodeId, Timestamp};
 
 use crate::record::encode;
 use crate::record::{Record, Value};
-use crate::replication::compressed_run::Packed;
+use crate::store::compressed_run::Packed;
 
 /// Size at which a run is full.
 pub(crate) const RUN_BYTES: usize = 64 << 10;

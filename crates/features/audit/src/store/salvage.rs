@@ -18,10 +18,10 @@ use crate::record::Record;
 use crate::store::archive::Archive;
 use crate::store::catalog::{Catalog, Index, Slot};
 use crate::store::files::{ARCHIVE, LOG, OpenError, create_quarantine_dir, sync};
+use crate::store::intents::{self, PendingIntents};
 use crate::store::keys::TrailKeys;
 use crate::store::run::{Head, Run, to_frame};
 use crate::store::summary;
-use crate::write::intents::{self, PendingIntents};
 
 /// Directory that holds the new log until it is complete.
 const RESCUED: &str = "rescued";

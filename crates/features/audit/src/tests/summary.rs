@@ -10,8 +10,8 @@ use storage::log::{LogEntry, LogOptions, LogStore, Payload, SegmentLog};
 use super::{SEGMENT_BYTES, TrailFixture, add, add_long, all, copy, damage_log, found, long, requests, until, with};
 use crate::fixtures::read;
 use crate::store::files::append_durably;
+use crate::store::intents;
 use crate::write::group_commit::MAX_REQUEST_TIME;
-use crate::write::intents;
 use crate::{Attribute, NodeTrail, Record, Trail};
 
 fn open(home: &TrailFixture) -> NodeTrail {

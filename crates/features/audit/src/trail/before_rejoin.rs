@@ -14,8 +14,8 @@ use crate::replication::recent_runs::RecentRuns;
 use crate::store::catalog::Catalog;
 use crate::store::files::Store;
 use crate::store::head_file::HeadFile;
+use crate::store::intents::PendingIntents;
 use crate::store::keys::TrailKeys;
-use crate::write::intents::PendingIntents;
 
 /// A trail that is no longer written to. It serves records in the same way as a peer.
 #[derive(Debug)]

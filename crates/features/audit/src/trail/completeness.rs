@@ -11,9 +11,9 @@ use tokio::time::{Instant, timeout_at};
 use types::{AccountId, NodeId, Timestamp, TrailCopy};
 
 use crate::gaps::{Gap, GapCause};
-use crate::trail::Unavailable;
 use crate::trail::node::NodeTrail;
 use crate::trail::read::unreadable;
+use crate::unavailable::Unavailable;
 use crate::verify::chain::Anchor;
 
 pub(super) const ALL_TIME: RangeInclusive<Timestamp> = Timestamp::ZERO..=Timestamp::from_millis(u64::MAX);

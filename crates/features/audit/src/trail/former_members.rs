@@ -8,12 +8,13 @@ use std::time::Duration;
 use types::{AccountId, NodeId};
 
 use crate::gaps::GapCause;
-use crate::gaps::chain_status::{ChainStatus, Tail};
 use crate::gaps::declaration::{Claim, Declaration, GAP_ACTION, MissingRange};
 use crate::record::Record;
+use crate::trail::Trail;
 use crate::trail::gap_list::gap_of_hole;
 use crate::trail::node::NodeTrail;
-use crate::trail::{Trail, Unavailable};
+use crate::unavailable::Unavailable;
+use crate::verify::chain_status::{ChainStatus, Tail};
 
 /// The number of reviews for which a member waits, in case another one has reached a removed node.
 const REVIEWS_BEFORE_LOSS: u32 = 3;

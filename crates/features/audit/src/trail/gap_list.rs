@@ -2,12 +2,12 @@
 
 use types::{AccountId, NodeId, Timestamp};
 
-use crate::gaps::chain_status::{Evidence, Tail};
 use crate::gaps::{Gap, GapCause};
 use crate::store::files::Store;
 use crate::trail::node::NodeTrail;
 use crate::trail::repair::Hole;
 use crate::verify::chain::Anchor;
+use crate::verify::chain_status::{Evidence, Tail};
 
 impl NodeTrail {
     /// Returns the gaps in the records of an account, or of all accounts, as of the last scan for declarations.

@@ -7,7 +7,8 @@ use crate::store::catalog::Slot;
 use crate::store::run::RunSummary;
 use crate::trail::node::NodeTrail;
 use crate::trail::shared::TrailCore;
-use crate::trail::{Ticket, Unavailable};
+use crate::unavailable::Unavailable;
+use crate::write::ticket::Ticket;
 
 impl NodeTrail {
     /// Stores other nodes' records that were received from a peer. Records that cannot be written are requested again.

@@ -10,9 +10,9 @@ use types::{AccountId, Timestamp};
 
 use crate::record::{Record, Value};
 use crate::retention::enforce::{Report, Round};
-use crate::retention::fair_share::Owner;
 use crate::store::catalog::Index;
 use crate::store::files::{Archived, Store, sync};
+use crate::store::usage::Owner;
 use crate::trail::scrub::Scrub;
 use crate::trail::shared::{TrailCore, error_line};
 use crate::verify::chain::cutoff;
@@ -164,8 +164,7 @@ impl TrailCore {
         let is_expired = self.expiry();
         let round = Round { store, catalog: &self.catalog, node: self.node, capacity, is_expired: &is_expired };
         let mut report = Report::default();
-        let mut retention = store.retention.lock();
-        let result = retention.run(&round, &mut report);
+        let result = round.run(&mut report);
         if report.needs_record && report.evicted.is_empty() {
             drop(self.committer.add(&self.event("conclave:AuditTrailFull")));
         }

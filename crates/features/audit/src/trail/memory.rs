@@ -5,9 +5,11 @@ use std::collections::{BTreeMap, VecDeque};
 use parking_lot::Mutex;
 use types::NodeId;
 
+use crate::query::{LocatedRecord, Page, RecordPosition, Search};
 use crate::record::Record;
-use crate::search::query::{LocatedRecord, Page, RecordPosition, Search};
-use crate::trail::{Ticket, Trail, TrailFuture, Unavailable};
+use crate::trail::{Trail, TrailFuture};
+use crate::unavailable::Unavailable;
+use crate::write::ticket::Ticket;
 
 /// Maximum number of records. The oldest are dropped first.
 const MAX_RECORDS: usize = 4_096;

@@ -20,19 +20,21 @@ use types::{AccountId, NodeId, Timestamp};
 
 use crate::backup::ExportSource;
 use crate::gaps::Gap;
+use crate::query::{LocatedRecord, Page, Search};
 use crate::record::Record;
 use crate::replication::copies::{Parcel, ParcelSource};
 use crate::retention::forecast::Growth;
-use crate::search::query::{LocatedRecord, Page, Search};
 use crate::store::run::Head;
 use crate::trail::before_rejoin::FormerTrail;
 use crate::trail::completeness::ALL_TIME;
 use crate::trail::maintenance::MAINTENANCE_INTERVAL;
 use crate::trail::read::unreadable;
 use crate::trail::shared::TrailCore;
-use crate::trail::{Ticket, Trail, TrailFuture, Unavailable};
+use crate::trail::{Trail, TrailFuture};
+use crate::unavailable::Unavailable;
 use crate::verify::chain::cutoff;
 use crate::write::group_commit::MAX_REQUEST_TIME;
+use crate::write::ticket::Ticket;
 use crate::write::witness::{NOTE_STALE_AFTER, Receipt};
 
 /// Polling interval while waiting for in-flight requests to complete.
@@ -416,7 +418,7 @@ impl NodeTrail {
     pub(crate) fn log_has_intents(&self) -> bool {
         let store = self.inner.store().unwrap();
         let entries = store.log.read(store.first()..store.next(), usize::MAX).unwrap();
-        entries.iter().any(|entry| crate::write::intents::is_intent_entry(&entry.id))
+        entries.iter().any(|entry| crate::store::intents::is_intent_entry(&entry.id))
     }
 
     pub fn archive_bytes(&self) -> u64 {

@@ -18,8 +18,8 @@ use crate::store::files::{DamageScope, OpenError, Store, quarantine_all};
 use crate::store::replay::ReplayMode;
 use crate::store::run::Head;
 use crate::store::salvage::rescue;
-use crate::trail::Unavailable;
 use crate::trail::shared::{TrailCore, error_line};
+use crate::unavailable::Unavailable;
 use crate::write::group_commit::unavailable_reason;
 
 impl TrailCore {

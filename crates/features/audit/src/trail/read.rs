@@ -6,17 +6,17 @@ use parking_lot::Mutex;
 use prost::Message;
 use types::{NodeId, limits};
 
+use crate::query::{LocatedRecord, Page, RecordPosition, Search};
 use crate::record::decode::decode_record;
 use crate::record::event_id::event_id;
 use crate::record::schema as pb;
-use crate::retention::retained::is_damage;
-use crate::search::query::{LocatedRecord, Page, RecordPosition, Search};
-use crate::search::scan::PageScan;
+use crate::search::PageScan;
 use crate::store::files::{ReadError, Reader};
 use crate::store::index_terms;
+use crate::store::retained::is_damage;
 use crate::store::run::{RunSummary, message};
-use crate::trail::Unavailable;
 use crate::trail::shared::{TrailCore, error_line};
+use crate::unavailable::Unavailable;
 
 impl TrailCore {
     pub(super) fn each_after(

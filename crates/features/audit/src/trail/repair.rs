@@ -11,13 +11,14 @@ use types::{NodeId, TrailCopy};
 
 use crate::Anchor;
 use crate::replication::copies::Parcel;
-use crate::retention::eviction_log::{Evicted, EvictionList};
+use crate::store::eviction_log::{Evicted, EvictionList};
 use crate::store::files::{Reader, Store};
 use crate::store::run::{Head, Run};
 use crate::trail::node::NodeTrail;
 use crate::trail::read::unreadable;
 use crate::trail::shared::TrailCore;
-use crate::trail::{Ticket, Unavailable};
+use crate::unavailable::Unavailable;
+use crate::write::ticket::Ticket;
 
 /// Sequence numbers that are absent from a chain. They may never have been used.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -10,8 +10,9 @@ use storage::log::LogStore;
 use storage::repairs::{self, Component};
 
 use crate::store::files::{Store, sync};
+use crate::trail::MIN_INTENT_LIFETIME;
 use crate::trail::shared::{TrailCore, error_line};
-use crate::trail::{MIN_INTENT_LIFETIME, Unavailable};
+use crate::unavailable::Unavailable;
 
 /// Minimum interval between the starts of two passes.
 const PASS_INTERVAL: Duration = Duration::from_secs(30);

@@ -17,12 +17,12 @@ use crate::replication::copies::RecentParcels;
 use crate::store::catalog::Catalog;
 use crate::store::files::Store;
 use crate::store::head_file::HeadFile;
-use crate::trail::Unavailable;
 use crate::trail::completeness::Completeness;
 use crate::trail::node::{RetentionLimits, TrailOptions};
 use crate::trail::read::LoggedDamage;
 use crate::trail::summaries::SummaryGate;
 use crate::trail::verification::Verifications;
+use crate::unavailable::Unavailable;
 use crate::write::group_commit::Committer;
 use crate::write::witness::Witness;
 

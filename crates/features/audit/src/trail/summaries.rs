@@ -7,8 +7,8 @@ use parking_lot::{Mutex, MutexGuard};
 
 use crate::store::files::{OpenError, Store};
 use crate::store::summary;
-use crate::trail::Unavailable;
 use crate::trail::shared::{TrailCore, error_line};
+use crate::unavailable::Unavailable;
 
 /// Number of new records after which the summary is rewritten. A start replays up to about this many.
 const SUMMARY_INTERVAL_RECORDS: u64 = 20_000;

@@ -16,11 +16,11 @@ use types::{NodeId, Timestamp, VerifyProgress, VerifyStep};
 use crate::gaps::{Gap, GapCause};
 use crate::store::catalog::Catalog;
 use crate::store::files::Store;
-use crate::trail::Unavailable;
 use crate::trail::completeness::ALL_TIME;
 use crate::trail::node::NodeTrail;
 use crate::trail::read::unreadable;
 use crate::trail::shared::TrailCore;
+use crate::unavailable::Unavailable;
 use crate::verify::chain::{Anchor, Expected, cutoff};
 use crate::verify::pass::Pass;
 

@@ -9,12 +9,12 @@ use std::time::Duration;
 
 use types::{NodeId, Timestamp, TrailChain, TrailFault};
 
-use crate::gaps::chain_status::{ChainStatus, Evidence, Tail};
 use crate::gaps::{GapCause, KNOWN_GAP, date};
-use crate::retention::eviction_log::Evicted;
 use crate::store::catalog::Catalog;
+use crate::store::eviction_log::Evicted;
 use crate::store::files::{Reader, Store};
 use crate::store::run::{Head, Run, frames};
+use crate::verify::chain_status::{ChainStatus, Evidence, Tail};
 
 /// Maximum delay between a record and its anchor. The record therefore expires up to this much earlier than the anchor.
 const ANCHOR_DELAY: Duration = Duration::from_hours(1);

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use tokio::sync::Notify;
 
-use crate::trail::Unavailable;
+use crate::unavailable::Unavailable;
 
 /// The outcome of a batch, as seen by its waiters.
 #[derive(Debug, Default)]

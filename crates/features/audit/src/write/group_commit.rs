@@ -39,11 +39,12 @@ use crate::replication::copies::CopiedRun;
 use crate::replication::recent_runs::RecentRuns;
 use crate::store::catalog::{Catalog, Index, Slot};
 use crate::store::head_file::HeadFile;
+use crate::store::intents::{self, IntentPosition, OpenIntents, PendingIntents};
 use crate::store::keys::TrailKeys;
 use crate::store::run::{Head, RUN_BYTES, Run, RunSummary, chunk_frames, push_frame, to_frame};
-use crate::trail::{Ticket, Unavailable};
+use crate::unavailable::Unavailable;
 use crate::write::completion::{Completer, Completion};
-use crate::write::intents::{self, IntentPosition, OpenIntents, PendingIntents};
+use crate::write::ticket::Ticket;
 use crate::write::witness::{BatchMark, MAX_NOTE_BYTES, Receipt};
 
 /// Maximum interval between the starts of two batches while a request is waiting.

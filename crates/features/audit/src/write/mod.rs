@@ -1,7 +1,7 @@
-//! The write path: group commit, and the intent records and witnesses that let a response be sent before its final
-//! record is durable.
+//! The write path: group commit, and the witnesses that let a response be sent before its final record
+//! is durable.
 
 pub(crate) mod completion;
 pub(crate) mod group_commit;
-pub(crate) mod intents;
+pub(crate) mod ticket;
 pub(crate) mod witness;

@@ -26,10 +26,10 @@ use types::{NodeId, Timestamp};
 use crate::record::encode;
 use crate::store::catalog::{Catalog, Index, Slot};
 use crate::store::files::{Reader, Store};
+use crate::store::intents::PendingIntents;
 use crate::store::run::{Damaged, associated_data, push_frame};
 use crate::write::completion::Completion;
 use crate::write::group_commit::{Committer, MAX_REQUEST_TIME};
-use crate::write::intents::PendingIntents;
 
 /// Maximum size of a note's frames. If the pending intents exceed this size, the corresponding reads wait for the disk.
 pub(crate) const MAX_NOTE_BYTES: usize = 256 << 10;

@@ -1,14 +1,17 @@
 //! Audit trail search queries and results.
 
+pub(crate) mod caller;
+pub(crate) mod resource;
+
 use std::collections::BTreeSet;
 
 use types::{AccountId, Timestamp};
 
 use crate::gaps::Gap;
+use crate::query::caller::CallerForm;
+use crate::query::resource::{AliasFilter, name_in};
 use crate::record::Record;
 use crate::record::error_names::{common_substring, matches_error_name};
-use crate::search::caller::CallerForm;
-use crate::search::resource::{AliasFilter, name_in};
 
 /// A search filter: one of CloudTrail's LookupEvents attributes, or one that SearchEvents adds.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,6 +1,6 @@
 //! Matches a record's caller by qualified name, and by the subject of an identity provider.
 
-use crate::cloudtrail::invoked_by;
+use crate::record::caller::invoked_by;
 use crate::record::{ActorKind, Record, Value};
 
 /// The detail that holds a token's subject if the caller's name is another claim.

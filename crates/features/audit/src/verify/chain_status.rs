@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use types::{NodeId, Timestamp};
 
-use super::GapCause;
-use super::declaration::{Claim, Declaration, MissingRange};
+use crate::gaps::GapCause;
+use crate::gaps::declaration::{Claim, Declaration, MissingRange};
 use crate::store::catalog::Catalog;
 use crate::store::files::Store;
 use crate::verify::chain::Anchor;

@@ -8,11 +8,11 @@ use prost::Message;
 use types::{ClusterId, NodeId, Timestamp};
 
 use crate::gaps::{Gap, GapCause};
+use crate::query::{Attribute, LocatedRecord, Page, RecordPosition, Search};
 use crate::record::Record;
 use crate::record::decode::decode_record;
 use crate::record::event_id::{decode_event_id, event_id};
 use crate::record::schema as pb;
-use crate::search::query::{Attribute, LocatedRecord, Page, RecordPosition, Search};
 use crate::store::run::{Run, RunSummary, message, time};
 
 /// Time after which a search returns a partial page.

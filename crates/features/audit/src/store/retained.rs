@@ -23,8 +23,8 @@ use prost::Message;
 use storage::media;
 use types::{NodeId, Timestamp};
 
-use crate::retention::fair_share::{Owner, Usage};
 use crate::store::run::{frames, message, push_frame, time};
+use crate::store::usage::{Owner, Usage};
 
 /// Uncompressed bytes at which a file is full.
 pub(crate) const FILE_BYTES: usize = 4 << 20;

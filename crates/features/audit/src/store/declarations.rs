@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use parking_lot::{Mutex, RwLock};
 use types::NodeId;
 
-use super::declaration::{ACTION_PREFIX, ACTIONS, Declaration};
+use crate::gaps::declaration::{ACTION_PREFIX, ACTIONS, Declaration};
 use crate::store::catalog::{Catalog, Index, Slot};
 use crate::store::files::{ReadError, Reader, Store};
 use crate::store::index_terms::Kind;
