@@ -33,6 +33,8 @@ pub struct CopyRound {
 pub(super) struct Completeness {
     anchors: OnceLock<Box<dyn Fn() -> Vec<Anchor> + Send + Sync>>,
     progress: watch::Sender<Progress>,
+    /// The cluster's members, published at the start of each replication round. `None` before the first round.
+    members: watch::Sender<Option<BTreeSet<NodeId>>>,
     scanning: Arc<tokio::sync::Mutex<()>>,
 }
 
@@ -72,9 +74,9 @@ impl NodeTrail {
     /// Signals that a replication round starts with these members.
     pub fn begin_copy_round(&self, members: BTreeSet<NodeId>) -> CopyRound {
         // A joining node replays removals that it has not witnessed.
-        let before = self.inner.members.borrow().clone().filter(|before| before.contains(&self.node()));
+        let before = self.inner.completeness.members().filter(|before| before.contains(&self.node()));
         before.unwrap_or_default().difference(&members).for_each(|node| self.report_departure(*node));
-        self.inner.members.send_replace(Some(members));
+        self.inner.completeness.members.send_replace(Some(members));
         CopyRound { began: (self.inner.options.now)(), anchors: self.anchors().into() }
     }
 
@@ -129,7 +131,7 @@ impl NodeTrail {
 
     /// Waits for a whole replication round. The one in progress does not count, since it may already have polled a peer.
     pub async fn next_copy_round(&self) {
-        let mut starts = self.inner.members.subscribe();
+        let mut starts = self.inner.completeness.members.subscribe();
         for _ in 0..2 {
             let _never_closed = starts.changed().await;
         }
@@ -236,6 +238,13 @@ impl Progress {
 
     pub(super) fn is_settled(&self, anchor: &Anchor) -> bool {
         self.settled.iter().any(|it| it.node == anchor.node && it.head.sequence >= anchor.head.sequence)
+    }
+}
+
+impl Completeness {
+    /// Returns the members as of the last replication round, or `None` before the first one.
+    pub(super) fn members(&self) -> Option<BTreeSet<NodeId>> {
+        self.members.borrow().clone()
     }
 }
 

@@ -20,7 +20,7 @@ impl NodeTrail {
         let inner = &self.inner;
         let mut runs = open_parcels(&inner.cluster, inner.node, inner.catalog.heads(), parcels, |node, first| {
             tracing::error!(%node, first, "a node's audit records contradict earlier copies; its trail was modified");
-            inner.contradicted.lock().insert(node);
+            self.report_contradiction(node);
         })?;
         let mut recent = Vec::new();
         while let Some(first) = runs.first().map(CopiedRun::facts) {

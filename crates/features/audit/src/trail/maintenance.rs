@@ -2,9 +2,10 @@
 //! applies retention, and scrubs.
 
 use std::io;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use parking_lot::{Condvar, Mutex, RwLock};
 use storage::log::LogStore;
 use types::{AccountId, Timestamp};
 
@@ -13,6 +14,7 @@ use crate::retention::enforce::{Report, Round};
 use crate::store::catalog::Index;
 use crate::store::files::{Archived, Store, sync};
 use crate::store::usage::Owner;
+use crate::trail::node::{RetentionLimits, TrailOptions};
 use crate::trail::scrub::Scrub;
 use crate::trail::shared::{TrailCore, error_line};
 use crate::verify::chain::cutoff;
@@ -26,7 +28,39 @@ const LOG_KEEP_DIVISOR: u64 = 4;
 /// Age at which a quiet node's log is archived, because only archived records can expire.
 const MAX_LOG_AGE: Duration = Duration::from_hours(24);
 
+/// The state of the maintenance thread.
+#[derive(Debug, Default)]
+pub(super) struct Maintenance {
+    /// Overrides the trail's options. No records are deleted while this is `None`.
+    enforced_retention: RwLock<Option<RetentionLimits>>,
+    /// The next log index as of the previous pass.
+    seen: AtomicU64,
+    is_closing: Mutex<bool>,
+    closing: Condvar,
+}
+
+impl Maintenance {
+    pub(super) fn enforce_retention(&self, limits: RetentionLimits) {
+        *self.enforced_retention.write() = Some(limits);
+    }
+
+    pub(super) fn enforced_retention(&self) -> Option<RetentionLimits> {
+        *self.enforced_retention.read()
+    }
+
+    /// Makes the thread exit after its current pass.
+    pub(super) fn stop(&self) {
+        *self.is_closing.lock() = true;
+        self.closing.notify_all();
+    }
+}
+
 impl TrailCore {
+    pub(super) fn retention(&self) -> RetentionLimits {
+        let TrailOptions { days, archive_bytes, .. } = self.options;
+        self.maintenance.enforced_retention().unwrap_or(RetentionLimits { days, archive_bytes })
+    }
+
     /// Runs maintenance passes until the trail is closed.
     pub(super) fn run_maintenance(&self) {
         // Serving requests takes priority over archiving.
@@ -34,14 +68,14 @@ impl TrailCore {
             tracing::debug!(%error, "cannot lower the priority of the audit maintenance thread");
         }
         let mut scrub = Scrub::new(Instant::now());
-        let mut is_closing = self.is_closing.lock();
+        let mut is_closing = self.maintenance.is_closing.lock();
         while !*is_closing {
-            self.closing.wait_for(&mut is_closing, MAINTENANCE_INTERVAL);
+            self.maintenance.closing.wait_for(&mut is_closing, MAINTENANCE_INTERVAL);
             if !*is_closing {
                 drop(is_closing);
                 self.maintain(&mut scrub);
                 tasks::thread_heap::collect_if_due();
-                is_closing = self.is_closing.lock();
+                is_closing = self.maintenance.is_closing.lock();
             }
         }
     }
@@ -84,7 +118,7 @@ impl TrailCore {
     /// Archives the older part of the log if the log is too large or too old. Entries added since the previous pass
     /// are not archived, because they may contain the intents of in-flight requests.
     fn archive(&self, store: &Store) -> io::Result<()> {
-        let seen = self.seen.swap(store.next(), Ordering::Relaxed);
+        let seen = self.maintenance.seen.swap(store.next(), Ordering::Relaxed);
         while store.log.state().bytes > self.options.log_bytes && !self.needs_intents() {
             let first = store.first();
             let end = store.next();
@@ -157,7 +191,7 @@ impl TrailCore {
 
     /// Deletes expired records and, if the trail is full, evicts others. Evictions are themselves recorded.
     pub(super) fn apply_retention(&self, store: &Store) -> io::Result<()> {
-        if self.enforced_retention.read().is_none() {
+        if self.maintenance.enforced_retention().is_none() {
             return Ok(());
         }
         let capacity = self.retention().archive_bytes;

@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use key_service::Barrier;
+use parking_lot::{Mutex, RwLock};
 #[cfg(test)]
 use storage::log::LogStore;
 use tasks::Supervisor;
@@ -89,6 +90,12 @@ pub struct TrailMetrics {
 pub struct NodeTrail {
     pub(super) inner: Arc<TrailCore>,
     maintenance: Option<JoinHandle<()>>,
+    /// Why new requests should be rejected although the log still accepts records.
+    stalled: RwLock<Option<Unavailable>>,
+    /// The nodes whose records have contradicted this node's copies since it started.
+    contradicted: Mutex<BTreeSet<NodeId>>,
+    /// The reason why each former trail could not be merged.
+    failed_merges: Mutex<BTreeMap<PathBuf, String>>,
 }
 
 impl NodeTrail {
@@ -115,17 +122,23 @@ impl NodeTrail {
         inner.try_open();
         let keeping = Arc::clone(&inner);
         let maintenance = spawner.spawn_thread("audit-keeper", move || keeping.run_maintenance())?;
-        Ok(Self { inner, maintenance: Some(maintenance) })
+        Ok(Self {
+            inner,
+            maintenance: Some(maintenance),
+            stalled: RwLock::default(),
+            contradicted: Mutex::default(),
+            failed_merges: Mutex::default(),
+        })
     }
 
     /// Deletes records according to `limits` from now on.
     pub fn enforce_retention(&self, limits: RetentionLimits) {
-        *self.inner.enforced_retention.write() = Some(limits);
+        self.inner.maintenance.enforce_retention(limits);
     }
 
     /// Returns the limits in effect, or `None` before [`Self::enforce_retention`].
     pub fn retention_limits(&self) -> Option<RetentionLimits> {
-        *self.inner.enforced_retention.read()
+        self.inner.maintenance.enforced_retention()
     }
 
     /// Returns the limits in effect, and the archive size that their retention period needs at the recent rate. Returns
@@ -343,12 +356,12 @@ impl NodeTrail {
     }
 
     pub fn report_failed_merge(&self, dir: PathBuf, reason: String) {
-        self.inner.failed_merges.lock().insert(dir, reason);
+        self.failed_merges.lock().insert(dir, reason);
     }
 
     /// Returns the former trails that could not be merged since the start, with the reasons.
     pub fn failed_merges(&self) -> BTreeMap<PathBuf, String> {
-        self.inner.failed_merges.lock().clone()
+        self.failed_merges.lock().clone()
     }
 
     /// Takes over the requests that were in flight when a former node stopped. They may have returned a value, and
@@ -364,14 +377,18 @@ impl NodeTrail {
         Ok(self.flush())
     }
 
+    pub(super) fn report_contradiction(&self, node: NodeId) {
+        self.contradicted.lock().insert(node);
+    }
+
     /// Returns the nodes whose records have contradicted this node's copies since it started.
     pub fn contradicted_chains(&self) -> BTreeSet<NodeId> {
-        self.inner.contradicted.lock().clone()
+        self.contradicted.lock().clone()
     }
 
     /// Makes [`Trail::ready`] fail with `reason` until it is cleared. Records are still accepted.
     pub fn set_stalled(&self, reason: Option<Unavailable>) {
-        *self.inner.stalled.write() = reason;
+        *self.stalled.write() = reason;
     }
 
     /// Returns whether the trail rejects records. Unlike [`Trail::ready`], this ignores [`Self::set_stalled`].
@@ -433,7 +450,7 @@ impl NodeTrail {
 impl Trail for NodeTrail {
     fn ready(&self) -> Result<(), Unavailable> {
         self.inner.committer.ready()?;
-        self.inner.stalled.read().clone().map_or(Ok(()), Err)
+        self.stalled.read().clone().map_or(Ok(()), Err)
     }
 
     fn add(&self, record: Record) -> Ticket {
@@ -508,7 +525,7 @@ impl Trail for NodeTrail {
     fn export(&self) -> TrailFuture<'_, ExportSource> {
         let inner = &self.inner;
         Box::pin(async move {
-            let has_peers = inner.members.borrow().as_ref().is_some_and(|members| members.len() > 1);
+            let has_peers = inner.completeness.members().is_some_and(|members| members.len() > 1);
             if has_peers && tokio::time::timeout(COPY_ROUND_TIMEOUT, self.next_copy_round()).await.is_err() {
                 tracing::warn!("a member is responding slowly; its newest audit records will be in the next backup");
             }
@@ -530,14 +547,13 @@ impl Trail for NodeTrail {
 
 impl Drop for NodeTrail {
     fn drop(&mut self) {
-        *self.inner.is_closing.lock() = true;
-        self.inner.closing.notify_all();
+        self.inner.maintenance.stop();
         if let Some(maintenance) = self.maintenance.take() {
             // A panic in that thread has already been reported.
             let _ended = maintenance.join();
         }
         self.inner.committer.close();
-        self.inner.store.write().take();
+        self.inner.close_store();
     }
 }
 

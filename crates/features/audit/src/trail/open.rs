@@ -10,8 +10,9 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 
+use parking_lot::RwLock;
 use storage::repairs::{self, Component};
 
 use crate::store::files::{DamageScope, OpenError, Store, quarantine_all};
@@ -22,7 +23,30 @@ use crate::trail::shared::{TrailCore, error_line};
 use crate::unavailable::Unavailable;
 use crate::write::group_commit::unavailable_reason;
 
+/// The open files, if there are any.
+#[derive(Debug, Default)]
+pub(super) struct Opening {
+    store: RwLock<Option<Arc<Store>>>,
+    /// True once the log has failed or could not be opened. Reopening then requires enough free space.
+    needs_space: AtomicBool,
+}
+
 impl TrailCore {
+    pub(super) fn store(&self) -> Option<Arc<Store>> {
+        self.opening.store.read().clone()
+    }
+
+    pub(super) fn require_store(&self) -> Result<Arc<Store>, Unavailable> {
+        let reason =
+            || self.committer.unavailable().unwrap_or_else(|| Unavailable("the node is shutting down".to_owned()));
+        self.store().ok_or_else(reason)
+    }
+
+    /// Releases the files and their directory lock.
+    pub(super) fn close_store(&self) {
+        self.opening.store.write().take();
+    }
+
     /// Opens the files, recovering from damage if necessary. On failure, stores the reason.
     pub(super) fn try_open(&self) {
         let mut is_new = false;
@@ -53,7 +77,7 @@ impl TrailCore {
                     None => unavailable_reason(&error.into()),
                 };
                 // If only a barrier term is missing, the files are intact and need no extra space.
-                self.needs_space.fetch_or(term.is_none(), Ordering::Relaxed);
+                self.opening.needs_space.fetch_or(term.is_none(), Ordering::Relaxed);
                 if self.committer.unavailable().as_ref() != Some(&reason) {
                     let advice = if term.is_some() { "check that it can reach its peers" } else { "check its disk" };
                     tracing::error!(
@@ -82,12 +106,12 @@ impl TrailCore {
     /// whether the log was lost.
     fn open_store(&self) -> Result<(u64, bool), OpenError> {
         // Drop a failed log first, because it holds the directory lock.
-        if self.store.write().take().is_some() {
-            self.needs_space.store(true, Ordering::Relaxed);
+        if self.opening.store.write().take().is_some() {
+            self.opening.needs_space.store(true, Ordering::Relaxed);
         }
         let segment_bytes = self.options.segment_bytes;
         // A normal start continues in the existing segment and needs no free space.
-        if self.needs_space.load(Ordering::Relaxed) {
+        if self.opening.needs_space.load(Ordering::Relaxed) {
             ensure_free_space(&self.dir, 2 * segment_bytes)?;
         }
         let cluster = Arc::clone(&self.cluster);
@@ -106,7 +130,7 @@ impl TrailCore {
         let appender = store.log.appender();
         let terms = Arc::clone(&store.terms);
         let rejected = self.committer.resume(appender, terms, head, next, unfinished);
-        *self.store.write() = Some(Arc::new(store));
+        *self.opening.store.write() = Some(Arc::new(store));
         Ok((rejected + lost, has_lost_log))
     }
 

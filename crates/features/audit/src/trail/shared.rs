@@ -1,24 +1,22 @@
 //! The state that a node's trail shares with its maintenance thread.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use key_service::Barrier;
-use parking_lot::{Condvar, Mutex, RwLock};
 use tasks::{FairPool, PoolLimits};
-use tokio::sync::watch;
 use types::{AccountId, NodeId};
 
 use crate::gaps::declaration::GAP_ACTION;
 use crate::record::{Kind, Record};
 use crate::replication::copies::RecentParcels;
 use crate::store::catalog::Catalog;
-use crate::store::files::Store;
 use crate::store::head_file::HeadFile;
 use crate::trail::completeness::Completeness;
-use crate::trail::node::{RetentionLimits, TrailOptions};
+use crate::trail::maintenance::Maintenance;
+use crate::trail::node::TrailOptions;
+use crate::trail::open::Opening;
 use crate::trail::read::LoggedDamage;
 use crate::trail::summaries::SummaryGate;
 use crate::trail::verification::Verifications;
@@ -30,26 +28,16 @@ use crate::write::witness::Witness;
 /// finishes.
 const SEARCHES: PoolLimits = PoolLimits { capacity: 4, share_percent: 75, waiters: 1_024 };
 
+/// Each field is either fixed when the trail is opened, or has a type whose own module keeps its state private.
 #[derive(Debug)]
 pub(super) struct TrailCore {
     pub(super) dir: PathBuf,
     pub(super) node: NodeId,
     pub(super) cluster: Arc<Barrier>,
     pub(super) options: TrailOptions,
-    /// Overrides `options`. No records are deleted while this is `None`.
-    pub(super) enforced_retention: RwLock<Option<RetentionLimits>>,
     pub(super) catalog: Arc<Catalog>,
     pub(super) committer: Arc<Committer>,
     pub(super) head_file: Arc<HeadFile>,
-    /// Why new requests should be rejected although the log still accepts records.
-    pub(super) stalled: RwLock<Option<Unavailable>>,
-    /// The nodes whose records have contradicted this node's copies since it started.
-    pub(super) contradicted: Mutex<BTreeSet<NodeId>>,
-    /// The reason why each former trail could not be merged.
-    pub(super) failed_merges: Mutex<BTreeMap<PathBuf, String>>,
-    pub(super) store: RwLock<Option<Arc<Store>>>,
-    /// True once the log has failed or could not be opened. Reopening then requires enough free space.
-    pub(super) needs_space: AtomicBool,
     /// Concurrency limit for searches. Cluster-wide searches use the key `None`.
     pub(super) searches: FairPool<Option<AccountId>>,
     pub(super) logged_damage: LoggedDamage,
@@ -57,14 +45,10 @@ pub(super) struct TrailCore {
     pub(super) parcels: RecentParcels,
     pub(super) witness: Witness,
     pub(super) summaries: SummaryGate,
-    /// The cluster's members, published at the start of each replication round. `None` before the first round.
-    pub(super) members: watch::Sender<Option<BTreeSet<NodeId>>>,
     pub(super) completeness: Completeness,
     pub(super) verifications: Verifications,
-    /// The next log index as of the previous maintenance pass.
-    pub(super) seen: AtomicU64,
-    pub(super) is_closing: Mutex<bool>,
-    pub(super) closing: Condvar,
+    pub(super) opening: Opening,
+    pub(super) maintenance: Maintenance,
 }
 
 impl TrailCore {
@@ -78,48 +62,24 @@ impl TrailCore {
             node,
             cluster,
             options,
-            enforced_retention: RwLock::default(),
             catalog,
             committer,
             head_file,
-            stalled: RwLock::default(),
-            contradicted: Mutex::default(),
-            failed_merges: Mutex::default(),
-            store: RwLock::default(),
-            needs_space: AtomicBool::new(false),
             searches: FairPool::new(SEARCHES),
             logged_damage: LoggedDamage::default(),
             parcels: RecentParcels::default(),
             witness: Witness::default(),
             summaries: SummaryGate::default(),
-            members: watch::Sender::new(None),
             completeness: Completeness::default(),
             verifications: Verifications::default(),
-            seen: AtomicU64::new(0),
-            is_closing: Mutex::default(),
-            closing: Condvar::new(),
+            opening: Opening::default(),
+            maintenance: Maintenance::default(),
         }
-    }
-
-    pub(super) fn retention(&self) -> RetentionLimits {
-        let TrailOptions { days, archive_bytes, .. } = self.options;
-        let enforced = *self.enforced_retention.read();
-        enforced.unwrap_or(RetentionLimits { days, archive_bytes })
     }
 
     /// Returns the members as of the last replication round, and this node.
     pub(super) fn known_members(&self) -> BTreeSet<NodeId> {
-        self.members.borrow().iter().flatten().copied().chain([self.node]).collect()
-    }
-
-    pub(super) fn store(&self) -> Option<Arc<Store>> {
-        self.store.read().clone()
-    }
-
-    pub(super) fn require_store(&self) -> Result<Arc<Store>, Unavailable> {
-        let reason =
-            || self.committer.unavailable().unwrap_or_else(|| Unavailable("the node is shutting down".to_owned()));
-        self.store().ok_or_else(reason)
+        self.completeness.members().into_iter().flatten().chain([self.node]).collect()
     }
 
     /// Returns a record about the trail itself.

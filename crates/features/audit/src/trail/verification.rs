@@ -110,7 +110,7 @@ impl TrailCore {
 
     fn expected(&self, anchors: Vec<Anchor>, period: Option<Duration>) -> Expected {
         // A current member is responsible for verifying the end of its own chain.
-        let members = self.members.borrow().clone().unwrap_or_else(|| anchors.iter().map(|it| it.node).collect());
+        let members = self.completeness.members().unwrap_or_else(|| anchors.iter().map(|it| it.node).collect());
         Expected {
             this: self.node,
             members: self.known_members(),
