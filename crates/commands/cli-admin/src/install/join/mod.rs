@@ -23,7 +23,7 @@ use net::LeafKey;
 use net::pki::CertificateAndKey;
 use proto::raft::v1 as pb;
 use serde_json::json;
-use server::{InheritedConfig, PROTECTED_KEYFILE};
+use server::{InheritedConfig, PROTECTED_KEYFILE, is_on_data_disk};
 use service::JoinToken;
 use state::{JoinStage, Level, Levels};
 use types::Reason;
@@ -322,9 +322,10 @@ impl Joiner<'_> {
                 self.report(&format!("deleted the former node's keyfile {}", copy.display()));
             }
         }
+        let is_exposed = external.keyfile_path().is_some_and(|path| is_on_data_disk(path, &self.node.data_dir));
         if let Some(keyfile) = given.keyfile_path()
             && external.keyfile.is_some()
-            && external.keyfile != given.keyfile
+            && !is_exposed
         {
             report_source(keyfile, &self.node.dir, &self.node.data_dir)?;
         }
