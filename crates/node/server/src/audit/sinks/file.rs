@@ -43,8 +43,12 @@ impl FileSink {
 
     /// Checks that the file can be written, within a time limit.
     pub(super) fn validate(&self) -> anyhow::Result<()> {
-        let copy = Self { confinement: self.confinement.clone(), ..Self::new(self.path.clone()) };
+        let copy = self.unopened();
         inspect(&self.path, move || copy.check_writable())
+    }
+
+    fn unopened(&self) -> Self {
+        Self { confinement: self.confinement.clone(), ..Self::new(self.path.clone()) }
     }
 
     /// Does not open the file, because opening a FIFO blocks.
@@ -66,10 +70,20 @@ impl FileSink {
         }
     }
 
-    pub(super) fn step(&mut self, feed: &mut Feed) -> anyhow::Result<Step> {
+    pub(super) async fn step(&mut self, feed: &mut Feed) -> anyhow::Result<Step> {
         let batch = feed.peek(BATCH_BYTES)?;
         let Some(last) = batch.last() else { return Ok(Step::Idle) };
-        self.append(&lines(&batch)).with_context(|| format!("cannot write {}", self.path.display()))?;
+        let lines = lines(&batch);
+        // A write to a dead share never returns, so it runs on a thread that the node can leave behind.
+        let placeholder = self.unopened();
+        let mut writer = std::mem::replace(self, placeholder);
+        let write = move || {
+            let written = writer.append(&lines);
+            (writer, written)
+        };
+        let (writer, written) = tasks::blocking(write).await?;
+        *self = writer;
+        written.with_context(|| format!("cannot write {}", self.path.display()))?;
         feed.confirm(last.sequence);
         Ok(Step::after_batch(feed))
     }

@@ -153,7 +153,7 @@ impl Sink {
 
     async fn step(&mut self, feed: &mut Feed, is_stopping: bool) -> anyhow::Result<Step> {
         match self {
-            Self::File(sink) => sink.step(feed),
+            Self::File(sink) => sink.step(feed).await,
             Self::Syslog(sink) => sink.step(feed, is_stopping).await,
             Self::Https(sink) => sink.step(feed).await,
         }
@@ -275,6 +275,8 @@ fn validate_authorities(ca: Option<&Material>) -> anyhow::Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use rustix::fs::{CWD, FileType, Mode, mknodat};
+
     use super::testing::{TestTrail, request_ids};
     use super::*;
     use crate::config::example_in;
@@ -341,6 +343,22 @@ mod tests {
         assert!(!path.exists());
         start().released().drain().await;
         assert_eq!(request_ids(&std::fs::read_to_string(&path).unwrap()), expected);
+    }
+
+    #[tokio::test]
+    async fn blocked_sink_releases_the_trail_when_abandoned() {
+        let trail = TestTrail::new();
+        // Opening a FIFO blocks until it has a reader.
+        let path = trail.dir().join("audit.json");
+        mknodat(CWD, &path, FileType::Fifo, Mode::RUSR | Mode::WUSR, 0).unwrap();
+        trail.add("a", 0).await;
+        let sinks = Sinks(vec![Sink::file(&AuditFile { path }, None)]);
+        let running = sinks.start(trail.dir(), &trail.trail, tasks::Supervisor::default().critical()).unwrap();
+
+        tokio::time::timeout(POLL_INTERVAL, running.released().drain()).await.unwrap_err();
+        while Arc::strong_count(&trail.trail) > 1 {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
     }
 
     #[tokio::test]

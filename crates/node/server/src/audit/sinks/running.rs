@@ -38,6 +38,7 @@ impl RunningSinks {
             cursor_dir: data_dir.join(AUDIT_DIR),
             released: CancellationToken::new(),
             stop: CancellationToken::new(),
+            abandoned: CancellationToken::new(),
             alive: alive.downgrade(),
             spawner,
         };
@@ -75,8 +76,12 @@ impl RunningSinks {
     }
 
     /// Delivers the remaining records, saves the cursors and stops. A sink gives up at its first failure.
+    ///
+    /// Dropping the future makes the sinks release the trail. The kernel cannot kill a process that is writing to a dead
+    /// share, and the trail's lock would keep the next process from serving.
     pub(crate) async fn drain(self) {
         let Self { handle, alive, mut exited } = self;
+        let _abandon = handle.abandoned.drop_guard();
         handle.stop.cancel();
         drop(alive);
         exited.recv().await;
@@ -92,6 +97,8 @@ pub(crate) struct SinksHandle {
     /// Cancelled once the sinks may deliver. Until then, their records wait in the trail.
     released: CancellationToken,
     stop: CancellationToken,
+    /// Cancelled when the node no longer waits for the sinks to drain.
+    abandoned: CancellationToken,
     alive: mpsc::WeakSender<()>,
     spawner: Spawner,
 }
@@ -126,9 +133,12 @@ impl SinksHandle {
         let own = worker.clone();
         let released = self.released.clone();
         let stop = self.stop.clone();
+        let abandoned = self.abandoned.clone();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let work = move || {
-            runtime.block_on(Box::pin(own.run(feed, &trail, &released, &stop)));
+            let delivery = Box::pin(own.run(feed, &trail, &released, &stop));
+            runtime.block_on(abandoned.run_until_cancelled(delivery));
+            runtime.shutdown_background();
             drop(alive);
         };
         self.spawner.spawn_thread("audit-sink", work).context("cannot spawn an audit sink thread")?;
