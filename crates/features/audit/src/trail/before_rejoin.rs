@@ -12,10 +12,10 @@ use types::{NodeId, Timestamp};
 use crate::replication::copies::{Parcel, ParcelSource, RecentParcels};
 use crate::replication::recent_runs::RecentRuns;
 use crate::store::catalog::Catalog;
-use crate::store::files::Store;
+use crate::store::files::{OpenError, Store};
 use crate::store::head_file::HeadFile;
 use crate::store::intents::PendingIntents;
-use crate::store::keys::TrailKeys;
+use crate::store::keys::{TrailKeys, TrailKeysError};
 
 /// A trail that is no longer written to. It serves records in the same way as a peer.
 #[derive(Debug)]
@@ -37,6 +37,12 @@ impl FormerTrail {
         let recorded = HeadFile::new(dir, node).head().map_or(0, |head| head.sequence);
         let end = catalog.head(node).map(|head| head.sequence).filter(|last| *last >= recorded && !store.has_lost_log);
         Ok(Self { node, end, cluster, store, catalog, cutoff })
+    }
+
+    /// Returns whether [`NodeTrail::open_former`](crate::NodeTrail::open_former) failed for lack of the trail's key.
+    pub fn lacks_key(error: &io::Error) -> bool {
+        let cause = error.get_ref().and_then(|cause| cause.downcast_ref());
+        matches!(cause, Some(OpenError::Terms(TrailKeysError::MissingTerm(..) | TrailKeysError::Open(..))))
     }
 
     /// Returns the node that wrote the trail in `dir`, which needs no key. Blocks on disk I/O.

@@ -35,11 +35,15 @@ pub(super) async fn merge_all(trail: &Arc<NodeTrail>, members: &BTreeSet<NodeId>
     for dir in dirs {
         match merge(&dir, trail, members, keys, account).await {
             Ok(()) => tracing::info!(dir = %dir.display(), "merged a former audit trail; it can now be deleted"),
-            // Its keys may have been retired since.
-            Err(_) if dir.with_file_name(ADOPTED_MARKER).exists() => {}
+            // Its key may have been retired since its records were copied.
+            Err(error) if lacks_key(&error) && dir.with_file_name(ADOPTED_MARKER).exists() => {}
             Err(error) => report_failure(dir, format!("{error:#}"), trail, account).await,
         }
     }
+}
+
+fn lacks_key(error: &anyhow::Error) -> bool {
+    error.downcast_ref().is_some_and(FormerTrail::lacks_key)
 }
 
 async fn report_failure(dir: PathBuf, reason: String, trail: &NodeTrail, account: AccountId) {
@@ -98,7 +102,7 @@ async fn open(dir: PathBuf, trail: Arc<NodeTrail>, keys: Keys) -> anyhow::Result
     let keyring = dir.with_file_name(KEYRING);
     let opening = tasks::blocking(move || match trail.open_former(&dir, None) {
         Err(error) if keyring.exists() => {
-            let barrier = unseal_unattended(&keyring, &keys).context(error.to_string())?;
+            let barrier = unseal_unattended(&keyring, &keys).context(error)?;
             Ok(trail.open_former(&dir, Some(barrier))?)
         }
         opened => Ok(opened?),
@@ -125,5 +129,63 @@ async fn import_records(
         };
         let Some(ticket) = tasks::blocking(take).await?? else { return Ok(()) };
         ticket.durable().await?;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use audit::{Kind, Record, TrailOptions};
+    use key_service::Barrier;
+    use types::{ClusterId, Timestamp};
+
+    use super::*;
+    use crate::config::example_in;
+
+    fn new_keys() -> Arc<Barrier> {
+        Arc::new(Barrier::ephemeral(ClusterId([7; 16])))
+    }
+
+    /// Prepares a former trail that has `former_keys`, and returns the failures of a merge into one that has `keys`.
+    async fn failures(former_keys: Arc<Barrier>, keys: Arc<Barrier>, prepare: fn(&Path)) -> Vec<String> {
+        let data_dir = tempfile::tempdir().unwrap();
+        let config = example_in(data_dir.path());
+        let options = TrailOptions { now: || Timestamp::from_millis(1), ..config.audit.options(&config.storage) };
+        let aside = data_dir.path().join("aside-1");
+        let former = NodeTrail::open(aside.join(AUDIT_DIR), NodeId(1), former_keys, options.clone()).unwrap();
+        former
+            .add(Record::new(Timestamp::from_millis(1), Kind::Call, "kms:Decrypt".to_owned()))
+            .durable()
+            .await
+            .unwrap();
+        drop(former);
+        prepare(&aside);
+
+        let trail = Arc::new(NodeTrail::open(data_dir.path().join(AUDIT_DIR), NodeId(2), keys, options).unwrap());
+        merge_all(&trail, &[NodeId(2)].into(), &config.keys, AccountId::from_number(1).unwrap()).await;
+        trail.failed_merges().into_values().collect()
+    }
+
+    fn mark_adopted(aside: &Path) {
+        fs::write(aside.join(ADOPTED_MARKER), "").unwrap();
+    }
+
+    #[tokio::test]
+    async fn missing_key_is_reported_only_before_adoption() {
+        assert_eq!(failures(new_keys(), new_keys(), |_| {}).await.len(), 1);
+        assert_eq!(failures(new_keys(), new_keys(), mark_adopted).await, [""; 0]);
+    }
+
+    #[tokio::test]
+    async fn other_failures_are_reported_after_adoption() {
+        let keys = new_keys();
+        assert_eq!(failures(keys.clone(), keys.clone(), mark_adopted).await, [""; 0]);
+
+        let break_log = |aside: &Path| {
+            mark_adopted(aside);
+            let log = aside.join(AUDIT_DIR).join("log");
+            fs::remove_dir_all(&log).unwrap();
+            fs::write(log, "").unwrap();
+        };
+        assert_eq!(failures(keys.clone(), keys, break_log).await.len(), 1);
     }
 }
