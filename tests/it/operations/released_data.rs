@@ -126,12 +126,12 @@ async fn check_release_data(release: &Release) {
         unpack(&release.directory.join("backups.tar.xz"), released.path()).unwrap();
         backups.push((released.path().to_owned(), released.path().join("root.keyfile")));
     }
-    if release.level == 5 {
-        switch_read_only_access_and_back(&cluster);
-    }
     if release.level >= 3 {
         // A downgrade keeps everything that its target level can store.
-        for _ in release.level..Level::NEWEST.0 {
+        for target in (release.level..Level::NEWEST.0).rev() {
+            if release.level == 5 && target == 5 {
+                switch_read_only_access_and_back(&cluster);
+            }
             cluster.conclave(["cluster", "upgrade", "revert"]).run().unwrap().success().unwrap();
         }
         release.verify(&cluster, None);
