@@ -104,8 +104,8 @@ async fn try_keys(client: &Client, arn: &str) {
     match client.oidc_providers().check_oidc_provider_keys(request).await.map(|response| response.failure) {
         Ok(None) => {}
         Ok(Some(failure)) => warn(&format!(
-            "the cluster cannot fetch the issuer's keys, which it needs to accept the job's tokens: {failure}. To set \
-             a CA file, another URL or static keys, run `conclave iam oidc-provider set-keys {}`",
+            "the cluster cannot fetch the issuer's keys, which it needs to accept the job's tokens: {failure}. If it \
+             needs --ca-file, --jwks-url or --jwks, pass that option to `conclave iam oidc-provider set-keys {}`",
             quoted(arn)
         )),
         Err(error) => warn(&format!("cannot test whether the cluster can fetch the issuer's keys: {error}")),
