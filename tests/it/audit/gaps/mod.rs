@@ -78,7 +78,9 @@ fn every_reader_has_a_row() {
 
 fn collect(path: &Path, pattern: &Regex, files: &mut BTreeSet<String>) {
     if path.is_dir() {
-        fs::read_dir(path).unwrap().for_each(|entry| collect(&entry.unwrap().path(), pattern, files));
+        for entry in fs::read_dir(path).unwrap() {
+            collect(&entry.unwrap().path(), pattern, files);
+        }
     } else if fs::read_to_string(path).is_ok_and(|text| pattern.is_match(&text)) {
         files.insert(path.display().to_string());
     }

@@ -9,8 +9,11 @@ use testkit::{Cluster, WAIT_TIMEOUT, until};
 use super::{reload, until_accepted};
 use crate::support::health::scrape;
 
-/// Each item, a part of its finding, and how to break its subject. A development cluster starts with some faults.
-const FAULTS: &[(&str, &str, fn(&Cluster))] = &[
+/// An item, a part of its finding, and how to break its subject.
+type Fault = (&'static str, &'static str, fn(&Cluster));
+
+/// A development cluster starts with some of these faults.
+const FAULTS: &[Fault] = &[
     ("voters", "share the host", |_| ()),
     ("keyfile", "on its data disk", |_| ()),
     ("monitoring", "nothing has scraped", |_| ()),

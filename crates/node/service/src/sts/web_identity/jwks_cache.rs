@@ -557,15 +557,7 @@ mod tests {
         let account = "123456789012".parse().unwrap();
         (
             listener,
-            OidcProvider {
-                uid: 1,
-                account,
-                facts,
-                review: None,
-                sso: None,
-                created: types::Timestamp::ZERO,
-                changed_at: 7,
-            },
+            OidcProvider { uid: 1, account, facts, review: None, sso: None, created: Timestamp::ZERO, changed_at: 7 },
         )
     }
 
