@@ -81,6 +81,7 @@ const JOBS: &[(&str, Schedule)] = &[
     ("gRPC health", Undated),
     ("health metrics", Undated),
     ("health report", Undated),
+    ("identity provider keys", Undated),
     ("join", Undated),
     ("key cache eviction", Undated),
     ("keyring scrub", Undated),

@@ -31,7 +31,7 @@ impl Period {
 type Reader = fn(&Site, Period) -> Option<bool>;
 
 /// Each reader, with the file that implements it.
-pub(super) const READERS: [(&str, Reader); 12] = [
+pub(super) const READERS: [(&str, Reader); 13] = [
     ("cli/src/commands/audit/tail.rs", |site, period| Some(tail(site, period))),
     ("cli/src/commands/audit/lookup.rs", |site, period| {
         flag(site, &format!("audit lookup --user x --since {}", period.age()))
@@ -47,6 +47,7 @@ pub(super) const READERS: [(&str, Reader); 12] = [
         let policy = r#"{"Statement": {"Effect": "Allow", "Action": "*", "Resource": "*"}}"#;
         Some(replay.stdin(policy).run().unwrap().json().unwrap()["complete"] == true)
     }),
+    ("cli/src/commands/iam/rebinding.rs", |site, period| (period == Period::Overlapping).then(|| bind(site))),
     ("cli/src/commands/access/reads.rs", |site, period| {
         flag(site, &format!("access remove {} --yes", period.subject()))
     }),
@@ -74,6 +75,13 @@ fn flag(site: &Site, line: &str) -> Option<bool> {
     let complete = output.json().unwrap()["complete"].as_bool();
     assert_eq!(complete, Some(!has_warned), "{line}");
     complete
+}
+
+/// Binds a new URI, for which the command searches the whole trail.
+fn bind(site: &Site) -> bool {
+    let output = site.command("iam bind-certificate spiffe://corp/new --user-name early").run().unwrap();
+    assert_eq!(output.code, Some(0), "{output:?}");
+    !output.stderr.contains("cannot tell")
 }
 
 /// Follows the command's own searches. A warning precedes the first line.
