@@ -47,8 +47,8 @@ attached = iam.list_attached_user_policies(UserName=expected["operator"])["Attac
 assert "ConclaveOperator" in [policy["PolicyName"] for policy in attached], attached
 
 name, host = expected["rotator"]
-rotators = conclave("rotator", "list")["Rotators"]
-assert any(rotator["Name"] == name and host in json.dumps(rotator) for rotator in rotators), rotators
+rotators = conclave("rotator", "list")["rotators"]
+assert any(rotator["name"] == name and host in json.dumps(rotator) for rotator in rotators), rotators
 
 settings = conclave("cluster", "config", "get", "client.trusted_proxies")["settings"]
-assert expected["trusted_proxy"] in settings[0]["value"], settings
+assert settings[0]["value"] == [expected["trusted_proxy"] + "/32"], settings

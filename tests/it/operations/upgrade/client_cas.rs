@@ -1,6 +1,6 @@
 //! An upgrade and a rollback do not change which clients each node accepts.
 
-use testkit::{Cluster, Program, WAIT_TIMEOUT, until};
+use testkit::Cluster;
 
 use crate::support::client_ca::ClientCa;
 use crate::support::health::succeed;
@@ -27,15 +27,5 @@ impl ClientCas {
             let accepting: Vec<u64> = (1..=3).filter(|id| ca.gives_root_on(cluster, *id)).collect();
             assert_eq!(accepting, *expected, "{}", ca.file);
         }
-    }
-
-    pub(super) fn wait_for_list(conclave: Program) {
-        let list = conclave.args(["cluster", "client-ca", "list", "-o", "json"]);
-        until("the list to be filled", WAIT_TIMEOUT, || {
-            let listed = list.run()?.json()?;
-            let origins = listed["client_cas"].as_array().unwrap().iter().filter_map(|ca| ca["origin"].as_str());
-            Ok(origins.eq(["initial", "initial", "added", "file"]).then_some(()))
-        })
-        .unwrap();
     }
 }

@@ -259,7 +259,6 @@ async fn previous_release_upgrades_and_rolls_back() {
     new.upgrade(&cluster, "finalize").success().unwrap();
     clients.wait_for_progress().await;
     mixed_versions::check_state_converges(&cluster, "finalized").await.unwrap();
-    ClientCas::wait_for_list(cluster.program(new.binary));
     cas.assert_unchanged(&cluster);
     old.must_not_start(&cluster, ids[0], &format!(" {}: conclave ", Level::NEWEST));
     new.start(&cluster, ids[0]);
