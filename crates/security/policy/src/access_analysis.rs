@@ -1,20 +1,22 @@
 //! Static access analysis: the conditions under which a subject may perform an action, without a concrete request.
 //!
-//! A condition is *open* if its key depends on the request, as the MFA and source IP keys do. The analysis assumes the
-//! most favourable request: an Allow with open conditions applies, and a Deny with open conditions does not.
+//! A condition is *open* if its key depends on the request, as the MFA and source IP keys do. So is a condition
+//! or resource with such a key as a policy variable. The analysis assumes the most favourable request: an Allow with
+//! open conditions applies, and a Deny with open conditions does not.
 
 use types::Steps;
 
 use crate::analysis_limits::{COPY_STEPS, SCAN_STEPS, TooComplex, capped, charge, summarize};
 use crate::compiled::{DecisionBudget, MatchStrength, Request};
 use crate::condition::Condition;
-use crate::context::{Context, KeyLookup};
+use crate::context::KeyLookup;
 use crate::decision::{Cause, Layer};
-use crate::document::Effect;
+use crate::document::{Effect, Resources};
 use crate::evaluate::{Verdicts, conclude, request, resource_policy};
 use crate::explain::{Matched, format_values};
 use crate::layers::{Layers, Named};
 use crate::subject::Subject;
+use crate::unknowns::Keys;
 
 /// Groups of layers. Within a group, an Allow in any one layer is sufficient.
 const ALTERNATIVES: [&[Layer]; 4] =
@@ -33,34 +35,48 @@ pub struct Access<'a> {
 struct Candidate<'a> {
     matched: Matched<'a>,
     strength: MatchStrength,
-    open: Vec<&'a Condition>,
+    open: Vec<Open<'a>>,
     /// The size of the statement.
     size: usize,
 }
 
+/// A part of a statement that holds for only some requests.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Open<'a> {
+    Condition(&'a Condition),
+    Resources(&'a Resources),
+}
+
+impl Open<'_> {
+    fn describe(self) -> String {
+        let (verb, patterns) = match self {
+            Self::Condition(Condition { operator, key, values }) => {
+                return format!("{key} {operator} {}", format_values(values.iter().map(String::as_str)));
+            }
+            Self::Resources(Resources::Are(patterns)) => ("matches", patterns),
+            Self::Resources(Resources::AreNot(patterns)) => ("does not match", patterns),
+        };
+        format!("the resource {verb} {}", format_values(patterns.iter().map(|pattern| pattern.text.as_str())))
+    }
+}
+
 impl Candidate<'_> {
     fn describe_conditions(&self) -> String {
-        let describe = |Condition { operator, key, values }: &Condition| {
-            format!("{key} {operator} {}", format_values(values.iter().map(String::as_str)))
-        };
-        summarize(self.open.iter().copied(), describe).join(" and ")
+        summarize(self.open.iter().copied(), Open::describe).join(" and ")
     }
 }
 
 /// Returns the conditions under which `subject` may perform `action`, or `None` if it is never allowed.
-///
-/// `context` holds the keys common to all requests. `is_open` returns whether a request could supply a key that
-/// `context` lacks.
 pub fn access<'a>(
     steps: &Steps,
     subject: &Subject<'_>,
     (action, resource): (&str, Option<&str>),
-    (context, is_open): (&Context<'_>, fn(&str) -> bool),
+    keys: Keys<'_>,
     layers: &Layers<'a>,
 ) -> Result<Option<Access<'a>>, TooComplex> {
-    let Some(request) = request(subject, action, resource, context, layers) else { return Ok(None) };
+    let Some(request) = request(subject, action, resource, keys.context, layers) else { return Ok(None) };
     capped(steps, |steps| {
-        analyze(steps, &Request { effort: DecisionBudget::of(steps.left()), ..request }, layers, is_open)
+        analyze(steps, &Request { effort: DecisionBudget::of(steps.left()), ..request }, layers, keys)
     })
 }
 
@@ -68,7 +84,7 @@ fn analyze<'a>(
     steps: &Steps,
     request: &Request<'_>,
     layers: &Layers<'a>,
-    is_open: fn(&str) -> bool,
+    keys: Keys<'_>,
 ) -> Result<Option<Access<'a>>, TooComplex> {
     let of_resource = resource_policy(request.subject, layers);
     let policies = [
@@ -81,7 +97,7 @@ fn analyze<'a>(
     let policies = policies.into_iter().flat_map(|(layer, policies)| policies.iter().map(move |named| (layer, named)));
     let mut found = Vec::new();
     for (layer, named) in policies {
-        found.extend(candidates(steps, request, layer, named, is_open)?);
+        found.extend(candidates(steps, request, layer, named, keys)?);
     }
     request.effort.settle(steps)?;
     let (denies, mut allows): (Vec<_>, Vec<_>) =
@@ -128,23 +144,31 @@ fn candidates<'a>(
     request: &Request<'_>,
     layer: Layer,
     named: &Named<'a>,
-    is_open: fn(&str) -> bool,
+    keys: Keys<'_>,
 ) -> Result<Vec<Candidate<'a>>, TooComplex> {
     let summary = request.summary();
     let statements: Vec<_> = named.policy.compiled.candidates(&summary, &request.effort).collect();
     charge(steps, statements.iter().map(|(_, statement)| statement.size).sum(), COPY_STEPS)?;
     let about = statements.into_iter().filter(|(_, statement)| statement.matches_action(request));
-    let candidates = about.filter(|(_, statement)| statement.matches_resource(request));
-    let candidates = candidates.filter_map(|(number, statement)| {
+    let candidates = about.filter_map(|(number, statement)| {
         let source = named.policy.statements.get(number)?;
         let strength = match layer {
             Layer::Resource => statement.principal_match(request)?,
             _ => statement.applies_in_identity_policy().then_some(MatchStrength::Direct)?,
         };
         let mut open = Vec::new();
+        if let Some((resources, written)) = statement.resources.as_ref().zip(source.resources.as_ref()) {
+            match resources.has_for_all(request, keys, statement.indeterminate_result()) {
+                Some(true) => {}
+                Some(false) => return None,
+                None => open.push(Open::Resources(written)),
+            }
+        }
         for (condition, written) in statement.conditions.iter().zip(&source.conditions) {
-            if matches!(request.context.find(&condition.key), KeyLookup::Absent) && is_open(&written.key) {
-                open.push(written);
+            let has_value = matches!(request.context.find(&condition.key), KeyLookup::Values(_));
+            let compares_with_unknown = has_value && condition.templates().any(|it| keys.has_unknown_variable(it));
+            if keys.is_unknown(&condition.key) || compares_with_unknown {
+                open.push(Open::Condition(written));
             } else if !condition.holds(request, statement.indeterminate_result()) {
                 return None;
             }
@@ -182,7 +206,7 @@ fn add_allow<'a>(mut verdicts: Verdicts<'a>, allow: &Candidate<'a>) -> Verdicts<
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Kind, Policy, SubjectKind};
+    use crate::{Context, Kind, Policy, SubjectKind};
 
     const MFA: &str = r#""Bool":{"aws:MultiFactorAuthPresent":"true"}"#;
     const OFFICE: &str = r#""IpAddress":{"aws:SourceIp":"192.0.2.0/24"}"#;
@@ -210,9 +234,15 @@ mod tests {
         let mut context = Context::new();
         context.set("aws:username", "ann");
         let request = ("secretsmanager:ListSecrets", None);
-        access(&Steps::default(), &subject, request, (&context, |key| !key.contains("Tag/")), &layers)
-            .unwrap()
-            .map(|access| access.conditions)
+        access(
+            &Steps::default(),
+            &subject,
+            request,
+            Keys { context: &context, is_open: &|key| !key.contains("Tag/") },
+            &layers,
+        )
+        .unwrap()
+        .map(|access| access.conditions)
     }
 
     #[test]
@@ -223,6 +253,16 @@ mod tests {
         assert_eq!(conditions(&[("Allow", r#""StringEquals":{"aws:PrincipalTag/team":"a"}"#)], None), None);
         assert_eq!(conditions(&[("Allow", MFA), ("Deny", &named("ann"))], None), None);
         assert_eq!(conditions(&[("Allow", ""), ("Deny", &format!("{MFA},{}", named("bert")))], None), Some(vec![]));
+    }
+
+    #[test]
+    fn unknown_variable_is_a_condition() {
+        let same = r#""StringEquals":{"aws:username":"${aws:SourceIdentity}"}"#;
+        let described = r#"aws:username StringEquals "${aws:SourceIdentity}""#;
+        assert_eq!(conditions(&[("Allow", same)], None).unwrap(), [described]);
+        assert_eq!(conditions(&[("Allow", ""), ("Deny", same)], None).unwrap(), [format!("not ({described})")]);
+        let never_set = r#""StringEquals":{"aws:ResourceTag/owner":"${aws:SourceIdentity}"}"#;
+        assert_eq!(conditions(&[("Allow", never_set)], None), None);
     }
 
     #[test]

@@ -361,6 +361,14 @@ impl State {
         uids_after(of_key, grantee, after).filter_map(|uid| self.keys.grants.by_uid.get(&uid))
     }
 
+    /// Returns the grantees of a key whose ARN starts with `prefix`, in order and once for each grant.
+    pub fn grantees_with_prefix<'a>(&'a self, key: &KeyId, prefix: &'a str) -> impl Iterator<Item = &'a str> + use<'a> {
+        let first = (Arc::<str>::from(prefix), 0);
+        let entries = self.keys.grants.by_key.get(key).map(|of_key| of_key.by_grantee.range(first..));
+        let grantees = entries.into_iter().flatten().map(|(grantee, _)| &**grantee);
+        grantees.take_while(move |grantee| grantee.starts_with(prefix))
+    }
+
     pub fn grant_count(&self, key: &KeyId) -> usize {
         self.keys.grants.count_of(key)
     }

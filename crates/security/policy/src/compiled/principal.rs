@@ -71,6 +71,14 @@ impl CompiledPrincipals {
         self.patterns.iter().filter_map(|pattern| pattern.named().map(|named| named.arn.as_ref()))
     }
 
+    /// Returns the unique IDs of the users and roles.
+    pub(crate) fn ids(&self) -> impl Iterator<Item = &str> {
+        self.patterns.iter().filter_map(|pattern| match pattern {
+            CompiledPrincipal::UniqueId(id) => Some(id.as_ref()),
+            _ => pattern.named()?.id.as_deref(),
+        })
+    }
+
     /// Resolves each ARN to its unique ID.
     pub(crate) fn resolve(&mut self, id_of: &impl Fn(&str) -> Option<Box<str>>) {
         for pattern in &mut self.patterns {

@@ -6,7 +6,8 @@
 use super::{Cost, Request};
 use crate::arn::{Arn, ArnTemplate};
 use crate::document::{Resources, Version};
-use crate::template::{Template, Wildcards};
+use crate::template::{Template, Wildcards, looks_per_byte, matches_without_variables};
+use crate::unknowns::Keys;
 
 /// A compiled `Resource` or `NotResource` element.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,6 +64,28 @@ impl ResourceSet {
             pattern.template().test(context, in_doubt != self.is_not, |with| pattern.matches(with, arn))
         };
         self.patterns.iter().any(matches) != self.is_not
+    }
+
+    /// Like [`Self::has`], but returns `None` if the result depends on a variable whose value is unknown.
+    pub(crate) fn has_for_all(&self, request: &Request<'_>, keys: Keys<'_>, in_doubt: bool) -> Option<bool> {
+        let is_unknown = |pattern: &&ArnTemplate| keys.has_unknown_variable(pattern.template());
+        let has = self.has(request, in_doubt);
+        let RequestResource::Arn(arn) = &request.resource else { return Some(has) };
+        let may_match = |pattern: &ArnTemplate| {
+            let tokens = pattern.last_part(arn).and_then(|tokens| keys.widen(&tokens, pattern.template()));
+            tokens.is_some_and(|tokens| {
+                let steps = looks_per_byte(&tokens) * arn.rest().len() as u64;
+                !request.effort.try_charge(steps) || matches_without_variables(&tokens, arn.rest())
+            })
+        };
+        if !self.patterns.iter().filter(is_unknown).any(may_match) {
+            return Some(has);
+        }
+        let mut known = self.patterns.iter().filter(|pattern| !is_unknown(pattern));
+        let matches = |pattern: &ArnTemplate| {
+            pattern.template().test(request.context, in_doubt != self.is_not, |with| pattern.matches(with, arn))
+        };
+        (request.effort.is_within_budget() && known.any(matches)).then_some(!self.is_not)
     }
 
     /// Returns the common prefix of the last part of every ARN that the statement can match.

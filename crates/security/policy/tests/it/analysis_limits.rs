@@ -17,6 +17,10 @@ fn ann() -> Subject<'static> {
     Subject::from_arn("arn:aws:iam::111122223333:user/ann").unwrap()
 }
 
+fn all_open<'a>(context: &'a Context<'a>) -> policy::Keys<'a> {
+    policy::Keys { context, is_open: &|_| true }
+}
+
 /// Returns a policy of 900 statements, each with its own condition on `iam:a`.
 fn conditional(effect: &str) -> Policy {
     let statement = |number| {
@@ -32,7 +36,7 @@ fn no_analysis_succeeds_without_a_budget() {
     let context = Context::new();
     let policy = parse(&json!({ "Effect": "Allow", "Action": "*", "Resource": "*" }), Kind::Identity);
     let layers = Layers { identity: &[Named { name: "own", policy: &policy }], ..Layers::default() };
-    assert_eq!(access(&steps, &ann(), (ACTION, None), (&context, |_| true), &layers), Err(TooComplex));
+    assert_eq!(access(&steps, &ann(), (ACTION, None), all_open(&context), &layers), Err(TooComplex));
     assert_eq!(explain(&steps, &ann(), ACTION, None, &context, &layers), Err(TooComplex));
     let policies = &[Source { id: "own", kind: "user", policy: &policy }];
     let simulation = Simulation { policies, actions: &[ACTION], ..Simulation::default() };
@@ -50,7 +54,7 @@ fn comparing_every_allow_with_every_deny_is_capped() {
     let policies = ["Allow", "Deny"].map(conditional);
     let identity = policies.each_ref().map(|policy| Named { name: "own", policy });
     let layers = Layers { identity: &identity, ..Layers::default() };
-    assert_eq!(access(&steps, &ann(), (ACTION, None), (&Context::new(), |_| true), &layers), Err(TooComplex));
+    assert_eq!(access(&steps, &ann(), (ACTION, None), all_open(&Context::new()), &layers), Err(TooComplex));
     assert_eq!(steps.left(), 2 * ANALYSIS_STEPS);
 }
 
@@ -89,7 +93,7 @@ fn explanations_count_what_they_omit() {
     let policy = conditional("Allow");
     let mut context = Context::new();
     let layers = Layers { identity: &[Named { name: "own", policy: &policy }], ..Layers::default() };
-    let found = access(&steps, &ann(), (ACTION, None), (&context, |_| true), &layers).unwrap().unwrap();
+    let found = access(&steps, &ann(), (ACTION, None), all_open(&context), &layers).unwrap().unwrap();
     assert!(found.conditions[0].ends_with(", or 880 more (not shown)"), "{found:?}");
 
     context.set("iam:a", "a".repeat(100_000));

@@ -173,10 +173,10 @@ fn analyze(
     ctx: &RequestContext<'_>,
     subject: &Subject<'_>,
     request: (&str, Option<&str>),
-    keys: (&Context<'_>, fn(&str) -> bool),
+    (context, is_open): (&Context<'_>, fn(&str) -> bool),
     layers: &Layers<'_>,
 ) -> Option<AccessConditions> {
-    match policy::access(&ctx.work.steps, subject, request, keys, layers) {
+    match policy::access(&ctx.work.steps, subject, request, policy::Keys { context, is_open: &is_open }, layers) {
         Ok(access) => access.map(describe_access),
         Err(TooComplex) => {
             Some(AccessConditions { conditions: vec![NOT_ANALYZED.to_owned()], reason: "not analyzed".to_owned() })

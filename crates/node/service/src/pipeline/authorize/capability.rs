@@ -3,7 +3,7 @@
 //! A prediction grants nothing. It is optimistic: a condition on a request parameter counts as satisfied, and so does
 //! a decision that exceeds the step budget.
 
-use policy::{Effect, Layers, Resources};
+use policy::{Effect, Keys, Layers, Resources};
 use types::{AccountId, ErrorCode, Principal};
 
 use super::explain::required_key_uses;
@@ -198,7 +198,8 @@ fn is_possible(ctx: &RequestContext<'_>, action: Action, object: &Object<'_>, is
         return false;
     }
     let context = condition_keys::of(ctx, object);
-    policy::access(&ctx.work.steps, &subject, (action.name(), object.arn()), (&context, is_open), &layers) != Ok(None)
+    let keys = Keys { context: &context, is_open: &is_open };
+    policy::access(&ctx.work.steps, &subject, (action.name(), object.arn()), keys, &layers) != Ok(None)
 }
 
 #[cfg(test)]
