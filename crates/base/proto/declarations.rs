@@ -64,6 +64,7 @@ pub(crate) const SECRET_MESSAGES: &[(&str, &[&str])] = &[
     ("conclave.identity.v1.UpdateLoginProfileRequest", &["password"]),
     ("conclave.identity.v1.ChangePasswordRequest", &["old_password", "new_password"]),
     ("conclave.console.v1.CreateConsoleLinkResponse", &["token"]),
+    ("conclave.console.v1.ListSecretFieldsResponse", &[]),
     ("conclave.identity.v1.EnableMfaDeviceRequest", &[]),
     ("conclave.identity.v1.ResyncMfaDeviceRequest", &[]),
     ("conclave.cluster.v1.SetAuthorityRequest", &["private_key"]),

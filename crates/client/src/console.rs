@@ -5,9 +5,9 @@
 pub use proto::console::v1::{
     AllowedPrincipal, CreateConsoleLinkRequest, CreateConsoleLinkResponse, DescribeNodeLoadRequest,
     DescribeNodeLoadResponse, DescribeSecretHistoryRequest, DescribeSecretHistoryResponse, ExplainOwnAccessRequest,
-    ExplainOwnAccessResponse, FoundSecret, ListAllowedPrincipalsRequest, ListAllowedPrincipalsResponse, LoadSample,
-    NumberedVersion, PreviewScheduleRequest, PreviewScheduleResponse, ScheduleWindow, SearchSecretsRequest,
-    SearchSecretsResponse,
+    ExplainOwnAccessResponse, FoundSecret, ListAllowedPrincipalsRequest, ListAllowedPrincipalsResponse,
+    ListSecretFieldsRequest, ListSecretFieldsResponse, LoadSample, NumberedVersion, PreviewScheduleRequest,
+    PreviewScheduleResponse, ScheduleWindow, SearchSecretsRequest, SearchSecretsResponse,
 };
 pub use proto::identity::v1::{
     ChangePasswordRequest, ChangePasswordResponse, CreateLoginProfileRequest, CreateLoginProfileResponse,
@@ -26,6 +26,8 @@ services! {
         Read search_secrets(SearchSecretsRequest) -> SearchSecretsResponse;
         /// Returns a secret's numbered versions with their authors, and its recent rotations.
         Read describe_secret_history(DescribeSecretHistoryRequest) -> DescribeSecretHistoryResponse;
+        /// Lists the keys of a secret's value, which does not count as a read.
+        Read list_secret_fields(ListSecretFieldsRequest) -> ListSecretFieldsResponse;
         /// Lists the principals that are allowed to access a secret.
         Read list_allowed_principals(ListAllowedPrincipalsRequest) -> ListAllowedPrincipalsResponse;
         /// Reports which actions on a secret the caller would be denied.

@@ -4,6 +4,7 @@
 
 use std::fmt;
 
+use crate::Outline;
 use crate::keys::{KeyChanges, is_object};
 
 /// What a folder holds under one name.
@@ -49,6 +50,8 @@ pub enum Status {
     ValueDiffers,
     /// Nothing is known about the difference.
     UnreadableIn(Side),
+    /// On this side, the value may have keys that cannot be listed.
+    HiddenKeysIn(Side),
 }
 
 /// A secret or key that is not known to be the same in both folders.
@@ -75,6 +78,17 @@ pub fn compare(first: Content<'_>, second: Content<'_>) -> Vec<Finding> {
         _ => return compare_unequal(first.text(), second.text()),
     };
     statuses.iter().map(|&status| Finding { key: None, status }).collect()
+}
+
+/// Compares the keys of two values. `None` stands for a value that has no outline and is not known to equal the other.
+pub fn compare_keys(first: Option<&Outline>, second: Option<&Outline>) -> Vec<Finding> {
+    let Some((first, second)) = first.zip(second) else {
+        let hidden = [(first, Side::First), (second, Side::Second)].into_iter().filter(|(keys, _)| keys.is_none());
+        return hidden.map(|(_, side)| Finding { key: None, status: Status::HiddenKeysIn(side) }).collect();
+    };
+    let mut findings = compare_unequal(first.as_json(), second.as_json());
+    findings.retain(|finding| finding.status != Status::ValueDiffers);
+    findings
 }
 
 fn compare_unequal(first: &str, second: &str) -> Vec<Finding> {
@@ -115,6 +129,19 @@ mod tests {
         ] {
             assert_eq!(summary(first, second), expected);
         }
+    }
+
+    #[test]
+    fn hidden_keys_are_never_missing_or_equal() {
+        let statuses = |first, second| {
+            let findings = compare_keys(Outline::of_text(first).as_ref(), Outline::of_text(second).as_ref());
+            findings.into_iter().map(|finding| finding.status).collect::<Vec<_>>()
+        };
+        let [first, second] = [Side::First, Side::Second].map(Status::HiddenKeysIn);
+        assert_eq!(statuses("A=1\nB=1", "A=1\n"), [first, second]);
+        assert_eq!(statuses(r#"{"A":1}"#, "A=1\n"), [second]);
+        assert_eq!(statuses(r#"{"db":{"pw":1}}"#, r#"{"db":"url"}"#), [Status::OnlyIn(Side::First)]);
+        assert_eq!(statuses("one", "two"), []);
     }
 
     #[test]

@@ -8,11 +8,11 @@ use serde_json::value::RawValue;
 use crate::{is_json_string, unquoted};
 
 /// Values that are nested more deeply are compared as text. Each level parses its content again.
-const MAX_DEPTH: usize = 8;
+pub(crate) const MAX_DEPTH: usize = 8;
 /// An object with a longer path is reported as a whole, because each of its keys would repeat the path.
-const MAX_PATH_BYTES: usize = 256;
+pub(crate) const MAX_PATH_BYTES: usize = 256;
 
-type Object<'t> = BTreeMap<String, &'t RawValue>;
+pub(crate) type Object<'t> = BTreeMap<String, &'t RawValue>;
 
 /// The keys that differ, in alphabetical order. A key of a nested object is written as `db.password`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -64,7 +64,7 @@ pub(crate) fn is_object(text: &str) -> bool {
     object(text).is_some()
 }
 
-fn object(text: &str) -> Option<Object<'_>> {
+pub(crate) fn object(text: &str) -> Option<Object<'_>> {
     let text = text.trim_start_matches('\u{feff}').trim_start();
     // The parser's error would hold a copy of a string.
     if text.starts_with('{') { serde_json::from_str(text).ok() } else { None }

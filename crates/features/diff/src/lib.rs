@@ -1,6 +1,6 @@
 //! Human-readable diffs of secret values: field by field for JSON objects, otherwise line by line.
 //!
-//! [`KeyChanges`] and [`folder`] name what differs without holding any value.
+//! [`KeyChanges`], [`Outline`] and [`folder`] name what differs without holding any value.
 //!
 //! Fields keep their order. Numbers and nested values keep their original formatting.
 //!
@@ -9,6 +9,7 @@
 
 pub mod folder;
 mod keys;
+mod outline;
 
 use std::fmt;
 use std::ops::Range;
@@ -21,6 +22,7 @@ use similar::{Algorithm, DiffTag};
 use zeroize::Zeroizing;
 
 pub use crate::keys::KeyChanges;
+pub use crate::outline::Outline;
 
 /// Time after which the line diff stops searching for the minimal edit script and accepts a longer one.
 const TIMEOUT: Duration = Duration::from_millis(50);

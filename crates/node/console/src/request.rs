@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
+use api::console::ListSecretFieldsInput;
 use api::{OPERATIONS, RequestInput};
 use axum::body::Body;
 use axum::response::{IntoResponse, Redirect, Response};
@@ -14,7 +15,7 @@ use http::request::Parts;
 use http_body_util::BodyExt;
 use net::ConnectionInfo;
 use service::{Caller, Credential, Permissions, Request, Service, UseCases, Visitor};
-use types::{ApiError, ErrorCode, KeyId, Plaintext, Region};
+use types::{ApiError, ErrorCode, KeyId, Plaintext, Reason, Region};
 use zeroize::Zeroizing;
 
 use crate::form::{Fields, query};
@@ -124,7 +125,16 @@ impl Visit<'_> {
 
     /// Lists the key names of a secret's value. This is audited, but does not count as a read.
     pub(crate) async fn secret_fields(&self, secret: &str, version: Option<String>) -> Result<Doc, ApiError> {
-        Ok(Doc::from_output(Box::pin(self.service.secret_fields(&self.caller(), secret, version)).await?.as_ref()))
+        let missing = match version {
+            Some(_) => "The secret has no value with this version ID.",
+            None => "The secret has no value yet.",
+        };
+        let input =
+            ListSecretFieldsInput { secret_id: Some(secret.to_owned()), version_id: version, version_stage: None };
+        self.call(input).await.map_err(|error| match Reason::from_released_message(&error.message) {
+            Some(Reason::VersionNotFound) => ApiError::new(error.code, missing),
+            _ => error,
+        })
     }
 
     pub(crate) fn caller(&self) -> Caller {

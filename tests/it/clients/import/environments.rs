@@ -3,7 +3,7 @@
 use std::fs;
 
 use serde_json::json;
-use testkit::{Cluster, Program};
+use testkit::{Cluster, Program, WAIT_TIMEOUT, until};
 
 use super::{Imported, conclave, get, write};
 
@@ -17,6 +17,8 @@ pub(super) fn check(cluster: &Cluster) {
     import_names_changed_variables(&developer);
     removed_keys_are_named(&developer);
     folders_are_compared(&developer);
+    keys_are_compared_without_reads(&developer);
+    hidden_keys_are_inconclusive(&developer);
 }
 
 fn import_names_changed_variables(developer: &Developer<'_>) {
@@ -94,6 +96,49 @@ fn folders_are_compared(developer: &Developer<'_>) {
     developer.expect("secret set dev/shop NEW", "other", 0, &[]);
     developer.expect("secret diff dev/ staging/ --keys-only --exit-code", "", 0, &[]);
     developer.expect("secret diff dev/ staging/ --exit-code", "", 3, &["~ shop#NEW"]);
+}
+
+fn keys_are_compared_without_reads(developer: &Developer<'_>) {
+    let secrets = [
+        ("dev/keys/db", r#"{"db":{"host":"canary-7f3a","port":1}}"#),
+        ("staging/keys/db", r#"{"db":{"host":"other"}}"#),
+        ("dev/keys/token", CANARY),
+        ("staging/keys/token", "other"),
+    ];
+    for (name, value) in secrets {
+        developer.expect(&format!("secret create {name}"), value, 0, &[]);
+    }
+
+    let parts = [r#""Key": "db.port""#, r#""Complete": true"#];
+    developer.expect("secret diff dev/keys/ staging/keys/ --keys-only --exit-code -o json", "", 3, &parts);
+    developer.expect("secret diff dev/keys/db staging/keys/db --keys-only --exit-code", "", 3, &["- db.port"]);
+    developer.expect("secret diff dev/keys/db 1 AWSCURRENT --keys-only --exit-code", "", 0, &[]);
+
+    for (name, _) in secrets {
+        let lookup = |event| {
+            let line = format!("audit lookup --resource {name} --event {event}");
+            conclave(developer.0, &line).run().unwrap().success().unwrap().contains("developer")
+        };
+        until("the listing's audit record", WAIT_TIMEOUT, || Ok(lookup("ListSecretFields").then_some(()))).unwrap();
+        assert!(!lookup("GetSecretValue"), "{name}");
+    }
+}
+
+fn hidden_keys_are_inconclusive(developer: &Developer<'_>) {
+    let folders = "secret diff dev/files/ staging/files/ --keys-only --exit-code -o json";
+    let secrets = "secret diff dev/files/app staging/files/app --keys-only --exit-code -o json";
+    for name in ["dev/files/app", "staging/files/app"] {
+        developer.expect(&format!("secret create {name}"), DOTENV, 0, &[]);
+    }
+    for line in [folders, secrets] {
+        developer.expect(line, "", 0, &[r#""Complete": true"#]);
+    }
+
+    for value in ["EMPTY=canary-7f3a\n", "db:\n  host: canary-7f3a\n", r#"{"EMPTY":""}"#] {
+        developer.expect("secret put staging/files/app", value, 0, &[]);
+        developer.expect(folders, "", 6, &[r#""Change": "not-compared""#, r#""Complete": false"#]);
+        developer.expect(secrets, "", 6, &[r#""Complete": false"#]);
+    }
 }
 
 struct Developer<'c>(&'c Cluster);

@@ -459,6 +459,7 @@ operations! {
     write iam::DeleteLoginProfile;
     write sign_in::CreateConsoleLink;
     read secrets::DescribeSecretHistory;
+    read secrets::ListSecretFields;
     read secrets::ExplainOwnAccess;
     read secrets::PreviewSchedule;
     administer admin::node_load::DescribeNodeLoad;

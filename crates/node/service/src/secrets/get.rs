@@ -7,7 +7,6 @@ use super::encryption;
 use super::messages::{GetSecretValueInput, GetSecretValueOutput};
 use super::validate::{self, GetSecretValueRequest};
 use crate::pipeline::authorize::Authorized;
-use crate::pipeline::encryption::SecretValue;
 use crate::pipeline::macros::use_case;
 use crate::pipeline::{Read, RequestContext};
 
@@ -21,17 +20,27 @@ impl Read for GetSecretValue {
 
     async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         let secret = ctx.live_secret(&request.secret)?;
-        let entry = version(secret, request.version_id.as_ref(), request.version_stage.as_ref())?;
-        // The placeholder version that starts a rotation exists but has no value.
-        let missing = || match (&request.version_stage, &request.version_id) {
-            (None, Some(id)) => no_version(id),
-            (Some(stage), _) => no_stage(stage),
-            (None, None) => no_stage(&StagingLabel::Current),
-        };
-        let output = decrypt_version(secret, entry, ctx)?.ok_or_else(missing)?;
+        let (output, entry) = requested(secret, &request, ctx)?;
         ctx.touch(secret, entry);
         Ok(output)
     }
+}
+
+/// Returns the value of the version that a request selects, along with that version.
+pub(super) fn requested<'a>(
+    secret: &'a Secret,
+    request: &GetSecretValueRequest,
+    ctx: &RequestContext<'_>,
+) -> Result<(GetSecretValueOutput, &'a VersionEntry), ApiError> {
+    let entry = version(secret, request.version_id.as_ref(), request.version_stage.as_ref())?;
+    // The placeholder version that starts a rotation exists but has no value.
+    let missing = || match (&request.version_stage, &request.version_id) {
+        (None, Some(id)) => no_version(id),
+        (Some(stage), _) => no_stage(stage),
+        (None, None) => no_stage(&StagingLabel::Current),
+    };
+    let output = decrypt_version(secret, entry, ctx)?.ok_or_else(missing)?;
+    Ok((output, entry))
 }
 
 /// Returns the value of a secret's current version, along with that version.
@@ -45,20 +54,6 @@ pub(super) fn current<'a>(
     let entry = version(secret, None, None)?;
     let output = decrypt_version(secret, entry, ctx)?.ok_or_else(|| no_stage(&StagingLabel::Current))?;
     Ok((output, entry))
-}
-
-/// Returns the value of a version, regardless of its labels, or `None` if the version does not exist or has no value.
-/// This does not count as a read, so the value must not be returned or used. See [`super::usage::read_for`].
-///
-/// # Errors
-/// AccessDenied, DecryptionFailure.
-pub(crate) fn value_of(
-    secret: &Secret,
-    id: &VersionId,
-    ctx: &RequestContext<'_>,
-) -> Result<Option<SecretValue>, ApiError> {
-    let Some(entry) = secret.version(id) else { return Ok(None) };
-    Ok(decrypt_version(secret, entry, ctx)?.map(|output| output.value))
 }
 
 /// Decrypts the version's value, if it has one.

@@ -3,13 +3,12 @@
 use anyhow::Context;
 use clap::Args;
 use client::{Client, CreateSecret, ErrorCode, GetSecretValue, PutSecretValue, Secret, SecretDescription, SecretValue};
-use diff::KeyChanges;
+use diff::{KeyChanges, Outline};
 use inject::listing::predict_denial;
 use inject::{Source, Version, fetch};
 use types::format::counted;
 use types::report::Usage;
 
-use super::compare::has_hidden_keys;
 use super::expires::{self, Change};
 use super::set::ensure_not_rotated;
 use super::{create, put};
@@ -149,7 +148,7 @@ async fn warn_about_lost_keys(client: &Client, existing: &SecretDescription, ver
             let old = old.expose_str().unwrap_or_default();
             let removed = KeyChanges::between(old, new.expose_str().unwrap_or_default()).removed;
             match removed.len() {
-                0 if has_hidden_keys(old) => {
+                0 if Outline::of_text(old).is_none() => {
                     format!("{name} is not a JSON object, so any keys that it loses are not listed")
                 }
                 0 => return,

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use api::secrets::DescribeSecretInput;
 use askama::Template;
 use axum::response::Response;
+use diff::Outline;
 use service::{Action, EnvironmentQuery};
 use types::shell::quoted;
 use types::{ApiError, ErrorCode, SecretName};
@@ -26,6 +27,8 @@ struct Page<'a> {
     listed: Doc,
     secrets: Vec<Comparison>,
     tallies: Vec<Tally>,
+    /// False if the listing omits the secrets that the user has no access to.
+    lists_all: bool,
     /// The last name on this page, if more follow.
     next: Doc,
 }
@@ -95,7 +98,7 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let last = secrets.last().filter(|_| listed["Remaining"].integer() > secrets.len() as u64);
     let next = last.map_or(Doc::Absent, |secret| Doc::Text(secret.name.clone().into()));
     secrets.sort_by_key(|secret| secret.is_complete);
-    visit.show(&Page { visit, listed, secrets, tallies, next })
+    visit.show(&Page { visit, listed, secrets, tallies, lists_all, next })
 }
 
 fn parse(visit: &Visit<'_>) -> Result<EnvironmentQuery, ApiError> {
@@ -123,9 +126,9 @@ async fn read_cell(visit: &Visit<'_>, secret: String, exists: Option<bool>) -> R
     let is_writable = match content {
         Content::Missing => visit.can_on_secret(Action::CreateSecret, &secret),
         Content::Keys(_) | Content::Opaque => visit.can_on_secret(Action::PutSecretValue, &secret),
-        Content::Denied | Content::Failed(_) => false,
+        Content::Hidden | Content::Denied | Content::Failed(_) => false,
     };
-    Ok(Cell { secret, content, is_writable })
+    Ok(Cell { secret, content, is_writable, has_other_nested_keys: false })
 }
 
 async fn read_content(visit: &Visit<'_>, secret: &str, exists: Option<bool>) -> Result<Content, ApiError> {
@@ -141,8 +144,6 @@ async fn read_content(visit: &Visit<'_>, secret: &str, exists: Option<bool>) -> 
     if !visit.can_on_secret(Action::GetSecretValue, secret) {
         return Ok(Content::Denied);
     }
-    Ok(match visit.secret_fields(secret, None).await?["Fields"].list() {
-        [] => Content::Opaque,
-        keys => Content::Keys(keys.iter().map(Doc::to_string).collect()),
-    })
+    let listed = visit.secret_fields(secret, None).await?;
+    Ok(Content::of(Outline::from_json(listed["Outline"].text())))
 }

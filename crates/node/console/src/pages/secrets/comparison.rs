@@ -1,6 +1,8 @@
 //! Compares the keys of one secret across environments.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+
+use diff::{Outline, Part};
 
 /// The number of keys that are shown for one secret.
 const MAX_KEYS: usize = 200;
@@ -11,19 +13,36 @@ pub(super) enum Content {
     Missing,
     /// A value without keys, such as plain text.
     Opaque,
-    Keys(BTreeSet<String>),
+    /// The top-level keys, each with the outline of its nested keys.
+    Keys(BTreeMap<String, Part>),
+    /// A value whose keys cannot be listed, such as a dotenv file.
+    Hidden,
     Denied,
     /// The keys could not be read, for this reason.
     Failed(String),
 }
 
 impl Content {
+    pub(super) fn of(outline: Option<Outline>) -> Self {
+        match outline.and_then(|outline| diff::json_fields(outline.as_json())) {
+            None => Self::Hidden,
+            Some(keys) if keys.is_empty() => Self::Opaque,
+            Some(keys) => Self::Keys(keys.into_iter().collect()),
+        }
+    }
+
+    /// Returns whether a key that both values have holds different keys.
+    fn differs_below_top_level(&self, other: &Self) -> bool {
+        let (Self::Keys(own), Self::Keys(others)) = (self, other) else { return false };
+        own.iter().any(|(key, nested)| others.get(key).is_some_and(|other| other != nested))
+    }
+
     /// Returns `None` if that is unknown.
     pub(super) fn has(&self, key: &str) -> Option<bool> {
         match self {
             Self::Missing | Self::Opaque => Some(false),
-            Self::Keys(keys) => Some(keys.contains(key)),
-            Self::Denied | Self::Failed(_) => None,
+            Self::Keys(keys) => Some(keys.contains_key(key)),
+            Self::Hidden | Self::Denied | Self::Failed(_) => None,
         }
     }
 }
@@ -34,6 +53,8 @@ pub(super) struct Cell {
     pub(super) content: Content,
     /// Whether the user could add what is missing.
     pub(super) is_writable: bool,
+    /// The page has no rows for nested keys, so it cannot say which environment lacks one.
+    pub(super) has_other_nested_keys: bool,
 }
 
 /// What an environment lacks. A missing secret counts once, whatever its keys.
@@ -55,19 +76,25 @@ pub(super) struct Comparison {
 
 impl Comparison {
     /// Compares `cells`, and adds the result to the tally of each one's environment.
-    pub(super) fn new(name: String, cells: Vec<Cell>, only_missing: bool, tallies: &mut [Tally]) -> Self {
+    pub(super) fn new(name: String, mut cells: Vec<Cell>, only_missing: bool, tallies: &mut [Tally]) -> Self {
+        for index in 0..cells.len() {
+            let content = &cells[index].content;
+            cells[index].has_other_nested_keys =
+                cells.iter().any(|other| content.differs_below_top_level(&other.content));
+        }
         let mut all = BTreeSet::new();
         for cell in &cells {
             if let Content::Keys(keys) = &cell.content {
-                all.extend(keys);
+                all.extend(keys.keys());
             }
         }
         let mut lacking = BTreeSet::<&String>::new();
         for (cell, tally) in cells.iter().zip(tallies) {
             match &cell.content {
                 Content::Missing => tally.missing += 1,
-                Content::Denied | Content::Failed(_) => tally.unchecked += 1,
+                Content::Hidden | Content::Denied | Content::Failed(_) => tally.unchecked += 1,
                 content => {
+                    tally.unchecked += usize::from(cell.has_other_nested_keys);
                     for key in all.iter().filter(|key| content.has(key) == Some(false)) {
                         tally.missing += 1;
                         lacking.insert(key);
@@ -75,11 +102,45 @@ impl Comparison {
                 }
             }
         }
-        let is_read = |cell: &Cell| matches!(cell.content, Content::Opaque | Content::Keys(_));
-        let is_complete = lacking.is_empty() && cells.iter().all(is_read);
+        let is_compared =
+            |cell: &Cell| matches!(cell.content, Content::Opaque | Content::Keys(_)) && !cell.has_other_nested_keys;
+        let is_complete = lacking.is_empty() && cells.iter().all(is_compared);
         let mut ordered = lacking.iter().chain(all.difference(&lacking).filter(|_| !only_missing)).copied();
         let keys = ordered.by_ref().take(MAX_KEYS).cloned().collect();
         let omitted_keys = ordered.count();
         Self { name, cells, keys, omitted_keys, is_complete }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns whether the comparison is complete, and the number of unchecked secrets in each environment.
+    fn compare(values: [&str; 2]) -> (bool, [usize; 2]) {
+        let cells = values.map(|value| Cell {
+            secret: String::new(),
+            content: Content::of(Outline::of_text(value)),
+            is_writable: false,
+            has_other_nested_keys: false,
+        });
+        let mut tallies = [Tally::default(); 2];
+        let comparison = Comparison::new(String::new(), cells.into(), false, &mut tallies);
+        (comparison.is_complete, tallies.map(|tally| tally.unchecked))
+    }
+
+    #[test]
+    fn keys_that_the_page_cannot_show_are_unchecked() {
+        let keys: Vec<_> = (0..3_000).map(|key| format!("\"{key}\":0")).collect();
+        let large = format!("{{{}}}", keys.join(","));
+        assert_eq!(compare(["A=1\nB=1\n", "A=1\n"]), (false, [1, 1]));
+        assert_eq!(compare([&large, "{}"]), (false, [1, 0]));
+        assert_eq!(compare([r#"{"db":{"host":1,"pw":1}}"#, r#"{"db":{"host":1}}"#]), (false, [1, 1]));
+    }
+
+    #[test]
+    fn different_values_with_the_same_keys_are_complete() {
+        assert_eq!(compare(["one", "two"]), (true, [0, 0]));
+        assert_eq!(compare([r#"{"db":{"a":1,"b":1}}"#, r#"{"db":{"b":"x","a":2}}"#]), (true, [0, 0]));
     }
 }

@@ -1,21 +1,20 @@
-//! Tests of the queries that only the console calls. They have no RPC, so tests that iterate over `api::OPERATIONS`
-//! miss them; [`queries`] is their list.
+//! Tests of the console's queries. A user search has no RPC, so tests that iterate over `api::OPERATIONS` miss it.
 
-use api::secrets::GetSecretValueInput;
+use api::console::ListSecretFieldsInput;
 use api::{Output, Value, Writer};
 use types::{ApiError, ErrorCode, IdentityKind};
 
 use crate::UserSearch;
 use crate::iam::user_search::SearchUsers;
 use crate::pipeline::{Call, DynRead};
-use crate::secrets::fields::{FieldsQuery, ListSecretFields};
+use crate::secrets::ListSecretFields;
 use crate::tests::sign_in::session::code;
 use crate::tests::support::principals::{People, id};
 use crate::tests::support::world::text;
 
 /// Returns each query, about the secret `secret` and all users.
 pub(crate) fn queries() -> [Box<dyn DynRead>; 2] {
-    let fields = FieldsQuery(GetSecretValueInput { secret_id: text("secret"), ..Default::default() });
+    let fields = ListSecretFieldsInput { secret_id: text("secret"), ..Default::default() };
     [
         Box::new(Call::<ListSecretFields>::new(fields)),
         Box::new(Call::<SearchUsers>::new(UserSearch { text: String::new(), offset: 0, limit: usize::MAX })),
@@ -79,7 +78,7 @@ async fn field_names_need_the_key_and_do_not_count_as_a_read() {
     people.world.create("secret", Some(r#"{"user":"app","port":5432}"#)).await.unwrap();
     people.allow("secretsmanager:GetSecretValue", "*");
     let [fields, ..] = queries();
-    assert!(run(&people, fields).await.unwrap().ends_with("Fields=user Fields=port"));
+    assert!(run(&people, fields).await.unwrap().ends_with(r#"Fields=user Fields=port Outline={"port":0,"user":0}"#));
     assert_eq!(people.world.describe("secret").await.unwrap().last_accessed_date, None);
 
     let people = People::new();

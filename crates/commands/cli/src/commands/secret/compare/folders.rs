@@ -9,9 +9,8 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use inject::listing::{Filter, Listing, predict_denial};
 use types::SecretName;
 
-use super::has_hidden_keys;
+use super::keys::{self, Keys};
 use crate::error::not_found;
-use crate::output::warn;
 
 /// Maximum number of secrets that are compared concurrently.
 const MAX_IN_FLIGHT: usize = 16;
@@ -30,7 +29,7 @@ pub(super) struct Folder {
 pub(super) struct Row {
     pub(super) name: String,
     pub(super) finding: Finding,
-    /// Why the secret is unreadable.
+    /// Why the secret was not compared.
     pub(super) reason: Option<String>,
 }
 
@@ -46,18 +45,22 @@ pub(super) async fn compare(
         return Err(not_found(ErrorCode::ResourceNotFound, message).into());
     }
     let rows = stream::iter(first.names.union(&second.names)).map(|name| async move {
-        let in_first = first.read(client, name).await?;
-        let in_second = second.read(client, name).await?;
-        let mut findings = folder::compare(in_first.content(), in_second.content());
-        if keys_only {
-            if !findings.is_empty() && (in_first.has_hidden_keys() || in_second.has_hidden_keys()) {
-                warn(&format!("{name} looks like a dotenv file or invalid JSON, so its keys are not compared"));
+        let in_first = first.read(client, name, keys_only).await?;
+        let in_second = second.read(client, name, keys_only).await?;
+        let findings = match (&in_first, &in_second) {
+            (Stored::Keys(first), Stored::Keys(second)) => {
+                first.compare(second, client).await.with_context(|| format!("cannot compare {name}"))?
             }
-            findings.retain(|finding| finding.status != Status::ValueDiffers);
-        }
+            _ => folder::compare(in_first.content(), in_second.content()),
+        };
         let row = |finding: Finding| {
-            let stored = if finding.status == Status::UnreadableIn(Side::First) { &in_first } else { &in_second };
-            Row { name: name.clone(), finding, reason: stored.reason() }
+            let reason = match finding.status {
+                Status::UnreadableIn(Side::First) => in_first.reason(),
+                Status::UnreadableIn(Side::Second) => in_second.reason(),
+                Status::HiddenKeysIn(_) => Some(keys::HIDDEN.to_owned()),
+                Status::OnlyIn(_) | Status::NoValueIn(_) | Status::ValueDiffers => None,
+            };
+            Row { name: name.clone(), finding, reason }
         };
         anyhow::Ok(findings.into_iter().map(row).collect::<Vec<_>>())
     });
@@ -87,13 +90,13 @@ impl Folder {
         Ok(Self { path: path.to_owned(), names, is_limited, denial })
     }
 
-    async fn read(&self, client: &Client, name: &str) -> anyhow::Result<Stored> {
+    async fn read(&self, client: &Client, name: &str, keys_only: bool) -> anyhow::Result<Stored> {
         let secret = format!("{}{name}", self.path);
         let may_be_hidden = self.is_limited && SecretName::parse(&secret).is_ok();
         if !self.names.contains(name) && !may_be_hidden {
             return Ok(Stored::Missing);
         }
-        Box::pin(Stored::read(client, &secret)).await.with_context(|| format!("cannot read {secret}"))
+        Box::pin(Stored::read(client, &secret, keys_only)).await.with_context(|| format!("cannot read {secret}"))
     }
 }
 
@@ -101,16 +104,22 @@ enum Stored {
     Missing,
     Unreadable(String),
     NoValue,
+    Keys(Keys),
     Value(SecretValue),
 }
 
 impl Stored {
-    async fn read(client: &Client, secret: &str) -> Result<Self, Error> {
+    async fn read(client: &Client, secret: &str, keys_only: bool) -> Result<Self, Error> {
         if let Some(denial) = predict_denial(client, "secretsmanager:GetSecretValue", secret).await? {
             return Ok(Self::Unreadable(denial));
         }
-        let error = match client.get_secret_value(secret).await {
-            Ok(secret) => return Ok(Self::Value(secret.value)),
+        let result = if keys_only {
+            Keys::of_current(client, secret).await.map(Self::Keys)
+        } else {
+            client.get_secret_value(secret).await.map(|secret| Self::Value(secret.value))
+        };
+        let error = match result {
+            Ok(stored) => return Ok(stored),
             Err(error) => error,
         };
         match (error.reason(), error) {
@@ -126,12 +135,10 @@ impl Stored {
             Self::Missing => Content::Missing,
             Self::Unreadable(_) => Content::Unreadable,
             Self::NoValue => Content::NoValue,
+            // The other side has no value, so it matters only that this one does.
+            Self::Keys(_) => Content::Text(""),
             Self::Value(value) => value.expose_str().map_or(Content::Binary(value.expose_bytes()), Content::Text),
         }
-    }
-
-    fn has_hidden_keys(&self) -> bool {
-        matches!(self.content(), Content::Text(text) if has_hidden_keys(text))
     }
 
     fn reason(&self) -> Option<String> {

@@ -1,23 +1,24 @@
 //! `conclave secret diff`: compares two versions, secrets or folders.
 
 mod folders;
+mod keys;
 mod report;
 
-use anyhow::Context;
 use clap::Args;
 use client::Client;
-use diff::{Change, KeyChanges, Part};
-use inject::json::JsonObject;
+use diff::folder::{Side, Status};
+use diff::{Change, Part};
 use inject::{Source, Version, fetch};
 use serde_json::json;
 use types::report::Usage;
 
 use self::folders::Folder;
+use self::keys::Keys;
 use super::history::with_released_exit_code;
 use crate::commands::connect;
 use crate::connection::Connection;
-use crate::error::Different;
-use crate::output::{Output, Table, warn};
+use crate::error::{Different, Inconclusive};
+use crate::output::{Output, Table};
 
 #[derive(Debug, Args)]
 pub struct DiffArgs {
@@ -30,7 +31,8 @@ pub struct DiffArgs {
     /// Show the secret values, which are hidden by default. Not available for folders.
     #[arg(long)]
     reveal: bool,
-    /// Report only the secrets and JSON keys that one side lacks, and ignore differing values.
+    /// Report only the secrets and JSON keys that one side lacks, and ignore differing values. Exits 6 if
+    /// values in another format, such as dotenv or YAML, differ.
     #[arg(long, conflicts_with = "reveal")]
     keys_only: bool,
     /// Exit 3 if there are differences.
@@ -52,53 +54,61 @@ pub(super) async fn run(args: DiffArgs, connection: &Connection, output: Output)
             return report::finish(&first, &second, &rows, args.exit_code, output);
         }
     }
-    let [before, after] = Box::pin(read_both(&client, &args)).await?;
-    let changes = if args.keys_only { added_and_removed(&before, &after) } else { diff::between(&before, &after) };
-    print_changes(&changes, args.reveal, args.exit_code, output)
+    if args.keys_only {
+        return Box::pin(compare_keys(&client, &args, output)).await;
+    }
+    let [before, after] = Box::pin(fetch_both(&args, async |source| text(&client, source).await)).await?;
+    print_changes(&diff::between(&before, &after), true, &args, output)
 }
 
-/// Reads two versions of a secret, or the current values of two secrets.
-async fn read_both(client: &Client, args: &DiffArgs) -> anyhow::Result<[Part; 2]> {
+async fn compare_keys(client: &Client, args: &DiffArgs, output: Output) -> anyhow::Result<()> {
+    let [before, after] = fetch_both(args, async |source| Keys::of(client, source).await).await?;
+    let mut changes = Vec::new();
+    let mut is_complete = true;
+    for finding in before.compare(&after, client).await? {
+        let (Some(location), Status::OnlyIn(side)) = (finding.key, finding.status) else {
+            is_complete = false;
+            continue;
+        };
+        let before = (side == Side::First).then(Part::default);
+        let after = (side == Side::Second).then(Part::default);
+        changes.push(Change { location, before, after, before_type: "", after_type: "" });
+    }
+    // A closed stdout must not let a deployment pass.
+    let printed = print_changes(&changes, is_complete, args, output);
+    if is_complete {
+        return printed;
+    }
+    Err(anyhow::Error::new(Inconclusive).context(format!("cannot compare the keys: {}", keys::HIDDEN)))
+}
+
+/// Fetches two versions of a secret, or the current versions of two secrets.
+async fn fetch_both<T>(args: &DiffArgs, fetch: impl AsyncFn(&Source) -> anyhow::Result<T>) -> anyhow::Result<[T; 2]> {
     let own = |version| Source { secret_id: args.secret_id.clone(), version: Some(version) };
     let (from, to) = match args.others.as_slice() {
         [] => (own(Version::Label("AWSPREVIOUS".to_owned())), Source::current(&args.secret_id)),
-        [other] => return Ok([current_text(client, &args.secret_id).await?, current_text(client, other).await?]),
+        [other] => (Source::current(&args.secret_id), Source::current(other)),
         [from, to, ..] => (own(from.parse().map_err(Usage)?), own(to.parse().map_err(Usage)?)),
     };
-    Ok([text(client, from).await?, text(client, to).await?])
-}
-
-/// Reads one of two secrets. An error says which.
-async fn current_text(client: &Client, secret_id: &str) -> anyhow::Result<Part> {
-    // A caller with a grant for the folder gets a denial rather than "not found", so every error has the advice.
-    let context = || format!("cannot read the secret {secret_id} (to compare folders, end both names with a slash)");
-    text(client, Source::current(secret_id)).await.with_context(context)
-}
-
-fn added_and_removed(before: &str, after: &str) -> Vec<Change> {
-    if has_hidden_keys(before) || has_hidden_keys(after) {
-        warn("a value looks like a dotenv file or invalid JSON, so its keys are not compared");
-    }
-    let change = |location, before, after| Change { location, before, after, before_type: "", after_type: "" };
-    let keys = KeyChanges::between(before, after);
-    let added = keys.added.into_iter().map(|key| change(key, None, Some(Part::default())));
-    let removed = keys.removed.into_iter().map(|key| change(key, Some(Part::default()), None));
-    added.chain(removed).collect()
-}
-
-/// Returns whether a person would see keys in a value that is compared as plain text.
-pub(super) fn has_hidden_keys(text: &str) -> bool {
-    env_file::looks_like_dotenv(text) || JsonObject::detect(text).is_err()
+    let explain = |error: anyhow::Error, Source { secret_id, version }: &Source| match args.others.len() {
+        // A caller with a grant for the folder gets a denial rather than "not found", so every error has the advice.
+        1 => error
+            .context(format!("cannot read the secret {secret_id} (to compare folders, end both names with a slash)")),
+        _ => with_released_exit_code(error, version.as_ref()),
+    };
+    let before = fetch(&from).await.map_err(|error| explain(error, &from))?;
+    let after = fetch(&to).await.map_err(|error| explain(error, &to))?;
+    Ok([before, after])
 }
 
 /// Fetches a value as text, hex-encoding binary values.
-async fn text(client: &Client, source: Source) -> anyhow::Result<Part> {
-    let read = fetch::read(client, &source).await;
-    let value = read.map_err(|error| with_released_exit_code(error, source.version.as_ref()))?.value;
+async fn text(client: &Client, source: &Source) -> anyhow::Result<Part> {
+    let value = fetch::read(client, source).await?.value;
     Ok(value.expose_str().map_or_else(|| hex::encode(value.expose_bytes()), str::to_owned).into())
 }
 
-fn print_changes(changes: &[Change], reveal: bool, exit_code: bool, output: Output) -> anyhow::Result<()> {
+fn print_changes(changes: &[Change], is_complete: bool, args: &DiffArgs, output: Output) -> anyhow::Result<()> {
+    let DiffArgs { reveal, exit_code, .. } = *args;
     let shown = |part: &Option<Part>| part.as_ref().filter(|_| reveal).map(|part| part.to_string());
     let json = changes.iter().map(|change| {
         json!({ "Place": change.location, "Change": change.kind().1, "Before": shown(&change.before), "After": shown(&change.after) })
@@ -111,6 +121,7 @@ fn print_changes(changes: &[Change], reveal: bool, exit_code: bool, output: Outp
     };
     let table = Table::new([""; 2]).with(changes.iter().map(row));
     // A closed stdout must not hide a difference.
-    let printed = output.print(&json!({ "Changes": json.collect::<Vec<_>>() }), |out| table.write_rows(out));
+    let printed = output
+        .print(&json!({ "Changes": json.collect::<Vec<_>>(), "Complete": is_complete }), |out| table.write_rows(out));
     if exit_code && !changes.is_empty() { Err(Different.into()) } else { printed }
 }

@@ -25,19 +25,19 @@ pub(super) fn finish(
     let reasons = rows.iter().map(|row| &row.reason);
     let obstacle = [&first.denial, &second.denial].into_iter().chain(reasons).flatten().next();
     // A closed stdout must not let a deployment pass.
-    let printed = print([&first.path, &second.path], rows, obstacle.is_none(), output);
+    let printed = print([first, second], rows, obstacle.is_none(), output);
     if exit_code && rows.iter().any(|row| row.reason.is_none()) {
         return Err(Different.into());
     }
     let Some(obstacle) = obstacle else { return printed };
-    let error = anyhow::Error::new(Inconclusive).context("cannot read every secret in the folders");
+    let error = anyhow::Error::new(Inconclusive).context("cannot compare every secret in the folders");
     Err(match grant::for_message(obstacle, Need::DeniedAction) {
         Some(hint) => with_hint(error, hint),
         None => error,
     })
 }
 
-fn print([first, second]: [&str; 2], rows: &[Row], is_complete: bool, output: Output) -> anyhow::Result<()> {
+fn print([first, second]: [&Folder; 2], rows: &[Row], is_complete: bool, output: Output) -> anyhow::Result<()> {
     let mut table = Table::new([""; 2]);
     let mut changes = Vec::new();
     for Row { name, finding, reason } in rows {
@@ -47,8 +47,9 @@ fn print([first, second]: [&str; 2], rows: &[Row], is_complete: bool, output: Ou
             Status::ValueDiffers => ('~', "changed", "differs", None),
             Status::NoValueIn(side) => ('!', "no-value", "no value", Some(side)),
             Status::UnreadableIn(side) => ('?', "unreadable", "unreadable", Some(side)),
+            Status::HiddenKeysIn(side) => ('?', "not-compared", "keys not compared", Some(side)),
         };
-        let folder = side.map(|side| if side == Side::First { first } else { second });
+        let folder = side.map(|side| if side == Side::First { &first.path } else { &second.path });
         let place = finding.key.as_ref().map_or_else(|| name.clone(), |key| format!("{name}#{key}"));
         let text = match (folder, reason) {
             (Some(folder), Some(reason)) => format!("{phrase} in {folder}: {reason}"),
@@ -68,5 +69,7 @@ fn print([first, second]: [&str; 2], rows: &[Row], is_complete: bool, output: Ou
     if rows.is_empty() && is_complete && output.is_human_readable() {
         note("no differences found");
     }
-    output.print(&json!({ "Changes": changes, "Complete": is_complete }), |out| table.write_rows(out))
+    let is_limited = first.is_limited || second.is_limited;
+    let json = json!({ "Changes": changes, "Complete": is_complete, "Limited": is_limited });
+    output.print(&json, |out| table.write_rows(out))
 }

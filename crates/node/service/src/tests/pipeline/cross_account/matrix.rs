@@ -3,7 +3,9 @@
 //! The table is checked against the list of operations, so every new operation must declare here how it refers to
 //! resources, or that it does not refer to any.
 
-use api::console::{DescribeSecretHistoryInput, ExplainOwnAccessInput, ListAllowedPrincipalsInput};
+use api::console::{
+    DescribeSecretHistoryInput, ExplainOwnAccessInput, ListAllowedPrincipalsInput, ListSecretFieldsInput,
+};
 use api::login_profiles::{DeleteLoginProfileInput, GetLoginProfileInput};
 use api::monitoring::{self, DeleteAlarmsInput, DisableAlarmActionsInput, EnableAlarmActionsInput, SetAlarmStateInput};
 use api::topics::{
@@ -400,6 +402,7 @@ matrix! {
     read i::GetLoginProfile: GetLoginProfileInput { user_name: USER } made;
     write i::DeleteLoginProfile: DeleteLoginProfileInput { user_name: USER };
     read s::DescribeSecretHistory: DescribeSecretHistoryInput { secret_id: SECRET } made;
+    read s::ListSecretFields: ListSecretFieldsInput { secret_id: SECRET } made;
     read s::ListAllowedPrincipals: ListAllowedPrincipalsInput { secret_id: SECRET } made;
     read s::ExplainOwnAccess: ExplainOwnAccessInput { secret_id: SECRET, action_names: SECRET_ACTIONS };
 
