@@ -36,6 +36,31 @@ fn three_homes() -> [TrailFixture; 3] {
 }
 
 #[tokio::test]
+async fn search_polls_the_peers_before_it_reports_no_gaps() {
+    let homes = three_homes();
+    let [searched, peer, _] = homes.each_ref().map(TrailFixture::open);
+    let members = BTreeSet::from([searched.node(), peer.node()]);
+    add(&peer, [read(100)]).await;
+    copy(&peer, &searched).await;
+    run_rounds(&searched, &[&searched, &peer]).await;
+    let mut requests = searched.round_requests();
+    let mut run_requested_round = async |responsive: BTreeSet<NodeId>| {
+        requests.changed().await.unwrap();
+        searched.finish_copy_round(searched.begin_copy_round(members.clone()), &responsive, responsive.clone());
+    };
+
+    let (found, ()) = tokio::join!(causes(&searched, 0, u64::MAX), run_requested_round([peer.node()].into()));
+    assert_eq!(found, []);
+
+    assert_eq!(causes(&searched, 0, NOW / 2).await, [], "an earlier round covers this period");
+    assert_eq!(causes(&searched, 0, u64::MAX).await, [GapCause::Unreachable], "the round did not finish");
+
+    let search = causes(&searched, 0, u64::MAX);
+    searched.finish_copy_round(searched.begin_copy_round(members.clone()), &BTreeSet::new(), BTreeSet::new());
+    assert_eq!(search.await, [GapCause::Unreachable], "a silent peer has one gap");
+}
+
+#[tokio::test]
 async fn removal_leaves_a_gap_until_the_end_arrives() {
     let homes = three_homes();
     let [survivor, joined, lost] = homes.each_ref().map(TrailFixture::open);

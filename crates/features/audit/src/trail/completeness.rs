@@ -7,7 +7,7 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout_at};
 use types::{AccountId, NodeId, Timestamp, TrailCopy};
 
 use crate::gaps::{Gap, GapCause};
@@ -15,10 +15,15 @@ use crate::trail::node::NodeTrail;
 use crate::trail::read::unreadable;
 use crate::unavailable::Unavailable;
 use crate::verify::chain::Anchor;
+use crate::write::group_commit::LINGER;
 
 pub(super) const ALL_TIME: RangeInclusive<Timestamp> = Timestamp::ZERO..=Timestamp::from_millis(u64::MAX);
 /// How long a reader waits for anchored records. They normally arrive within one replication round.
 const COPY_WAIT: Duration = Duration::from_secs(3);
+/// How long a reader waits for a round that polls the peers for their newest records.
+const POLL_WAIT: Duration = Duration::from_secs(2);
+/// How long after a response its record is normally durable, so that a poll returns it.
+const RECORD_DELAY: Duration = LINGER.saturating_add(Duration::from_millis(20));
 /// How much older than a poll a record can be without being in its response, since it must be durable first.
 const WRITE_DELAY_MS: u64 = 2_000;
 
@@ -26,6 +31,7 @@ const WRITE_DELAY_MS: u64 = 2_000;
 #[derive(Debug)]
 pub struct CopyRound {
     began: Timestamp,
+    started: Instant,
     anchors: Arc<[Anchor]>,
 }
 
@@ -35,6 +41,8 @@ pub(super) struct Completeness {
     progress: watch::Sender<Progress>,
     /// The cluster's members, published at the start of each replication round. `None` before the first round.
     members: watch::Sender<Option<BTreeSet<NodeId>>>,
+    /// Changes when a reader is waiting for the next round.
+    round_requests: watch::Sender<()>,
     scanning: Arc<tokio::sync::Mutex<()>>,
 }
 
@@ -44,6 +52,10 @@ pub(super) struct Progress {
     /// Anchors whose records no reachable peer can supply, unless this copy has them.
     settled: Arc<[Anchor]>,
     drained: BTreeSet<NodeId>,
+    /// When the last finished round started.
+    polled: Option<Instant>,
+    /// That round has copied the records up to this time, or found their node silent.
+    polled_until: Option<Timestamp>,
     pub(super) contacts: BTreeMap<NodeId, Contact>,
     /// The nodes that have just left, and the number of reviews since.
     pub(super) departed: BTreeMap<NodeId, u32>,
@@ -77,7 +89,12 @@ impl NodeTrail {
         let before = self.inner.completeness.members().filter(|before| before.contains(&self.node()));
         before.unwrap_or_default().difference(&members).for_each(|node| self.report_departure(*node));
         self.inner.completeness.members.send_replace(Some(members));
-        CopyRound { began: (self.inner.options.now)(), anchors: self.anchors().into() }
+        CopyRound { began: (self.inner.options.now)(), started: Instant::now(), anchors: self.anchors().into() }
+    }
+
+    /// Returns a receiver that changes when a round should start early. While it exists, readers wait for such rounds.
+    pub fn round_requests(&self) -> watch::Receiver<()> {
+        self.inner.completeness.round_requests.subscribe()
     }
 
     /// Signals that a node has left the cluster, and may have taken records with it.
@@ -118,6 +135,8 @@ impl NodeTrail {
             progress.phase = Phase::CaughtUp;
             progress.settled = round.anchors;
             progress.drained = drained;
+            progress.polled = Some(round.started);
+            progress.polled_until = copied_until;
             for member in members {
                 let contact = progress.contacts.entry(member).or_default();
                 if responsive.contains(&member) {
@@ -188,8 +207,9 @@ impl NodeTrail {
     ) -> Result<Vec<Gap>, Unavailable> {
         let anchors = self.anchors();
         let deadline = Instant::now() + COPY_WAIT;
+        let is_polled = self.poll_peers(*period.end()).await;
         let mut updates = self.inner.completeness.progress.subscribe();
-        let gaps = loop {
+        let mut gaps = loop {
             let progress = updates.borrow_and_update().clone();
             self.scan_declarations().await?;
             let mut gaps = self.list_gaps(&anchors, account);
@@ -206,7 +226,46 @@ impl NodeTrail {
         if self.is_copying() && gaps.iter().any(|gap| gap.cause == GapCause::Uncopied) {
             return Err(Unavailable(format!("node {} is still copying the audit trail from its peers", self.node())));
         }
+        if !is_polled {
+            let mut unpolled = self.unpolled_gaps();
+            unpolled.retain(|gap| gap.overlaps(&period));
+            gaps.append(&mut unpolled);
+        }
         Ok(gaps)
+    }
+
+    /// Waits until each peer has supplied its records up to `until` or the present, or has been found silent. An earlier
+    /// round does not show that: a peer may have served a request since, and then crashed. Returns false on a timeout.
+    async fn poll_peers(&self, until: Timestamp) -> bool {
+        let Completeness { progress, round_requests, members, .. } = &self.inner.completeness;
+        let is_alone = members.borrow().as_ref().is_some_and(|members| members.len() == 1);
+        if is_alone || round_requests.is_closed() || progress.borrow().polled_until >= Some(until) {
+            return true;
+        }
+        let earliest = Instant::now() + RECORD_DELAY;
+        sleep_until(earliest).await;
+        // The time that a departed node has for its last records is counted in rounds.
+        if progress.borrow().departed.is_empty() {
+            round_requests.send_replace(());
+        }
+        let mut updates = progress.subscribe();
+        timeout_at(earliest + POLL_WAIT, updates.wait_for(|progress| progress.polled >= Some(earliest))).await.is_ok()
+    }
+
+    /// Returns the period since the last successful poll of each peer that is not yet known to be silent.
+    fn unpolled_gaps(&self) -> Vec<Gap> {
+        let now = (self.inner.options.now)();
+        let contacts = self.progress().contacts;
+        let mut gaps = Vec::new();
+        for node in self.inner.known_members().into_iter().filter(|node| *node != self.node()) {
+            let contact = contacts.get(&node).copied().unwrap_or_default();
+            if contact.silent_since.is_none() {
+                let stored = self.inner.catalog.last_run(node).map(|run| run.latest);
+                let start = stored.max(contact.copied_until).unwrap_or_else(|| self.inner.expected_since());
+                gaps.push(Gap { node, period: start.min(now)..=now, cause: GapCause::Unreachable });
+            }
+        }
+        gaps
     }
 
     /// Reads the declarations that have been stored since the last call.

@@ -51,7 +51,7 @@ use crate::write::witness::{BatchMark, MAX_NOTE_BYTES, Receipt};
 const MAX_BATCH_INTERVAL: Duration = Duration::from_millis(3);
 /// Maximum interval between batches without waiters. A crash can lose the records from this interval, but the intent of
 /// every request that received a response is on disk or held by a witness.
-const LINGER: Duration = Duration::from_millis(40);
+pub(crate) const LINGER: Duration = Duration::from_millis(40);
 /// Number of in-flight requests at which a batch starts waiting for more requests to join it.
 const HIGH_LOAD_REQUESTS: usize = 8;
 /// Maximum duration of a request, plus a margin for writing its final record.

@@ -20,7 +20,7 @@ use super::copy_backoff::{CopyBackoff, MissingTerm};
 use super::{WARN_AFTER_FAILURES, rejoin};
 use crate::config::Keys;
 
-/// Interval between polls for new records on peers. Records older than this can be found by a search on any node.
+/// Interval between polls for new records on peers. A search for recent records starts a poll at once.
 const COPY_INTERVAL: Duration = Duration::from_millis(400);
 /// How long old records are fetched from one peer before it is the next one's turn.
 const TURN_TIME: Duration = Duration::from_secs(2);
@@ -40,8 +40,9 @@ pub(crate) async fn run(replica: Replica, trail: Arc<NodeTrail>, keys: Keys) {
     let mut turns =
         Turns { sources: BTreeMap::new(), running: JoinSet::new(), next_start: Instant::now() + COPY_INTERVAL };
     let mut has_merged = false;
+    let mut requests = trail.round_requests();
     for number in 1..=u64::MAX {
-        sleep_until(turns.next_start).await;
+        let _requested_or_due = timeout_at(turns.next_start, requests.changed()).await;
         let members: BTreeSet<NodeId> = replica.members().into_keys().collect();
         let round = trail.begin_copy_round(members.clone());
         turns.run_round(&copier, number).await;
