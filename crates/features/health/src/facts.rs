@@ -465,6 +465,9 @@ pub struct ProviderFailures {
     pub own: Vec<ProviderFailure>,
     /// The number of those in all other accounts.
     pub tenants: u64,
+    /// The number of providers in use in the first account that have neither fresh keys nor a failed fetch yet.
+    #[serde(default)]
+    pub pending: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

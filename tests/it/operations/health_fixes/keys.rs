@@ -67,6 +67,8 @@ async fn provider_outage_is_reported_and_survives_a_restart() {
     let arn = format!("arn:aws:iam::123456789012:oidc-provider/{}", provider.address);
     succeed(cluster.conclave(["iam", "oidc-provider", "set-keys", &arn]).args(provider.key_options(&cluster)));
     restart(&cluster);
+    // The node reports the provider even before it has tried to fetch the keys.
+    assert!(health.findings().iter().any(|finding| finding["check"] == "identity-provider"));
     assert!(provider.assume(&cluster, "early").stderr.contains("could not be retrieved"));
     let lockout = health.expect("identity-provider", "its tokens are rejected");
     assert_eq!(lockout.json["severity"], "problem");

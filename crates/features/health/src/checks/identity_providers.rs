@@ -19,7 +19,17 @@ pub(super) fn own(facts: &ClusterFacts) -> Vec<Finding> {
             providers.entry(failure.uid).or_default().push((id, failure));
         }
     }
-    providers.values().filter_map(|failures| finding(facts, failures)).collect()
+    providers.values().filter_map(|failures| finding(facts, failures)).chain(pending(facts)).collect()
+}
+
+fn pending(facts: &ClusterFacts) -> Option<Finding> {
+    let waiting = facts.reports().filter(|(_, report)| report.provider_failures.pending > 0);
+    let nodes: Vec<NodeId> = waiting.map(|(id, _)| id).collect();
+    if nodes.is_empty() {
+        return None;
+    }
+    let message = format!("the keys of an identity provider have not been fetched yet on {}", node_list(nodes));
+    Some(Finding::unknown(Check::IdentityProvider, message, "Check again in a few seconds"))
 }
 
 /// Describes one provider by the node that loses its keys first.
@@ -79,6 +89,13 @@ mod tests {
         let facts = failing([Some(60), None]);
         assert_eq!(found(&facts), ["problem identity-provider"]);
         assert!(own(&facts)[0].message.contains("its tokens are rejected: refused"));
+    }
+
+    #[test]
+    fn provider_is_unknown_until_its_first_fetch() {
+        let mut facts = cluster(3);
+        report(&mut facts, 2).provider_failures.pending = 1;
+        assert_eq!(found(&facts), ["unknown identity-provider"]);
     }
 
     #[test]

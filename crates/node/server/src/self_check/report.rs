@@ -113,6 +113,8 @@ impl Reporter {
             next_start: self.next_start.borrow().clone(),
             audit: AuditFacts { failure: sources.trail.ready().err().map(|it| it.to_string()), ..sampled.audit },
             backup_destination,
+            // Not sampled, because a sample would vouch for a provider that has changed since.
+            provider_failures: sources.service.provider_failures(),
             destination_probe,
             has_unlocked_keys: crate::hardening::has_unlocked_keys(),
             is_overloaded: sources.overload.is_recent(),
@@ -204,7 +206,6 @@ fn sample(sources: &MetricSources, history: &mut History) -> NodeReport {
             ..gap_facts(&sources.trail, trail.evicted)
         },
         sinks: sinks.collect(),
-        provider_failures: sources.service.provider_failures(),
         capacity: capacity::measure(sources),
         refused_proxy_headers: refused_headers.saturating_sub(refused_earlier),
         ..NodeReport::default()

@@ -57,6 +57,7 @@ pub(super) async fn run(connection: &Connection, is_production: bool, output: Ou
     let healthy = unknown_items == 0 && findings.iter().all(|finding| finding.severity != Severity::Problem);
     let listed: Vec<Value> = findings.iter().map(json).collect();
     let mut json = json!({ "healthy": healthy, "node": node, "endpoints": endpoints, "findings": listed });
+    json["complete"] = json!(unknown_items == 0 && findings.iter().all(|it| it.severity != Severity::Unknown));
     if let Some(Verdict { passed, unmet, unknown }) = &verdict {
         json["passed"] = json!(passed);
         json["unmet"] = json!(unmet);

@@ -15,6 +15,7 @@ use policy::{Effect, PrincipalPattern, Principals};
 use state::{OidcProvider, Role, State};
 use tasks::Ticker;
 use tokio::time::Instant;
+use types::limits;
 
 use super::IdentityProviders;
 use super::jwks_cache::{FetchStatus, key_source};
@@ -43,10 +44,11 @@ impl Service {
         self.pipeline.supervisor.isolated().spawn_loop("identity provider keys", &self.pipeline, run);
     }
 
-    /// Returns the providers whose keys this node has failed to fetch.
+    /// Returns the providers whose keys this node has failed to fetch, or has yet to fetch.
     pub fn provider_failures(&self) -> ProviderFailures {
         let published = self.replica().local_state();
-        let mut failures = ProviderFailures::default();
+        let pending = pending(self.pipeline.extension(), &published.state);
+        let mut failures = ProviderFailures { pending, ..ProviderFailures::default() };
         for (provider, status) in cached(self.pipeline.extension(), &published.state) {
             let Some((age, error)) = status.failure else { continue };
             if !published.state.is_first_account(provider.account) {
@@ -120,6 +122,16 @@ fn in_use(providers: &IdentityProviders, state: &State) -> Vec<Arc<str>> {
         used.append(&mut others);
     }
     used.into_iter().map(|provider| provider.facts.arn.clone()).collect()
+}
+
+/// Counts the providers in use that are not known to work or to fail.
+fn pending(providers: &IdentityProviders, state: &State) -> u64 {
+    let has_outcome = |status: FetchStatus| {
+        status.failure.is_some() || status.key_age.is_some_and(|age| age < limits::IDENTITY_KEYS_AGE)
+    };
+    let in_use = in_use(providers, state);
+    let statuses = in_use.iter().filter_map(|arn| state.oidc_provider(arn)).map(|provider| providers.status(provider));
+    statuses.map(|status| u64::from(!status.is_some_and(has_outcome))).sum()
 }
 
 /// Returns the UIDs of the providers that have fetched keys for their current configuration.
