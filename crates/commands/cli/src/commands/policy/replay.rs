@@ -59,9 +59,11 @@ pub(crate) async fn replay(args: ReplayArgs, connection: &Connection, output: Ou
     period::announce_until_now(Some(args.since))?;
     let text = read_policy(Some(&args.document))?;
     let policy = Policy::parse(&text, Kind::Identity).context("cannot parse the policy")?;
+    let mut has_all_keys = true;
     for key in policy.context_keys() {
         if !KNOWN_KEYS.contains(&key.to_ascii_lowercase().as_str()) {
             warn(&format!("audit records do not include {key}: the policy is evaluated as if the key were absent"));
+            has_all_keys = false;
         }
     }
     let event_args = EventArgs { user: args.user, since: Some(args.since), ..EventArgs::default() };
@@ -77,7 +79,7 @@ pub(crate) async fn replay(args: ReplayArgs, connection: &Connection, output: Ou
     let client = connect(connection)?;
     let mut coverage = Coverage::default();
     for_each_event(&client, &event_args, &mut coverage, replay).await?;
-    let complete = coverage.report(Some(args.since.age(period::now())));
+    let has_all_calls = coverage.report(Some(args.since.age(period::now())));
     let denied: u64 = changed.values().filter(|changed| !changed.is_allowed).map(|changed| changed.calls).sum();
     let json = changed.iter().map(|((principal, action, resource), changed)| {
         json!({
@@ -94,7 +96,7 @@ pub(crate) async fn replay(args: ReplayArgs, connection: &Connection, output: Ou
     output.print_table(
         &json!({
             "replayed": replayed,
-            "complete": complete,
+            "complete": has_all_calls && has_all_keys,
             "gaps": coverage.gaps_json(),
             "changed": json.collect::<Vec<_>>(),
         }),
@@ -104,9 +106,22 @@ pub(crate) async fn replay(args: ReplayArgs, connection: &Connection, output: Ou
     let calls = counted(replayed, "call");
     anyhow::ensure!(denied == 0, "the policy would deny {denied} of {calls} that were previously allowed");
     if output != Output::Json {
-        note(&format!("{calls} replayed; no allowed call would be denied"));
+        note(&format!("{calls} replayed; {}", conclusion(replayed, has_all_calls, has_all_keys)));
     }
     Ok(())
+}
+
+/// Says what it proves that no replayed call was denied.
+const fn conclusion(replayed: u64, has_all_calls: bool, has_all_keys: bool) -> &'static str {
+    if replayed == 0 {
+        "the policy was not tested. Check --user and --since. Root's calls are not replayed"
+    } else if !has_all_keys {
+        "the result is unknown for calls that depend on the missing condition keys"
+    } else if !has_all_calls {
+        "none of them would be denied, but the audit trail may lack other calls"
+    } else {
+        "no allowed call would be denied"
+    }
 }
 
 const fn effect(is_allowed: bool) -> &'static str {
@@ -127,6 +142,8 @@ fn reevaluate(policy: &Policy, event: &Event, record: &Value) -> Option<(bool, b
         ("cloudtrail", "SearchEvents" | "ListSecretReaders") => "cloudtrail:LookupEvents".to_owned(),
         ("iam", "ListAccessGrants") => "iam:ListPolicies".to_owned(),
         ("iam", "ListPathAccess" | "ListAllowedPrincipals") => "iam:SimulatePrincipalPolicy".to_owned(),
+        ("secretsmanager", "ListSecretFields") => "secretsmanager:GetSecretValue".to_owned(),
+        ("secretsmanager", "DescribeSecretHistory") => "secretsmanager:ListSecretVersionIds".to_owned(),
         ("secretsmanager", "DescribeRotation") => "secretsmanager:DescribeSecret".to_owned(),
         ("secretsmanager", "RetryRotation" | "RollBackRotation") => "secretsmanager:RotateSecret".to_owned(),
         (service, name) => format!("{service}:{name}"),
@@ -196,6 +213,24 @@ mod tests {
         assert_eq!(decided(&on("arn:aws:secretsmanager:*:*:secret:prod/*"), "Deny"), Some((false, true)));
         let at_home = on("*") + r#","Condition":{"IpAddress":{"aws:SourceIp":"192.0.2.0/24"}}"#;
         assert_eq!(decided(&at_home, "Allow"), Some((true, true)));
+    }
+
+    #[test]
+    fn all_clear_needs_calls_and_their_context() {
+        let is_all_clear = |conclusion: &str| conclusion.contains("no allowed call");
+        assert!(is_all_clear(conclusion(1, true, true)));
+        assert!(!is_all_clear(conclusion(0, true, true)));
+        assert!(!is_all_clear(conclusion(1, false, true)));
+        assert!(!is_all_clear(conclusion(1, true, false)));
+    }
+
+    #[test]
+    fn key_listing_replays_as_a_read() {
+        let text = r#"{"Statement":{"Effect":"Allow","Action":"secretsmanager:List*","Resource":"*"}}"#;
+        let policy = Policy::parse(text, Kind::Identity).unwrap();
+        let listing = Event { event_name: "ListSecretFields".to_owned(), ..event("Allow") };
+        let (_, is_allowed, _) = reevaluate(&policy, &listing, &record_fields(&listing)).unwrap();
+        assert!(!is_allowed);
     }
 
     #[test]
