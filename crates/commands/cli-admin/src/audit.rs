@@ -292,6 +292,10 @@ fn lines(out: &mut dyn Write, node: &NodeTrail) -> std::io::Result<()> {
 /// Summarizes a successful verification.
 fn summary(nodes: &[NodeTrail], period: Option<AgeOrTime>) -> String {
     let chains = nodes.iter().filter_map(|node| node.result.as_ref().ok()).flatten();
+    let limitation = match chains.clone().all(|chain| chain.anchors == 0) {
+        true => " No anchor was checked, so a rewritten or truncated trail would also pass.",
+        false => "",
+    };
     let exception = match chains.filter(|chain| chain.fault.is_some()).count() {
         0 => "",
         _ => ", except for known gaps",
@@ -301,7 +305,7 @@ fn summary(nodes: &[NodeTrail], period: Option<AgeOrTime>) -> String {
         Some(AgeOrTime::Time(time)) => format!(" since {}", date(time.timestamp.as_millis())),
         None => String::new(),
     };
-    format!("Verified {}: the audit trail{period} is intact{exception}.", counted(nodes.len(), "node"))
+    format!("Verified {}: the audit trail{period} is intact{exception}.{limitation}", counted(nodes.len(), "node"))
 }
 
 fn date(ms: u64) -> String {
@@ -396,6 +400,8 @@ mod tests {
         let intact = NodeTrail { id: 1, result: Ok(vec![chain(1, None), chain(2, None)]) };
         assert_eq!(report(&intact), "node 1: the records of nodes 1, 2 are intact, with 4 anchors\n");
         assert_eq!(summary(&[intact], None), "Verified 1 node: the audit trail is intact.");
+        let unanchored = NodeTrail { id: 1, result: Ok(vec![TrailChain { anchors: 0, ..chain(1, None) }]) };
+        assert!(summary(&[unanchored], None).contains("No anchor was checked"));
 
         let fault = TrailFault { sequence: 7, after_ms: 1_250, what: "it was modified".to_owned() };
         assert_eq!(

@@ -154,7 +154,7 @@ run(async () => {
     await anna.heading("prod/db").waitFor();
   }
   await root.goto(`${consoles[1]}/cluster`);
-  await root.sees("2 of 3 nodes are healthy. One more node failure will stop the cluster.");
+  await root.sees("2 of 3 nodes are serving. One more node failure will stop the cluster.");
   await anna.goto(`${consoles[1]}/me`);
   await anna.textbox("Role").fill("r1");
   await anna.send("Switch role");

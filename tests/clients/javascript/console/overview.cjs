@@ -93,7 +93,7 @@ async function leaderTransfer(page) {
   await eventually("the leader changes", async () => (await page.reload()).ok() && (await leader()).join() === target);
 
   const observer = await signInWithKey(createUser("observer", ["conclave:DescribeCluster"]), "/cluster");
-  await observer.sees("3 of 3 nodes are healthy.");
+  await observer.sees("3 of 3 nodes are serving.");
   assert.equal(await observer.button("Make leader").count(), 0);
   assert.equal(conclave("audit", "lookup", "--user", "observer", "--error", "AccessDenied"), "");
 }

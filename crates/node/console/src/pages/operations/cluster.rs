@@ -52,7 +52,7 @@ impl Page<'_> {
         let voters = nodes.iter().filter(|node| node["Voter"].is_present());
         let majority = voters.clone().count() / 2 + 1;
         let spare = voters.filter(|node| is_serving(&node["Facts"])).count().saturating_sub(majority);
-        let serve = format!("{} of {} nodes are healthy.", serving(&self.status).count(), nodes.len());
+        let serve = format!("{} of {} nodes are serving.", serving(&self.status).count(), nodes.len());
         match spare {
             _ if !has_quorum(&self.status) => {
                 ("bad", format!("{serve} There is no quorum, so secrets cannot be read or written."))
