@@ -9,8 +9,11 @@ use crate::fetch::MAX_IN_FLIGHT;
 
 /// Tells the user that a listing [is limited](Listing::is_limited).
 pub const LIMITED: &str = "note: the listing is limited to the secrets that you have access to";
-/// The largest page that the cluster returns.
+/// The largest page of `ListSecrets`, and of a search on a node before 0.7.0.
 const PAGE_SIZE: i32 = 100;
+/// The largest page of a search. For each page, the node authorizes all of the caller's secrets again.
+const SEARCH_PAGE_SIZE: i32 = 10_000;
+const MAX_SUGGESTIONS: usize = 100;
 /// `ListSecrets` has no resource, but a question about a permission must name one.
 const ANY_SECRET: &str = "any";
 
@@ -70,6 +73,7 @@ pub struct Listing {
     filter: Filter,
     first_page: Option<Vec<Listed>>,
     next_token: Option<String>,
+    search_page_size: i32,
 }
 
 impl Listing {
@@ -96,7 +100,13 @@ impl Listing {
             let denial = predict_denial(client, "secretsmanager:ListSecrets", ANY_SECRET).await?;
             filter.accessible_only = denial.is_some_and(|message| MissingAllow::from_message(&message).is_some());
         }
-        let mut listing = Self { client: client.clone(), filter, first_page: None, next_token: None };
+        let mut listing = Self {
+            client: client.clone(),
+            filter,
+            first_page: None,
+            next_token: None,
+            search_page_size: SEARCH_PAGE_SIZE,
+        };
         let page = match listing.fetch_page().await {
             Err(error) if !listing.is_limited() && may_search_instead(&error) => {
                 listing.filter.accessible_only = true;
@@ -136,17 +146,25 @@ impl Listing {
 
     async fn search(&mut self) -> Result<Vec<Listed>, Error> {
         let request = SearchSecretsRequest { next_token: self.next_token.clone(), ..search_request(&self.filter) };
-        let page = self.client.console().search_secrets(request).await?;
+        let large = SearchSecretsRequest { max_results: Some(self.search_page_size), ..request.clone() };
+        let page = match self.client.console().search_secrets(large).await {
+            Err(error) if self.search_page_size > PAGE_SIZE && error.code() == Some(ErrorCode::Validation) => {
+                self.search_page_size = PAGE_SIZE;
+                self.client.console().search_secrets(request).await?
+            }
+            page => page?,
+        };
         self.next_token = page.next_token;
         let is_listed = |secret: &FoundSecret| self.filter.include_planned_deletion || secret.deletion_date.is_none();
         Ok(page.secrets.into_iter().filter(is_listed).map(|secret| Listed::Found(Box::new(secret))).collect())
     }
 }
 
-/// Returns up to a page of names to suggest for a prefix.
+/// Returns the first names to suggest for a prefix.
 pub async fn suggestions(client: &Client, prefix: &str) -> Result<Vec<String>, Error> {
     let listing = Listing::open_unchecked(client, Filter::prefix(prefix)).await?;
-    Ok(listing.first_page.iter().flatten().map(|secret| secret.name().to_owned()).collect())
+    let secrets = listing.first_page.iter().flatten().take(MAX_SUGGESTIONS);
+    Ok(secrets.map(|secret| secret.name().to_owned()).collect())
 }
 
 /// Returns the full metadata of listed secrets. That takes a request for each secret of a limited listing.

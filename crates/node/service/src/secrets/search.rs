@@ -16,7 +16,7 @@ use api::console::SearchSecretsInput;
 use api::responses;
 use state::{NamespaceIndex, RotationResult, Secret, SecretUid, State};
 use tasks::{FairPool, PoolLimits};
-use types::{AccountId, ApiError, ErrorCode, KeyId, Namespace, Region, SecretName, Steps, Timestamp};
+use types::{AccountId, ApiError, ErrorCode, KeyId, Namespace, Region, SecretName, Steps, Timestamp, limits};
 
 use crate::pipeline::authorize::discovery::accessible_secrets;
 use crate::pipeline::authorize::{Authorized, Object, Target};
@@ -34,6 +34,8 @@ const WORDS: usize = 8;
 const TAGS: usize = 10;
 const NAMES: usize = 100;
 const FOLDERS: usize = 50;
+/// Every page of an `accessible_only` search authorizes all of the caller's secrets, so a listing needs large pages.
+const PAGE_ENTRIES: i64 = 10_000;
 /// A listing by name counts the secrets in each folder only up to this total, because counting visits every name.
 const COUNTED_SECRETS: usize = 10_000;
 const STATES: [&str; 6] = ["rotating", "late", "failed", "not-rotating", "deleted", "expiring"];
@@ -175,7 +177,7 @@ pub(super) fn parse(input: SearchSecretsInput, _: &Namespace) -> Result<Search, 
             .and_then(|days| days.try_into().ok()),
         order: constraints.one_of("sortBy", input.sort_by.as_deref(), &ORDERS).unwrap_or(Order::Name),
         size: constraints
-            .number("maxResults", input.max_results, 1..=100)
+            .number("maxResults", input.max_results, 1..=PAGE_ENTRIES)
             .and_then(|size| size.try_into().ok())
             .unwrap_or(50),
         cursor,
@@ -259,12 +261,14 @@ impl Search {
         } else {
             self.scan(index, accessible, state, now, steps)?
         };
-        let token = |secret: &&Arc<Secret>| format!("{}:{}", self.rank(secret, state), secret.name);
-        let rows = secrets.get(offset.min(1)..).unwrap_or_default();
+        let token = |secret: &Secret| format!("{}:{}", self.rank(secret, state), secret.name);
+        let page = secrets.get(offset.min(1)..).unwrap_or_default();
+        let mut rows: Vec<_> = page.iter().map(|secret| Row::of(secret, state, now)).collect();
+        rows.truncate(api::count_fitting(&rows, limits::PAGE_BYTES));
         Ok(SearchResults {
-            previous_token: secrets.first().filter(|_| offset > 0).map(token),
-            next_token: rows.last().filter(|_| offset + rows.len() < total).map(token),
-            secrets: rows.iter().map(|secret| Row::of(secret, state, now)).collect(),
+            previous_token: secrets.first().filter(|_| offset > 0).map(|secret| token(secret)),
+            next_token: rows.last().filter(|_| offset + rows.len() < total).map(|row| token(&row.secret)),
+            secrets: rows,
             total,
             offset,
             folders: accessible
