@@ -1,9 +1,9 @@
 //! The KMS key that protects a secret, and the KMS actions that an operation on the secret needs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use state::{EncryptionKey, KmsKeyId, Secret, State};
+use state::{EncryptionKey, KmsKeyId, Secret, State, Version};
 use types::{AliasName, Namespace, SecretArn, StagingLabel};
 
 use super::authorize::Action;
@@ -30,12 +30,9 @@ pub(crate) fn key_uses<'a>(action: Action, secret: &Secret, state: &'a State) ->
         context: context(arn, version),
     };
     let current = secret.version_with_label(&StagingLabel::Current).and_then(|current| secret.version(current));
-    let decrypt = || match current.and_then(|entry| Some((&entry.version, state.used_wrap(secret, &entry.version)?))) {
-        Some((version, wrap)) => {
-            let keys = own.filter(|_| wrap.is_borrowed).into_iter().chain(state.encryption_key(&wrap.by.key));
-            keys.map(|key| of(Action::Decrypt, key, state.sealed_under(secret, version), version.id.as_str())).collect()
-        }
-        None => Vec::from_iter(own.map(|key| of(Action::Decrypt, key, &secret.arn, VALIDATION))),
+    let decrypt = || {
+        let of_current = current.and_then(|entry| decryption_uses(secret, &entry.version, state));
+        of_current.unwrap_or_else(|| Vec::from_iter(own.map(|key| of(Action::Decrypt, key, &secret.arn, VALIDATION))))
     };
     let encrypt = own.map(|key| of(Action::GenerateDataKey, key, &secret.arn, VALIDATION));
     match action {
@@ -44,6 +41,30 @@ pub(crate) fn key_uses<'a>(action: Action, secret: &Secret, state: &'a State) ->
         Action::RotateSecret => decrypt().into_iter().chain(encrypt).collect(),
         _ => Vec::new(),
     }
+}
+
+/// Returns the KMS actions for each other way to read a secret: one list for each key, other than the current value's,
+/// that still encrypts a version. A grant can be limited to one version, so a key with grants has a list for each.
+pub(crate) fn other_version_key_uses<'a>(secret: &Secret, state: &'a State) -> Vec<Vec<KeyUse<'a>>> {
+    let own = key_of(secret, state).map(|key| key.id);
+    let encryption = |version: &Version| {
+        let wrap = state.used_wrap(secret, version)?;
+        let key = state.encryption_key(&wrap.by.key)?.id;
+        let has_grants = own.filter(|_| wrap.is_borrowed).iter().chain([&key]).any(|id| state.grant_count(id) > 0);
+        Some((key, wrap.is_borrowed, version.sealed_under.clone(), has_grants.then_some(version.part)))
+    };
+    let current = secret.version_with_label(&StagingLabel::Current).and_then(|current| secret.version(current));
+    let mut seen = BTreeSet::from_iter(current.and_then(|entry| encryption(&entry.version)));
+    let others = secret.versions.iter().filter(|entry| encryption(&entry.version).is_some_and(|way| seen.insert(way)));
+    others.filter_map(|entry| decryption_uses(secret, &entry.version, state)).collect()
+}
+
+/// Returns the KMS actions that reading a version requires, or `None` if it has no value.
+fn decryption_uses<'a>(secret: &Secret, version: &Version, state: &'a State) -> Option<Vec<KeyUse<'a>>> {
+    let wrap = state.used_wrap(secret, version)?;
+    let keys = key_of(secret, state).filter(|_| wrap.is_borrowed).into_iter().chain(state.encryption_key(&wrap.by.key));
+    let arn = state.sealed_under(secret, version);
+    Some(keys.map(|key| KeyUse { action: Action::Decrypt, key, context: context(arn, version.id.as_str()) }).collect())
 }
 
 /// Returns the key of a secret or replica, regardless of its key state. Returns `None` if it does not exist.

@@ -10,7 +10,7 @@ use serde_json::Value;
 use types::{AccountId, ApiError, ErrorCode, Namespace, Principal, SessionName, limits};
 
 use super::history::SecretQuery;
-use crate::pipeline::authorize::access_analysis::{AccessConditions, Analysis, cross_account_conditions};
+use crate::pipeline::authorize::access_analysis::{AccessConditions, Analysis, Callers, cross_account_conditions};
 use crate::pipeline::authorize::any_caller::AnyCaller;
 use crate::pipeline::authorize::{
     Action, Authorized, Object, SecretObject, also_allowed, may_use_key, must_be_allowed,
@@ -91,13 +91,14 @@ impl Read for ListAllowedPrincipals {
         let object =
             Object::Secret(SecretObject { policy: draft.as_ref(), ..SecretObject::of(&question.of.secret, ctx) });
 
-        let session = SessionName::parse("explained").map_err(|_| ErrorCode::InternalService)?;
         let root = Principal::Root(account);
         let users =
             state.users(account, None).map(|user| (user.principal(), user.arn(), "user", user.name.to_string()));
-        let roles = state
-            .roles(account, None)
-            .map(|role| (role.session(session.clone()), role.arn(), "role", role.name.to_string()));
+        let mut roles = Vec::new();
+        for role in state.roles(account, None) {
+            let session = SessionName::parse(role.id.as_str()).map_err(|_| ErrorCode::InternalService)?;
+            roles.push((role.session(session), role.arn(), "role", role.name.to_string()));
+        }
         let own: Vec<_> =
             [(root.clone(), root.arn(), "root", "root".to_owned())].into_iter().chain(users).chain(roles).collect();
         let mut allowed = Vec::new();
@@ -108,7 +109,8 @@ impl Read for ListAllowedPrincipals {
         };
         for (principal, arn, kind, name) in own {
             let policies = state.principal_policies(&principal).unwrap_or_default();
-            let analysis = Analysis { ctx: &ctx.as_principal(principal, &ctx.namespace), policies: &policies };
+            let callers = Callers::behind(&principal);
+            let analysis = Analysis { ctx: &ctx.as_principal(principal, &ctx.namespace), policies: &policies, callers };
             let conditions = analysis.with_keys(ctx, question.action, &object);
             if conditions.is_some() {
                 may_simulate(ctx, &arn)?;
@@ -118,9 +120,8 @@ impl Read for ListAllowedPrincipals {
             ctx.work.yield_if_needed().await?;
         }
         let Some((policy, text)) = written.zip(text) else { return Ok(Principals(allowed)) };
-        for (name, owner, arn) in policy_principals(&text).into_iter().filter(|(_, owner, _)| *owner != account) {
-            if let Some(conditions) = cross_account_conditions(ctx, question.action, (&object, &policy), (owner, &arn))
-            {
+        for (name, arn) in foreign_principals(&text, account) {
+            if let Some(conditions) = cross_account_conditions(ctx, question.action, (&object, &policy), &arn) {
                 let arn = if name == "*" { name.clone() } else { arn };
                 allowed.push(Allowed { arn, kind: "other account", name, conditions: fit(conditions) });
             }
@@ -156,27 +157,29 @@ pub(crate) fn may_simulate(ctx: &RequestContext<'_>, arn: &str) -> Result<(), Ap
     must_be_allowed(ctx, Action::SimulatePrincipalPolicy, &object, None).map(drop)
 }
 
-/// Returns the `AWS` principals in a policy. Each entry has the principal as written, its account and its ARN. `*` is
-/// represented by an account ID that does not exist.
-pub(crate) fn policy_principals(text: &str) -> BTreeSet<(String, AccountId, String)> {
+/// Returns the principals outside `account` that a policy could admit, each as written and as an ARN. `*` is represented
+/// by an account ID that does not exist.
+pub(crate) fn foreign_principals(text: &str, account: AccountId) -> BTreeSet<(String, String)> {
     fn each(value: &Value) -> &[Value] {
         value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice)
     }
     let document: Value = serde_json::from_str(text).unwrap_or_default();
-    let named = each(&document["Statement"]).iter().map(|statement| &statement["Principal"]);
-    let named = named.flat_map(|principal| each(principal.get("AWS").unwrap_or(principal))).filter_map(Value::as_str);
+    let mut names = Vec::new();
+    for statement in each(&document["Statement"]) {
+        // `NotPrincipal` exempts its principals from a Deny, and extends an Allow to everyone else.
+        let is_for_all_others = statement["Effect"] == "Allow" && !statement["NotPrincipal"].is_null();
+        names.extend(is_for_all_others.then_some("*"));
+        for element in [&statement["Principal"], &statement["NotPrincipal"]] {
+            names.extend(each(element.get("AWS").unwrap_or(element)).iter().filter_map(Value::as_str));
+        }
+    }
     let found = |name: &str| {
-        let account: AccountId =
-            if name == "*" { "0".repeat(12) } else { name.split(':').nth(4).unwrap_or(name).to_owned() }
-                .parse()
-                .ok()?;
-        Some((
-            name.to_owned(),
-            account,
-            if name.starts_with("arn:") { name.to_owned() } else { Principal::Root(account).arn() },
-        ))
+        let owner = if name == "*" { "000000000000" } else { name.split(':').nth(4).unwrap_or(name) };
+        let owner = owner.parse().ok().filter(|owner| *owner != account)?;
+        let arn = if name.starts_with("arn:") { name.to_owned() } else { Principal::Root(owner).arn() };
+        Some((name.to_owned(), arn))
     };
-    named.filter_map(found).collect()
+    names.into_iter().filter_map(found).collect()
 }
 
 fn parse_own_access_query(

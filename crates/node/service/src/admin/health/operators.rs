@@ -6,7 +6,7 @@ use state::{BuiltInPolicy, Owner, PolicyRef, Role, State, User};
 use types::{AccountId, Principal, SessionName, UniqueId};
 
 use crate::pipeline::RequestContext;
-use crate::pipeline::authorize::access_analysis::Analysis;
+use crate::pipeline::authorize::access_analysis::{Analysis, Callers};
 use crate::pipeline::authorize::{Action, Object, RoleObject};
 use crate::sts::web_identity::trusted_providers;
 
@@ -68,6 +68,7 @@ fn may_operate(ctx: &RequestContext<'_>, principal: &Principal) -> bool {
 
 fn is_allowed(ctx: &RequestContext<'_>, principal: &Principal, action: Action, object: &Object<'_>) -> bool {
     let policies = ctx.state().principal_policies(principal).unwrap_or_default();
-    let analysis = Analysis { ctx: &ctx.as_principal(principal.clone(), &ctx.namespace), policies: &policies };
+    let ctx = &ctx.as_principal(principal.clone(), &ctx.namespace);
+    let analysis = Analysis { ctx, policies: &policies, callers: Callers::Itself };
     analysis.on(action, object).is_some()
 }

@@ -1,6 +1,6 @@
 //! The ListAccessGrants and ListPathAccess operations.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, btree_map};
 
 use api::access::{ListAccessGrantsInput, ListPathAccessInput};
 use api::responses;
@@ -19,7 +19,7 @@ use crate::pipeline::authorize::{Action, Authorized, must_be_allowed};
 use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::validate::Constraints;
 use crate::pipeline::{Read, RequestContext};
-use crate::secrets::access::{ConditionBudget, may_simulate, policy_principals};
+use crate::secrets::access::{ConditionBudget, foreign_principals, may_simulate};
 
 /// Cost of parsing one byte of a policy.
 const STEPS_PER_BYTE: u64 = 32;
@@ -81,7 +81,7 @@ no_resource!(PathQuery);
 impl Read for ListPathAccess {
     async fn act(query: Authorized<'_, PathQuery>, ctx: &RequestContext<'_>) -> Result<PathAccess, ApiError> {
         let PathQuery(path) = &*query;
-        let scopes = Scope::in_all_regions(path, ctx);
+        let mut scopes = Scope::in_all_regions(path, ctx);
         let foreign = other_accounts(path, &scopes, ctx).await?;
         let mut entries = Vec::new();
         for (arn, identity) in own_account(ctx) {
@@ -90,7 +90,7 @@ impl Read for ListPathAccess {
                 None => ("root".to_owned(), Holder::of_principal(Principal::Root(ctx.namespace.account), ctx)),
             };
             for level in AccessLevel::ALL {
-                if let Some(reach) = holder.reach(ctx, &scopes, level).await? {
+                if let Some(reach) = holder.reach(ctx, &mut scopes, level).await? {
                     may_simulate(ctx, &arn)?;
                     entries.push(Entry { name: name.clone(), level, reach });
                 }
@@ -133,19 +133,20 @@ async fn other_accounts(
             let object = existing(secret);
             must_be_allowed(ctx, Action::GetResourcePolicy, &object, Some(path.as_str()))?;
             ctx.work.steps.take(STEPS_PER_ANALYSIS + STEPS_PER_BYTE * text.len() as u64);
-            let mut principals = policy_principals(&text);
-            principals.retain(|(_, owner, _)| *owner != ctx.namespace.account);
+            let principals = foreign_principals(&text, ctx.namespace.account);
             if principals.is_empty() {
                 continue;
             }
             let policy = Policy::parse(&text, policy::Kind::Resource).map_err(|_| ErrorCode::InternalService)?;
-            for (name, owner, arn) in principals {
+            for (name, arn) in principals {
                 for level in AccessLevel::ALL {
-                    let allowed =
-                        |action: &Action| cross_account_conditions(ctx, *action, (&object, &policy), (owner, &arn));
+                    let btree_map::Entry::Vacant(vacant) = entries.entry((name.clone(), level.name())) else {
+                        continue;
+                    };
+                    let allowed = |action: &Action| cross_account_conditions(ctx, *action, (&object, &policy), &arn);
                     if let Some(access) = actions(level).iter().find_map(allowed) {
                         let reach = Reach { access, is_partial: path.is_folder(), example: None };
-                        entries.insert((name.clone(), level.name()), Entry { name: name.clone(), level, reach });
+                        vacant.insert(Entry { name: name.clone(), level, reach });
                     }
                 }
                 ctx.work.steps.take(STEPS_PER_ANALYSIS);

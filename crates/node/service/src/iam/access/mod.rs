@@ -3,6 +3,7 @@
 //! Nothing here is stored or evaluated specially. Grants live in ordinary managed policies, and every change is a series
 //! of ordinary IAM calls that the node makes as the caller.
 
+mod classes;
 mod document;
 mod grants;
 mod identity;

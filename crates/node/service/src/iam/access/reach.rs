@@ -1,19 +1,23 @@
 //! Whether an identity can read or change anything at a path, through any policy and in any region.
 //!
 //! Policies are evaluated for concrete ARNs. Secrets that do not exist yet are represented by examples: one for the
-//! path as a whole, and one for each pattern inside it that the identity's policies name.
+//! path as a whole, and one for each pattern inside it that the identity's policies name. Existing secrets are
+//! represented by one of each [class](super::classes).
 
 use std::sync::Arc;
 
 use policy::Context;
 use state::{LoadedPolicy, PrincipalPolicies, Secret};
-use types::{ApiError, ErrorCode, IamPath, Namespace, Principal, SecretName, SessionName, UserName, UserPrincipal};
+use types::{
+    ApiError, ErrorCode, IamPath, Namespace, Principal, SecretName, SessionName, UserName, UserPrincipal, limits,
+};
 
+use super::classes::{Classes, Representative};
 use super::document::AccessLevel;
 use super::identity::Identity;
 use super::path::SecretPath;
 use crate::pipeline::RequestContext;
-use crate::pipeline::authorize::access_analysis::{AccessConditions, Analysis};
+use crate::pipeline::authorize::access_analysis::{AccessConditions, Analysis, Callers};
 use crate::pipeline::authorize::object::secret_arn;
 use crate::pipeline::authorize::{Action, Object, RoleObject, SecretObject};
 use crate::pipeline::budget::budget_exceeded;
@@ -22,6 +26,8 @@ use crate::pipeline::budget::budget_exceeded;
 pub(super) const STEPS_PER_ANALYSIS: u64 = 1 << 12;
 /// Cost of skipping a secret, for each pattern that it is compared with.
 const STEPS_PER_COMPARISON: u64 = 16;
+/// The part of a request's budget that searching inside folders leaves to the other identities.
+const RESERVED_STEPS: u64 = limits::REQUEST_STEPS / 4;
 
 /// A path in one region.
 pub(super) struct Scope<'v> {
@@ -30,6 +36,9 @@ pub(super) struct Scope<'v> {
     /// The ARN of a secret that could be created at the path.
     example: String,
     path: &'v SecretPath,
+    has_resource_policies: bool,
+    /// Computed when an identity first needs it.
+    classes: Option<Classes<'v>>,
 }
 
 impl<'v> Scope<'v> {
@@ -41,7 +50,9 @@ impl<'v> Scope<'v> {
             let namespace = Namespace { account: ctx.namespace.account, region: region.clone() };
             let secrets = path.secrets(ctx.state(), &namespace);
             ctx.work.steps.take(STEPS_PER_COMPARISON * secrets.len() as u64);
-            scopes.push(Self { example: secret_arn(&namespace, &example), namespace, secrets, path });
+            let has_resource_policies = secrets.iter().any(|secret| ctx.state().resource_policy(secret).is_some());
+            let example = secret_arn(&namespace, &example);
+            scopes.push(Self { namespace, secrets, example, path, has_resource_policies, classes: None });
         }
         // An existing secret is judged as it is, with its own policy and key.
         if !path.is_folder() && scopes.iter().any(|scope| !scope.secrets.is_empty()) {
@@ -71,12 +82,17 @@ pub(super) struct Reach {
 /// An identity with its policies loaded.
 pub(super) struct Holder<'v> {
     pub(super) principal: Principal,
-    pub(super) policies: PrincipalPolicies<'v>,
+    policies: PrincipalPolicies<'v>,
+    callers: Callers,
 }
 
 impl<'v> Holder<'v> {
     pub(super) fn of_principal(principal: Principal, ctx: &'v RequestContext<'_>) -> Self {
-        Self { policies: ctx.state().principal_policies(&principal).unwrap_or_default(), principal }
+        Self {
+            policies: ctx.state().principal_policies(&principal).unwrap_or_default(),
+            callers: Callers::behind(&principal),
+            principal,
+        }
     }
 
     /// A group is analyzed as a member who has no other policies.
@@ -95,36 +111,77 @@ impl<'v> Holder<'v> {
         permissions.collect(state, &mut identity);
         let name = UserName::parse(id.as_str()).map_err(|_| ErrorCode::InternalService)?;
         let member = UserPrincipal { account: ctx.namespace.account, id, path: IamPath::root(), name };
-        Ok(Self { principal: Principal::User(member.into()), policies: PrincipalPolicies { identity, boundary: None } })
+        let policies = PrincipalPolicies { identity, boundary: None };
+        Ok(Self { principal: Principal::User(member.into()), policies, callers: Callers::AnyMember })
+    }
+
+    /// `ctx` must be the context of the identity's principal.
+    pub(super) const fn analysis<'a>(&'a self, ctx: &'a RequestContext<'a>) -> Analysis<'a> {
+        Analysis { ctx, policies: &self.policies, callers: self.callers }
     }
 
     /// Returns one way in which the identity has the access, preferably one that covers the whole path.
     pub(super) async fn reach(
         &self,
         ctx: &RequestContext<'_>,
-        scopes: &[Scope<'_>],
+        scopes: &mut [Scope<'_>],
         level: AccessLevel,
     ) -> Result<Option<Reach>, ApiError> {
         for action in actions(level) {
-            for scope in scopes {
+            for scope in scopes.iter() {
                 if let Some(access) = self.analyze(ctx, scope, *action, &scope.whole()).await? {
                     return Ok(Some(Reach { access, is_partial: false, example: None }));
                 }
             }
         }
+        for scope in scopes.iter_mut().filter(|scope| scope.path.is_folder()) {
+            if let Some(reach) = self.reach_inside(ctx, scope, level).await? {
+                return Ok(Some(reach));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Searches a folder for a secret, existing or not, to which the identity has the access.
+    async fn reach_inside(
+        &self,
+        ctx: &RequestContext<'_>,
+        scope: &mut Scope<'_>,
+        level: AccessLevel,
+    ) -> Result<Option<Reach>, ApiError> {
+        let folder = secret_arn(&scope.namespace, scope.path.as_str());
+        let is_over_limit = || ctx.work.steps.left() < RESERVED_STEPS;
+        let not_analyzed = || Reach { access: AccessConditions::not_analyzed(), is_partial: true, example: None };
+        let mut representatives = None;
         for action in actions(level) {
-            for scope in scopes {
-                for object in self.candidates(ctx, scope, *action)? {
-                    if let Some(access) = self.analyze(ctx, scope, *action, &object).await? {
-                        let example = match object {
-                            Object::Secret(SecretObject { secret, .. }) => secret.map(|secret| secret.name.clone()),
-                            _ => None,
-                        };
-                        return Ok(Some(Reach { access, is_partial: true, example }));
-                    }
+            let patterns = self.allowed_patterns(ctx, &scope.namespace, *action)?;
+            let mut prefixes: Vec<_> = patterns.iter().filter_map(|pattern| pattern.split(['*', '?']).next()).collect();
+            prefixes.retain(|prefix| prefix.starts_with(&folder) || folder.starts_with(prefix));
+            let may_reach = !scope.secrets.is_empty() && (scope.has_resource_policies || !prefixes.is_empty());
+            if may_reach && representatives.is_none() {
+                if is_over_limit() {
+                    return Ok(Some(not_analyzed()));
+                }
+                representatives = Some(self.representatives(ctx, scope).await?);
+            }
+            for Representative { secret, may_admit } in representatives.iter().flatten() {
+                ctx.work.steps.take(STEPS_PER_COMPARISON * (prefixes.len() as u64 + 1));
+                if is_over_limit() {
+                    return Ok(Some(not_analyzed()));
+                }
+                let is_candidate = *may_admit || prefixes.iter().any(|prefix| secret.arn.as_str().starts_with(prefix));
+                if is_candidate && let Some(access) = self.analyze(ctx, scope, *action, &existing(secret)).await? {
+                    return Ok(Some(Reach { access, is_partial: true, example: Some(secret.name.clone()) }));
                 }
                 ctx.work.yield_if_needed().await?;
             }
+            for pattern in patterns.iter().filter(|pattern| pattern.starts_with(&folder)) {
+                let example = missing(pattern.replace(['*', '?'], "~"));
+                if let Some(access) = self.analyze(ctx, scope, *action, &example).await? {
+                    return Ok(Some(Reach { access, is_partial: true, example: None }));
+                }
+            }
+            ctx.work.yield_if_needed().await?;
         }
         Ok(None)
     }
@@ -132,7 +189,7 @@ impl<'v> Holder<'v> {
     /// Returns the roles of the account that the identity may assume directly.
     pub(super) async fn assumable_roles(&self, caller: &RequestContext<'_>) -> Result<Vec<Identity>, ApiError> {
         let ctx = caller.as_principal(self.principal.clone(), &caller.namespace);
-        let analysis = Analysis { ctx: &ctx, policies: &self.policies };
+        let analysis = self.analysis(&ctx);
         let mut assumable = Vec::new();
         for role in Vec::from_iter(ctx.state().roles(ctx.namespace.account, None)) {
             let object = Object::Role(RoleObject { arn: role.arn().into(), role: Some(role) });
@@ -155,39 +212,37 @@ impl<'v> Holder<'v> {
         caller.work.steps.take(STEPS_PER_ANALYSIS);
         caller.work.yield_if_needed().await?;
         let ctx = caller.as_principal(self.principal.clone(), &scope.namespace);
-        Ok(Analysis { ctx: &ctx, policies: &self.policies }.with_keys(caller, action, object))
+        Ok(self.analysis(&ctx).with_keys(caller, action, object))
     }
 
-    /// Returns the secrets and examples inside a folder on which a policy could allow `action`.
-    fn candidates<'s>(
+    /// Returns patterns that cover every ARN on which the identity's own policies could allow `action`.
+    fn allowed_patterns(
         &self,
         ctx: &RequestContext<'_>,
-        scope: &Scope<'s>,
+        namespace: &Namespace,
         action: Action,
-    ) -> Result<Vec<Object<'s>>, ApiError> {
-        if !scope.path.is_folder() {
-            return Ok(Vec::new());
-        }
-        let parent = format!("arn:aws:secretsmanager:{}:{}:", scope.namespace.region, scope.namespace.account);
+    ) -> Result<Vec<String>, ApiError> {
+        let parent = format!("arn:aws:secretsmanager:{}:{}:", namespace.region, namespace.account);
         let mut patterns = Vec::new();
         for LoadedPolicy { policy, .. } in &self.policies.identity {
             let tails = policy::allowed_resources(&ctx.work.steps, policy, action.name(), &parent, &Context::new());
             patterns.extend(tails.map_err(|_| budget_exceeded())?.iter().map(|tail| format!("{parent}{tail}")));
         }
-        let folder = secret_arn(&scope.namespace, scope.path.as_str());
-        let mut prefixes: Vec<_> = patterns.iter().filter_map(|pattern| pattern.split(['*', '?']).next()).collect();
-        prefixes.retain(|prefix| prefix.starts_with(&folder) || folder.starts_with(prefix));
-        ctx.work.steps.take(STEPS_PER_COMPARISON * (prefixes.len() as u64 + 1) * scope.secrets.len() as u64);
-        if ctx.work.steps.is_exhausted() {
-            return Err(budget_exceeded());
-        }
-        let is_candidate = |secret: &&Arc<Secret>| {
-            prefixes.iter().any(|prefix| secret.arn.as_str().starts_with(prefix))
-                || ctx.state().resource_policy(secret).is_some()
+        Ok(patterns)
+    }
+
+    async fn representatives<'s>(
+        &self,
+        caller: &RequestContext<'_>,
+        scope: &mut Scope<'s>,
+    ) -> Result<Vec<Representative<'s>>, ApiError> {
+        let ctx = caller.as_principal(self.principal.clone(), &scope.namespace);
+        let distinctions = self.analysis(&ctx).distinctions().map_err(|_| budget_exceeded())?;
+        let classes = match &mut scope.classes {
+            Some(classes) => classes,
+            empty => empty.insert(Classes::new(&scope.secrets, caller).await?),
         };
-        let inside = patterns.iter().filter(|pattern| pattern.starts_with(&folder));
-        let examples = inside.map(|pattern| missing(pattern.replace(['*', '?'], "~")));
-        Ok(scope.secrets.iter().copied().filter(is_candidate).map(existing).chain(examples).collect())
+        classes.representatives(self.principal.unique_id(), distinctions, caller).await
     }
 }
 

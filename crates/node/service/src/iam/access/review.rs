@@ -25,14 +25,14 @@ pub(super) async fn after_grant(
     let holder = Holder::of(identity, ctx)?;
     let mut warnings = Vec::new();
     for path in paths {
-        let scopes = Scope::in_all_regions(path, ctx);
+        let mut scopes = Scope::in_all_regions(path, ctx);
         if scopes.iter().all(|scope| scope.secrets.is_empty()) && may_list(ctx) {
             let advice = if path.is_folder() { "" } else { " For a folder, add a trailing slash." };
             warnings.push(format!("No secret matches {path} yet.{advice}"));
         }
         warnings.extend(Obstacles::find(ctx, &holder, &scopes, level).await?.describe(identity, path));
         if level == AccessLevel::Read
-            && let Some(reach) = holder.reach(ctx, &scopes, AccessLevel::Write).await?
+            && let Some(reach) = holder.reach(ctx, &mut scopes, AccessLevel::Write).await?
             && !reach.is_partial
         {
             let also = describe(&reach, AccessLevel::Write, path, ctx);
@@ -52,14 +52,14 @@ pub(super) async fn after_revocation(
     let roles = holder.assumable_roles(ctx).await?;
     let mut warnings = Vec::new();
     for path in paths {
-        let scopes = Scope::in_all_regions(path, ctx);
+        let mut scopes = Scope::in_all_regions(path, ctx);
         for level in AccessLevel::ALL {
-            if let Some(reach) = holder.reach(ctx, &scopes, level).await? {
+            if let Some(reach) = holder.reach(ctx, &mut scopes, level).await? {
                 warnings.push(format!("{identity} still has {}.", describe(&reach, level, path, ctx)));
                 continue;
             }
             for role in &roles {
-                if let Some(reach) = Holder::of(role, ctx)?.reach(ctx, &scopes, level).await? {
+                if let Some(reach) = Holder::of(role, ctx)?.reach(ctx, &mut scopes, level).await? {
                     let access = describe(&reach, level, path, ctx);
                     warnings.push(format!("{identity} can still assume {role}, which has {access}."));
                     break;
@@ -103,7 +103,7 @@ impl Obstacles {
         let mut obstacles = Self::default();
         for scope in scopes {
             let ctx = caller.as_principal(holder.principal.clone(), &scope.namespace);
-            let analysis = Analysis { ctx: &ctx, policies: &holder.policies };
+            let analysis = holder.analysis(&ctx);
             for secret in &scope.secrets {
                 obstacles.check(&analysis, Action::GetSecretValue, &existing(secret));
                 if level == AccessLevel::Write {

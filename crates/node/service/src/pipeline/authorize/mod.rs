@@ -596,19 +596,10 @@ enum Granted {
 
 /// Searches the key's grants for one that allows the action.
 fn is_granted(ctx: &RequestContext<'_>, action: Action, object: &Object<'_>) -> Granted {
-    is_granted_to(ctx, action, object, || Grantee::of(ctx))
-}
-
-fn is_granted_to(
-    ctx: &RequestContext<'_>,
-    action: Action,
-    object: &Object<'_>,
-    grantee: impl FnOnce() -> Grantee,
-) -> Granted {
     let Object::Key(KeyObject { key: Some(key), context, granting, retired, .. }) = object else { return Granted::No };
     let Some(operation) = granted_by(action) else { return Granted::No };
     let wanted = GrantUse { operation, context: *context, granting: *granting };
-    let caller = grantee();
+    let caller = Grantee::of(ctx);
     if let Some(grant) = retired {
         // Being a grant's retiring principal permits retiring only that grant.
         let may_retire = grant.terms.retiring.as_deref().is_some_and(|arn| caller.is(arn, grant));

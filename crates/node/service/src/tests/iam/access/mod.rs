@@ -1,6 +1,7 @@
 //! Tests of access by path.
 
 mod grants;
+mod listing;
 mod removal;
 
 use api::access::{GrantAccessInput, ListAccessGrantsInput, RevokeAccessInput};

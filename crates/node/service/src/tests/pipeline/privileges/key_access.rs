@@ -75,11 +75,11 @@ async fn key_policy_is_quoted_only_to_its_readers() {
 }
 
 #[tokio::test]
-async fn other_account_is_listed_only_if_the_key_allows_it() {
+async fn other_account_is_listed_unless_the_key_is_the_default() {
     const OTHER: &str = "arn:aws:iam::210987654321:root";
     let allow = |who: &str| format!(r#"{{"Effect":"Allow","Principal":{{"AWS":{who}}},"Action":"*","Resource":"*"}}"#);
     for (key_users, expected) in
-        [(None, false), (Some(r#""123456789012""#), false), (Some(r#"["123456789012","210987654321"]"#), true)]
+        [(None, false), (Some(r#"["123456789012","arn:aws:iam::210987654321:user/bob"]"#), true)]
     {
         let people = People::new();
         match key_users {
