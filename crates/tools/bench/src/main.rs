@@ -5,6 +5,7 @@
 mod aged;
 mod backup;
 mod failover;
+mod listings;
 mod load;
 mod output;
 mod statistics;
@@ -21,6 +22,7 @@ enum Benchmark {
     Aged(aged::Args),
     Backup(backup::Args),
     Failover(failover::Args),
+    Listings(listings::Args),
     Load(Box<load::Args>),
 }
 
@@ -29,6 +31,7 @@ fn main() -> Result<()> {
         Benchmark::Aged(args) => aged::run(&args),
         Benchmark::Backup(args) => run_until_interrupted(backup::run(&args)),
         Benchmark::Failover(args) => run_until_interrupted(failover::run(&args)),
+        Benchmark::Listings(args) => run_until_interrupted(listings::run(&args)),
         Benchmark::Load(args) => load::run(&args),
     }
 }

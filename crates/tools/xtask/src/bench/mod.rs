@@ -33,7 +33,8 @@ pub(crate) struct BenchArgs {
     /// Faults: `failover` (leader loss) and `fleet` (thousands of clients during a simultaneous start, restarts and
     /// overload).
     ///
-    /// Resource usage: `backup` (the cost of backups), `scale` (many secrets) and `crypto` (encryption speed).
+    /// Resource usage: `backup` (the cost of backups), `scale` (many secrets), `listings` (who has access, and a
+    /// developer's secrets) and `crypto` (encryption speed).
     ///
     /// Worst cases: `routes` (the longest CPU time without a yield, and the peak allocation, of every route).
     ///
@@ -88,7 +89,7 @@ fn routes(options: &Options) -> Result<()> {
 /// the load generator interprets the first argument itself.
 fn subcommand_of(name: &str) -> (&str, Option<&'static [&'static str]>) {
     match name {
-        "aged" | "backup" | "failover" => (name, Some(&[])),
+        "aged" | "backup" | "failover" | "listings" => (name, Some(&[])),
         "audit-cost" => ("load", Some(&[rivals::WITHOUT_ETCD, rivals::WITHOUT_VAULT])),
         _ => ("load", None),
     }
