@@ -18,7 +18,7 @@ const OWN_PASSWORD: &str = "a password of her own";
 #[test]
 fn identities_work_until_they_are_removed() {
     let cluster = Cluster::start_with(1, &[]).unwrap();
-    for name in ["dev/kept", "dev/changed", "dev/unread", "prod/shop", "prod/other"] {
+    for name in ["dev/kept", "dev/changed", "dev/moved", "dev/unread", "prod/shop", "prod/other"] {
         write(&cluster, &format!("secret create {name}"), name);
     }
     let added = Shell::root(&cluster).json("access add-person olga --operator");
@@ -31,6 +31,7 @@ fn identities_work_until_they_are_removed() {
 
     let secret_key = deleted_user_loses_role_session(&cluster, &admin);
     let password = departure_lists_unchanged_secrets(&cluster, &admin);
+    group_removal_names_role_sessions(&cluster, &admin);
     certificate_does_not_pass_to_namesake(&cluster, &admin);
     lost_operator_certificate_stays_revoked(&cluster, &admin);
     job_needs_its_subject(&cluster, &admin);
@@ -72,10 +73,12 @@ fn departure_lists_unchanged_secrets(cluster: &Cluster, admin: &Shell) -> String
     let anna = Shell::empty(cluster, "anna");
     anna.command(login).stdin(format!("{password}\n{OWN_PASSWORD}\n")).run().unwrap().success().unwrap();
     assert!(anna.can_read("dev/kept") && anna.can_read("dev/changed") && !anna.can_read("prod/other"));
+    assert!(anna.can_read("dev/moved"));
     anna.command("secret create dev/written").stdin("known").run().unwrap().success().unwrap();
     anna.command(&format!("{ASSUME_ROLE} --cluster default")).stdin(OWN_PASSWORD).run().unwrap().success().unwrap();
     assert!(anna.can_read("prod/shop"));
     write(cluster, "secret set dev/changed LOG_LEVEL", "debug");
+    write(cluster, "secret delete dev/moved --force-delete-without-recovery --yes", "");
     admin.json("iam update-user anna --new-user-name anne");
 
     assert!(admin.fails("access remove anne").contains("--yes"));
@@ -89,8 +92,21 @@ fn departure_lists_unchanged_secrets(cluster: &Cluster, admin: &Shell) -> String
     // The new version still has the password that she has read.
     let text = Shell::root(cluster).text("access remove anne --yes");
     assert!(text.contains("\ndev/changed ") && !text.contains("dev/unread"), "{text}");
-    assert_eq!(names("secrets_to_review"), ["dev/changed"]);
+    assert!(text.contains("\ndev/moved (deleted) "), "{text}");
+    assert_eq!(names("secrets_to_review"), ["dev/changed", "dev/moved"]);
     password.to_owned()
+}
+
+fn group_removal_names_role_sessions(cluster: &Cluster, admin: &Shell) {
+    let member = Shell::of_service(cluster, admin, "member", "");
+    admin.json("iam add-user-to-group member developers");
+    member.json(ASSUME_ROLE);
+
+    let report = Shell::root(cluster).json("access remove developers --yes");
+    let [session] = &report["surviving_sessions"].as_array().unwrap()[..] else { panic!("{report}") };
+    assert!(session["arn"].as_str().unwrap().contains(":assumed-role/oncall/"), "{session}");
+    assert_eq!(session["user"], "member");
+    assert!(member.can_read("prod/other"));
 }
 
 fn certificate_does_not_pass_to_namesake(cluster: &Cluster, admin: &Shell) {
@@ -148,6 +164,12 @@ fn job_needs_its_subject(cluster: &Cluster, admin: &Shell) {
         fs::write(cluster.dir().join("deploy/oidc-token"), signer.sign(&claims)).unwrap();
         assert_eq!(job.can_read("prod/shop"), is_accepted, "{subject}");
     }
+    let remove = "access remove --provider arn:aws:iam::123456789012:oidc-provider/gitlab.example.com --subject";
+    let report = Shell::root(cluster).json(&format!("{remove} project_path:acme/shop:ref:v1"));
+    assert_eq!(report["secrets_to_change"][0]["name"], "prod/shop");
+    assert_eq!(report["complete"], true);
+    assert_eq!(Shell::root(cluster).json(&format!("{remove} mistyped"))["complete"], false);
+
     let report = Shell::root(cluster).text("access remove deploy --yes");
     assert!(report.contains("\nprod/shop "), "{report}");
     assert!(!job.can_read("prod/shop"));

@@ -1,49 +1,38 @@
 //! Finds the secrets whose values a removed identity has read or written.
-//!
-//! An audit record names only the session that made the request. The identity's role sessions are therefore found by
-//! following its `AssumeRole` records, and are told apart from others of the same name by their access key IDs.
 
-use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Display;
+use std::collections::BTreeSet;
 
 use serde::Serialize;
 use serde_json::Value;
 use types::Timestamp;
 
-/// The events in which the caller supplies the value of a new version.
-const WRITES: [&str; 3] = ["CreateSecret", "PutSecretValue", "UpdateSecret"];
+use crate::activity::{Activity, Versions};
+use crate::subjects::{self, Subject};
+use crate::trail::{Trail, creation_time, is_by, user_names};
 
-/// Each version's ID and staging labels.
-pub type VersionStages = Vec<(String, Vec<String>)>;
+/// How many subjects of one name are examined. More than a few are workloads that share a session name.
+const MAX_SUBJECTS: usize = 10;
 
-/// The cluster, as the administrator may read it. An implementation reports the trail's gaps itself.
-pub trait Source: Send + Sync {
-    type Error: Display + Send;
-
-    /// Visits the matching CloudTrail records, newest first.
-    fn search(
-        &mut self,
-        events: Events<'_>,
-        visit: &mut (dyn FnMut(&Value) + Send),
-    ) -> impl Future<Output = Result<(), Self::Error>> + Send;
-
+/// The cluster, as the administrator may read it.
+pub trait Source: Trail {
     /// Returns `None` if the secret does not exist. The region defaults to the administrator's.
-    fn versions(
+    fn describe(
         &self,
         region: Option<&str>,
         secret: &str,
-    ) -> impl Future<Output = Result<Option<VersionStages>, Self::Error>> + Send;
+    ) -> impl Future<Output = Result<Option<StoredSecret>, Self::Error>> + Send;
 }
 
-/// Selects audit records by their caller or their event name.
-#[derive(Clone, Copy, Debug)]
-pub enum Events<'a> {
-    By(&'a str),
-    Named(&'a str),
+/// A secret as DescribeSecret reports it.
+#[derive(Debug)]
+pub struct StoredSecret {
+    pub arn: String,
+    pub is_scheduled_for_deletion: bool,
+    /// Each version's ID and staging labels.
+    pub versions: Vec<(String, Vec<String>)>,
 }
 
-/// An identity as RemoveIdentity reports it.
+/// A user or role as RemoveIdentity reports it.
 #[derive(Clone, Copy, Debug)]
 pub struct RemovedIdentity<'a> {
     pub name: &'a str,
@@ -55,11 +44,13 @@ pub struct RemovedIdentity<'a> {
 pub struct Exposure {
     /// The secrets whose current or pending version the identity knows.
     pub secrets: Vec<ExposedSecret>,
-    /// The secrets of which it knows only earlier versions. A new version can keep values, such as other JSON keys.
+    /// The secrets that have changed or been deleted since. A new version or a copy can keep the values.
     pub changed: Vec<ExposedSecret>,
+    /// The subjects that have signed in under a removed user's name. The lists include their secrets.
+    pub sign_ins: Vec<SignIn>,
     /// When the identity was created. Earlier gaps in the trail do not matter.
     pub since: Timestamp,
-    /// Why secrets may be missing.
+    /// Why secrets may be missing, or the person may still have access.
     pub gaps: Vec<String>,
     /// Why secrets are not [certain](ExposedSecret::certain).
     pub warnings: Vec<String>,
@@ -69,200 +60,203 @@ pub struct Exposure {
 pub struct ExposedSecret {
     pub name: String,
     pub region: String,
-    arn: String,
+    pub arn: String,
     pub last_seen: String,
     /// False if the version that was read could not be compared with the current one.
     pub certain: bool,
+    /// True if the secret no longer exists, or is scheduled for deletion.
+    pub deleted: bool,
 }
 
-/// Finds the secrets to change.
+#[derive(Debug, Serialize)]
+pub struct SignIn {
+    #[serde(flatten)]
+    pub subject: Subject,
+    /// Whether a session may still be valid.
+    pub live: bool,
+}
+
+/// Finds the secrets to change after a user or role has been removed.
 ///
 /// # Errors
 /// If a search of the audit trail fails.
-pub async fn find<S: Source>(source: &mut S, identity: RemovedIdentity<'_>) -> Result<Exposure, S::Error> {
-    let mut search = Search(source);
-    let mut activity = search.own_activity(identity).await?;
-    search.add_role_sessions(&mut activity).await?;
-    let mut exposure = Exposure { since: search.creation_of(identity).await?, ..Exposure::default() };
-    for role in &activity.foreign_roles {
-        exposure.gaps.push(format!("reads through {role} are recorded in that role's account, and are not listed"));
+pub async fn find<S: Source>(
+    source: &mut S,
+    identity: RemovedIdentity<'_>,
+    now: Timestamp,
+) -> Result<Exposure, S::Error> {
+    let mut search = Search { source, activity: Activity::default(), exposure: Exposure::default() };
+    match identity.name.split_once('/') {
+        Some(("user", name)) => search.add_user(name, identity, now).await?,
+        _ => search.add_role(identity).await?,
     }
-    for (arn, versions) in activity.seen {
-        classify(source, arn, &versions, &mut exposure).await;
-    }
-    Ok(exposure)
+    Ok(search.finish().await)
 }
 
-/// The time of the last read or write of each version. The version is `None` if a crash interrupted the read.
-type Versions = BTreeMap<Option<String>, String>;
-
-/// What a caller has done.
-#[derive(Default)]
-struct Activity {
-    /// Keyed by the secret's ARN.
-    seen: BTreeMap<String, Versions>,
-    /// The role sessions that it has started: each one's ARN and, if it is known, access key ID.
-    sessions: BTreeSet<(String, Option<String>)>,
-    foreign_roles: BTreeSet<String>,
+/// Finds the secrets to change after the sessions of a provider's subject have been revoked.
+///
+/// # Errors
+/// If a search of the audit trail fails.
+pub async fn find_for_subject<S: Source>(source: &mut S, subject: &Subject) -> Result<Exposure, S::Error> {
+    let exposure = Exposure { since: Timestamp::from_millis(u64::MAX), ..Exposure::default() };
+    let mut search = Search { source, activity: Activity::default(), exposure };
+    // The cluster accepts any subject, so a typo must not look like a person who has read nothing.
+    if !search.add_subject(subject).await? {
+        search.exposure.gaps.push(format!("the audit trail has no request by the subject {:?}", subject.subject));
+    }
+    Ok(search.finish().await)
 }
 
-impl Activity {
-    fn add(&mut self, event: &Value) {
-        let text = |pointer| event.pointer(pointer).and_then(Value::as_str).map(str::to_owned);
-        let arns = event["resources"].as_array().into_iter().flatten().filter_map(|resource| resource["ARN"].as_str());
-        for arn in arns.filter(|arn| audit::is_read_of(event, arn)) {
-            self.add_version(arn, text("/additionalEventData/versionId"), text("/eventTime").unwrap_or_default());
-        }
-        if WRITES.iter().any(|name| event["eventName"] == *name)
-            && let Some((arn, version)) = text("/responseElements/arn").zip(text("/additionalEventData/versionId"))
-        {
-            self.add_version(&arn, Some(version), text("/eventTime").unwrap_or_default());
-        }
-        if let Some(session) = text("/responseElements/assumedRoleUser/arn") {
-            if session.split(':').nth(4) == event["userIdentity"]["accountId"].as_str() {
-                self.sessions.insert((session, text("/responseElements/credentials/accessKeyId")));
-            } else {
-                self.foreign_roles.insert(session);
-            }
-        }
-        // The record of a link does not identify the console session that it starts.
-        if event["eventName"] == "CreateConsoleLink" && event["userIdentity"]["type"] == "AssumedRole" {
-            self.sessions.extend(text("/userIdentity/arn").map(|arn| (arn, None)));
-        }
-    }
-
-    fn add_version(&mut self, arn: &str, version: Option<String>, time: String) {
-        let last = self.seen.entry(arn.to_owned()).or_default().entry(version).or_default();
-        if time > *last {
-            *last = time;
-        }
-    }
-
-    fn merge(&mut self, other: Self) {
-        for (arn, versions) in other.seen {
-            for (version, time) in versions {
-                self.add_version(&arn, version, time);
-            }
-        }
-        self.sessions.extend(other.sessions);
-        self.foreign_roles.extend(other.foreign_roles);
-    }
+struct Search<'a, S> {
+    source: &'a mut S,
+    activity: Activity,
+    exposure: Exposure,
 }
-
-struct Search<'a, S>(&'a mut S);
 
 impl<S: Source> Search<'_, S> {
-    async fn own_activity(&mut self, identity: RemovedIdentity<'_>) -> Result<Activity, S::Error> {
-        let mut activity = Activity::default();
-        for name in self.all_names(identity.name).await? {
-            let own = |event: &Value| {
-                if event["userIdentity"]["principalId"].as_str().is_some_and(|id| id.starts_with(identity.id)) {
-                    activity.add(event);
-                }
+    async fn add_user(&mut self, name: &str, user: RemovedIdentity<'_>, now: Timestamp) -> Result<(), S::Error> {
+        self.exposure.since = self.creation_of(user, "CreateUser").await?;
+        let names = user_names(self.source, name).await?;
+        let mut namesakes = BTreeSet::new();
+        for name in &names {
+            let mut add = |event: &Value| match is_by(event, user.id) {
+                true => self.activity.add(event),
+                false => namesakes.extend(Subject::of(event)),
             };
-            self.visit(Events::By(&name), own).await?;
+            self.source.search(&[("Username", name)], &mut add).await?;
         }
-        Ok(activity)
-    }
+        self.activity.add_sessions(self.source, None).await?;
 
-    /// Returns the identity's qualified name, and the earlier ones of a renamed user.
-    async fn all_names(&mut self, current: &str) -> Result<BTreeSet<String>, S::Error> {
-        let mut names = BTreeSet::from([current.to_owned()]);
-        let renamed = |event: &Value| {
-            let new = event["requestParameters"]["newUserName"].as_str().unwrap_or_default();
-            let old = event["resources"][0]["ARN"].as_str().and_then(|arn| arn.rsplit('/').next());
-            if let Some(old) = old.filter(|_| names.contains(&format!("user/{new}"))) {
-                names.insert(format!("user/{old}"));
-            }
-        };
-        self.visit(Events::Named("UpdateUser"), renamed).await?;
-        Ok(names)
-    }
-
-    async fn add_role_sessions(&mut self, activity: &mut Activity) -> Result<(), S::Error> {
-        let mut unclaimed = BTreeMap::new();
-        while let Some((arn, access_key)) = activity.sessions.pop_first() {
-            let by_key = match unclaimed.entry(arn.clone()) {
-                Entry::Occupied(entry) => entry.into_mut(),
-                Entry::Vacant(entry) => entry.insert(self.activity_by_key(arn).await?),
-            };
-            match access_key {
-                Some(key) => activity.merge(by_key.remove(&key).unwrap_or_default()),
-                None => std::mem::take(by_key).into_values().for_each(|session| activity.merge(session)),
-            }
+        if namesakes.len() > MAX_SUBJECTS {
+            let count = namesakes.len();
+            self.exposure.gaps.push(format!("{count} subjects have the name {name}, and {MAX_SUBJECTS} were examined"));
         }
+        for subject in namesakes.into_iter().take(MAX_SUBJECTS) {
+            self.add_namesake(subject, now).await?;
+        }
+        self.activity.credential_owners.retain(|arn| !names.iter().any(|name| is_arn_of(arn, "user", name)));
         Ok(())
     }
 
-    async fn activity_by_key(&mut self, session_arn: String) -> Result<BTreeMap<String, Activity>, S::Error> {
-        let mut by_key = BTreeMap::<String, Activity>::new();
-        let add = |event: &Value| {
-            let key = event["userIdentity"]["accessKeyId"].as_str().unwrap_or_default();
-            by_key.entry(key.to_owned()).or_default().add(event);
+    async fn add_role(&mut self, role: RemovedIdentity<'_>) -> Result<(), S::Error> {
+        self.exposure.since = self.creation_of(role, "CreateRole").await?;
+        let mut add = |event: &Value| {
+            if is_by(event, role.id) {
+                self.activity.add(event);
+            }
         };
-        self.visit(Events::By(&session_arn), add).await?;
-        Ok(by_key)
+        self.source.search(&[("Caller", role.name)], &mut add).await?;
+        let name = role.name.trim_start_matches("role/");
+        self.activity.add_sessions(self.source, Some(name)).await?;
+        self.activity.credential_owners.retain(|arn| !is_arn_of(arn, "role", name));
+        Ok(())
+    }
+
+    async fn add_namesake(&mut self, subject: Subject, now: Timestamp) -> Result<(), S::Error> {
+        self.add_subject(&subject).await?;
+        let live = subjects::is_live(self.source, &subject, now).await?;
+        if live {
+            self.exposure.gaps.push(format!(
+                "someone has signed in under this name through an identity provider, and their sessions are still \
+                 valid. If that is the same person, run `{}`",
+                subject.removal_command()
+            ));
+        }
+        self.exposure.sign_ins.push(SignIn { subject, live });
+        Ok(())
+    }
+
+    /// Returns whether the subject has made any request. Derived sessions keep the subject, so none is followed.
+    async fn add_subject(&mut self, subject: &Subject) -> Result<bool, S::Error> {
+        let registered = creation_time(self.source, "CreateOpenIDConnectProvider", &subject.provider).await?;
+        self.exposure.since = self.exposure.since.min(registered);
+        let mut is_known = false;
+        let mut add = |event: &Value| {
+            is_known = true;
+            self.activity.add(event);
+        };
+        self.source.search(&subject.filters(), &mut add).await?;
+        Ok(is_known)
     }
 
     /// Returns when the identity was created. For a deleted one, only the trail can tell.
-    async fn creation_of(&mut self, identity: RemovedIdentity<'_>) -> Result<Timestamp, S::Error> {
-        let mut created = identity.created;
-        if created.is_none() {
-            let name = if identity.name.starts_with("role/") { "CreateRole" } else { "CreateUser" };
-            let find = |event: &Value| {
-                if event["responseElements"].to_string().contains(identity.id) {
-                    created = time_of(event);
-                }
-            };
-            self.visit(Events::Named(name), find).await?;
+    async fn creation_of(&mut self, identity: RemovedIdentity<'_>, operation: &str) -> Result<Timestamp, S::Error> {
+        match identity.created {
+            Some(created) => Ok(created),
+            None => creation_time(self.source, operation, identity.id).await,
         }
-        Ok(created.unwrap_or_default())
     }
 
-    async fn visit(&mut self, events: Events<'_>, mut visit: impl FnMut(&Value) + Send) -> Result<(), S::Error> {
-        self.0.search(events, &mut visit).await
+    async fn finish(self) -> Exposure {
+        let Self { source, activity, mut exposure } = self;
+        exposure.gaps.extend(unfollowed(&activity));
+        for (arn, versions) in activity.seen {
+            classify(source, arn, &versions, &mut exposure).await;
+        }
+        exposure
     }
 }
 
-fn time_of(event: &Value) -> Option<Timestamp> {
-    let time: jiff::Timestamp = event["eventTime"].as_str()?.parse().ok()?;
-    time.as_millisecond().try_into().ok().map(Timestamp::from_millis)
+/// Describes the ways to a secret that the trail cannot attribute to the caller.
+fn unfollowed(activity: &Activity) -> BTreeSet<String> {
+    let mut gaps: BTreeSet<String> = activity.sessions.gaps().collect();
+    for (_, session) in activity.sessions.iter().filter(|(_, session)| session.is_in_other_account) {
+        gaps.insert(format!("reads through {} are recorded in that role's account, and are not listed", session.arn));
+    }
+    for owner in &activity.credential_owners {
+        gaps.insert(format!(
+            "the identity has created a credential of {owner}, and reads with that credential are not listed. Replace it"
+        ));
+    }
+    for time in &activity.interrupted_writes {
+        gaps.insert(format!("a request that a crash interrupted at {time} may have written a secret"));
+    }
+    gaps
 }
 
-/// Adds a secret to the right list, unless it has been permanently deleted.
+fn is_arn_of(arn: &str, kind: &str, name: &str) -> bool {
+    let resource = arn.splitn(6, ':').nth(5).unwrap_or_default();
+    let mut segments = resource.split('/');
+    segments.next() == Some(kind) && segments.next_back().is_some_and(|last| last.eq_ignore_ascii_case(name))
+}
+
+/// Adds a secret to the right list. A deleted secret is listed too, because its value may live on elsewhere.
 async fn classify(source: &impl Source, arn: String, versions: &Versions, exposure: &mut Exposure) {
     let region = arn.split(':').nth(3).unwrap_or_default().to_owned();
     let tail = arn.split_once(":secret:").map_or(arn.as_str(), |(_, tail)| tail);
     let name = tail.rsplit_once('-').map_or(tail, |(name, _)| name).to_owned();
-    let Some(latest) = versions.values().max() else { return };
-    let (list, last_seen, certain) = match describe(source, &arn, &region, &name).await {
-        Ok(None) => return,
-        Ok(Some(stored)) => {
-            let is_live = |stage: &String| stage == "AWSCURRENT" || stage == "AWSPENDING";
-            let live = stored.into_iter().filter(|(_, stages)| stages.iter().any(is_live));
-            match (live.filter_map(|(id, _)| versions.get(&Some(id))).max(), versions.get(&None)) {
-                (Some(time), _) => (&mut exposure.secrets, time, true),
-                (None, Some(time)) => (&mut exposure.secrets, time, false),
-                (None, None) => (&mut exposure.changed, latest, true),
-            }
-        }
+    let last_seen = versions.values().max().cloned().unwrap_or_default();
+    let mut secret = ExposedSecret { name, region, arn, last_seen, certain: true, deleted: false };
+    let stored = match describe(source, &secret).await {
+        Ok(stored) => stored.filter(|stored| !stored.is_scheduled_for_deletion),
         Err(error) => {
-            exposure.warnings.push(format!("cannot tell whether {name} has changed: {error:#}"));
-            (&mut exposure.secrets, latest, false)
+            exposure.warnings.push(format!("cannot tell whether {} has changed: {error:#}", secret.name));
+            secret.certain = false;
+            return exposure.secrets.push(secret);
         }
     };
-    list.push(ExposedSecret { name, region, arn, last_seen: last_seen.clone(), certain });
+    let is_live = |stage: &String| stage == "AWSCURRENT" || stage == "AWSPENDING";
+    let live = stored.iter().flat_map(|stored| &stored.versions).filter(|(_, stages)| stages.iter().any(is_live));
+    let known_since = live.filter_map(|(id, _)| versions.get(&Some(id.clone()))).max();
+    let exists = stored.is_some_and(|stored| without_region(&stored.arn) == without_region(&secret.arn));
+    match (known_since, versions.get(&None)) {
+        (Some(time), _) => exposure.secrets.push(ExposedSecret { last_seen: time.clone(), ..secret }),
+        (None, Some(time)) if exists => {
+            exposure.secrets.push(ExposedSecret { last_seen: time.clone(), certain: false, ..secret });
+        }
+        (None, _) => exposure.changed.push(ExposedSecret { deleted: !exists, ..secret }),
+    }
 }
 
 /// Describes a secret. If it is gone, tries the caller's region, where the primary of a removed replica usually is.
-async fn describe<S: Source>(
-    source: &S,
-    arn: &str,
-    region: &str,
-    name: &str,
-) -> Result<Option<VersionStages>, S::Error> {
-    match source.versions(Some(region), arn).await? {
-        None => source.versions(None, name).await,
+async fn describe<S: Source>(source: &S, secret: &ExposedSecret) -> Result<Option<StoredSecret>, S::Error> {
+    match source.describe(Some(&secret.region), &secret.arn).await? {
+        None => source.describe(None, &secret.name).await,
         found => Ok(found),
     }
+}
+
+/// Returns the part of an ARN that a secret shares with its replicas, but not with a later secret of its name.
+fn without_region(arn: &str) -> Option<&str> {
+    arn.splitn(5, ':').nth(4)
 }

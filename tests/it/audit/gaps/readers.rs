@@ -31,7 +31,7 @@ impl Period {
 type Reader = fn(&Site, Period) -> Option<bool>;
 
 /// Each reader, with the file that implements it.
-pub(super) const READERS: [(&str, Reader); 13] = [
+pub(super) const READERS: [(&str, Reader); 14] = [
     ("cli/src/commands/audit/tail.rs", |site, period| Some(tail(site, period))),
     ("cli/src/commands/audit/lookup.rs", |site, period| {
         flag(site, &format!("audit lookup --user x --since {}", period.age()))
@@ -48,6 +48,7 @@ pub(super) const READERS: [(&str, Reader); 13] = [
         Some(replay.stdin(policy).run().unwrap().json().unwrap()["complete"] == true)
     }),
     ("cli/src/commands/iam/rebinding.rs", |site, period| (period == Period::Overlapping).then(|| bind(site))),
+    ("cli/src/commands/access/members.rs", |site, period| Some(remove_group(site, period.subject()))),
     ("cli/src/commands/access/reads.rs", |site, period| {
         flag(site, &format!("access remove {} --yes", period.subject()))
     }),
@@ -75,6 +76,14 @@ fn flag(site: &Site, line: &str) -> Option<bool> {
     let complete = output.json().unwrap()["complete"].as_bool();
     assert_eq!(complete, Some(!has_warned), "{line}");
     complete
+}
+
+fn remove_group(site: &Site, member: &str) -> bool {
+    site.json("iam create-group team");
+    site.json(&format!("iam add-user-to-group {member} team"));
+    let output = site.command("access remove team --yes").run().unwrap();
+    assert_eq!(output.code, Some(0), "{output:?}");
+    !output.stderr.contains("this result is incomplete")
 }
 
 /// Binds a new URI, for which the command searches the whole trail.

@@ -2,9 +2,11 @@
 
 use std::path::PathBuf;
 
+use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args, Subcommand};
 
 use crate::commands::iam::sessions::args::KeyArgs;
+use crate::values::parse_provider_arn;
 
 #[derive(Debug, Subcommand)]
 pub enum AccessCommand {
@@ -41,18 +43,32 @@ pub enum AccessCommand {
         /// Secret name, or a folder with a trailing slash.
         path: Option<String>,
     },
-    /// Revoke all sessions of a person, service or group, delete it, and list the secrets to change.
+    /// Remove a person, service or group, and list the secrets to change.
     ///
-    /// The list has the secrets whose current value the identity has read or written. Those that have changed since are
-    /// listed separately for review, because a new version can keep some values. The command can be interrupted and
-    /// repeated, also to see the lists again.
-    Remove {
-        /// User, group or role. If the name is ambiguous, write user/NAME, group/NAME or role/NAME.
-        name: String,
-        /// Do not ask for confirmation. Required without a terminal.
-        #[arg(long)]
-        yes: bool,
-    },
+    /// Revokes all sessions of a user or role, and deletes it. The list has the secrets whose current value it has read
+    /// or written. Those that have changed or been deleted since are listed for review, because a new version or a copy
+    /// can keep the values. Removing a group revokes no session, and lists the role sessions of its members.
+    ///
+    /// For a person who uses single sign-on, pass --provider and --subject, and disable the person at the provider too.
+    /// The command can be interrupted and repeated, also to see the lists again.
+    Remove(RemoveArgs),
+}
+
+#[derive(Debug, Args)]
+pub struct RemoveArgs {
+    /// User, group or role. If the name is ambiguous, write user/NAME, group/NAME or role/NAME.
+    #[arg(required_unless_present_any = ["provider", "subject"], conflicts_with_all = ["provider", "subject"])]
+    pub(super) name: Option<String>,
+    /// ARN of the OIDC provider that authenticates the person.
+    #[arg(long, value_name = "PROVIDER", requires = "subject", value_parser = parse_provider_arn)]
+    pub(super) provider: Option<String>,
+    /// The `sub` claim of the person's tokens. `conclave access remove NAME` shows it.
+    #[arg(long, value_name = "SUBJECT", requires = "provider", value_parser = NonEmptyStringValueParser::new())]
+    #[arg(allow_hyphen_values = true)]
+    pub(super) subject: Option<String>,
+    /// Do not ask for confirmation. Required to delete an identity without a terminal.
+    #[arg(long)]
+    pub(super) yes: bool,
 }
 
 #[derive(Debug, Args)]

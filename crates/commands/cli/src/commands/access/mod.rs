@@ -5,6 +5,7 @@ mod certificate;
 mod created;
 mod grants;
 mod job;
+mod members;
 mod person;
 mod reads;
 mod remove;
@@ -33,7 +34,7 @@ async fn execute(command: AccessCommand, connection: &Connection, output: Output
         AccessCommand::Revoke { paths, from } => grants::revoke(&connect(connection)?, paths, from, output).await,
         AccessCommand::List { path: None } => grants::list(&connect(connection)?, output).await,
         AccessCommand::List { path: Some(path) } => grants::list_path(&connect(connection)?, path, output).await,
-        AccessCommand::Remove { name, yes } => Box::pin(remove::remove(&connect(connection)?, name, yes, output)).await,
+        AccessCommand::Remove(args) => Box::pin(remove::remove(&connect(connection)?, args, output)).await,
     }
 }
 

@@ -1,61 +1,68 @@
 //! Runs the search for the secrets that a removed identity knows, and reports what it could not cover.
 
-use access::exposure::{self, Events, ExposedSecret, RemovedIdentity, Source, VersionStages};
+use access::exposure::{self, Exposure, RemovedIdentity, Source, StoredSecret};
+use access::subjects::Subject;
 use client::Client;
 use client::access::RemoveIdentityResponse;
 use proto::from_wire_time;
-use serde_json::Value;
 use types::ErrorCode;
 
-use crate::commands::audit::args::EventArgs;
-use crate::commands::audit::{Coverage, for_each_event, record_fields};
-use crate::output::warn;
+use crate::commands::audit::{ClusterTrail, Coverage};
+use crate::output::{stdio, warn};
 use crate::period;
 
 #[derive(Default)]
-pub(super) struct Exposure {
-    pub(super) secrets: Vec<ExposedSecret>,
-    pub(super) changed: Vec<ExposedSecret>,
+pub(super) struct KnownSecrets {
+    pub(super) exposure: Exposure,
     pub(super) is_complete: bool,
 }
 
-/// Warns about everything that makes the result incomplete.
-pub(super) async fn known_secrets(client: &Client, identity: &RemoveIdentityResponse) -> anyhow::Result<Exposure> {
-    let mut cluster = Cluster { client, coverage: Coverage::default() };
-    let created = identity.create_date.as_ref().and_then(from_wire_time);
-    let found =
-        exposure::find(&mut cluster, RemovedIdentity { name: &identity.identity_name, id: &identity.id, created })
-            .await?;
-    for warning in found.gaps.iter().chain(&found.warnings) {
+pub(super) async fn of_identity(client: &Client, removed: &RemoveIdentityResponse) -> KnownSecrets {
+    let mut trail = ClusterTrail::new(client);
+    let created = removed.create_date.as_ref().and_then(from_wire_time);
+    let identity = RemovedIdentity { name: &removed.identity_name, id: &removed.id, created };
+    let found = exposure::find(&mut trail, identity, period::now()).await;
+    report(found, trail.coverage, identity.name)
+}
+
+pub(super) async fn of_subject(client: &Client, subject: &Subject) -> KnownSecrets {
+    let mut trail = ClusterTrail::new(client);
+    let found = exposure::find_for_subject(&mut trail, subject).await;
+    report(found, trail.coverage, "the subject")
+}
+
+/// Warns about everything that makes the result incomplete. The removal has succeeded, so a failure is only a warning.
+fn report(found: anyhow::Result<Exposure>, searched: Coverage, identity: &str) -> KnownSecrets {
+    let exposure = match found {
+        Ok(exposure) => exposure,
+        Err(error) => {
+            warn(&format!("cannot tell which secrets {identity} has read, because the audit search failed: {error:#}"));
+            return KnownSecrets::default();
+        }
+    };
+    for gap in &exposure.gaps {
+        warn(&format!("this result is incomplete: {}", stdio::escape(gap)));
+    }
+    for warning in &exposure.warnings {
         warn(warning);
     }
     let mut coverage = Coverage::default();
-    coverage.add_since(cluster.coverage, found.since);
-    let is_complete = coverage.report(Some(period::now().since(found.since))) && found.gaps.is_empty();
-    Ok(Exposure { secrets: found.secrets, changed: found.changed, is_complete })
+    coverage.add_since(searched, exposure.since);
+    let is_complete = coverage.report(Some(period::now().since(exposure.since))) && exposure.gaps.is_empty();
+    KnownSecrets { exposure, is_complete }
 }
 
-struct Cluster<'a> {
-    client: &'a Client,
-    coverage: Coverage,
-}
-
-impl Source for Cluster<'_> {
-    type Error = anyhow::Error;
-
-    async fn search(&mut self, events: Events<'_>, visit: &mut (dyn FnMut(&Value) + Send)) -> anyhow::Result<()> {
-        let args = match events {
-            Events::By(caller) => EventArgs { user: Some(caller.to_owned()), ..EventArgs::default() },
-            Events::Named(event) => EventArgs { event: Some(event.to_owned()), ..EventArgs::default() },
-        };
-        for_each_event(self.client, &args, &mut self.coverage, |event| visit(&record_fields(&event))).await
-    }
-
-    async fn versions(&self, region: Option<&str>, secret: &str) -> anyhow::Result<Option<VersionStages>> {
+impl Source for ClusterTrail<'_> {
+    async fn describe(&self, region: Option<&str>, secret: &str) -> anyhow::Result<Option<StoredSecret>> {
         let regional = region.map(|region| self.client.with_region(region)).transpose()?;
-        match regional.as_ref().unwrap_or(self.client).describe_secret(secret).await {
-            Err(error) if error.code() == Some(ErrorCode::ResourceNotFound) => Ok(None),
-            described => Ok(Some(described?.version_ids_to_stages.into_iter().collect())),
-        }
+        let described = match regional.as_ref().unwrap_or(self.client).describe_secret(secret).await {
+            Err(error) if error.code() == Some(ErrorCode::ResourceNotFound) => return Ok(None),
+            described => described?,
+        };
+        Ok(Some(StoredSecret {
+            arn: described.arn,
+            is_scheduled_for_deletion: described.deleted_date.is_some(),
+            versions: described.version_ids_to_stages.into_iter().collect(),
+        }))
     }
 }

@@ -1,11 +1,11 @@
 //! Points out where the result of `audit lookup` is not the whole answer.
 
+use access::sessions::issued_key;
 use std::collections::BTreeSet;
 
 use serde_json::Value;
 
 use super::args::EventArgs;
-use super::sessions::issued_key;
 use crate::output::{note, warn};
 
 pub(super) struct Hints<'a> {

@@ -2,8 +2,9 @@
 
 use std::time::{Duration, Instant};
 
+use access::trail::{Filter, Trail};
 use client::Client;
-use client::audit::{Event, SearchEventsRequest, SearchEventsResponse};
+use client::audit::{Event, LookupAttribute, SearchEventsRequest, SearchEventsResponse};
 use proto::from_wire_time;
 use serde_json::Value;
 use types::Timestamp;
@@ -31,6 +32,40 @@ pub(crate) async fn for_each_event(
         page.events.into_iter().for_each(&mut visit);
     }
     Ok(())
+}
+
+/// The trail, for the searches that the command line shares with the console.
+pub(crate) struct ClusterTrail<'a> {
+    pub(crate) client: &'a Client,
+    /// The period and the accounts of every search.
+    pub(super) scope: SearchEventsRequest,
+    pub(crate) coverage: Coverage,
+}
+
+impl<'a> ClusterTrail<'a> {
+    pub(crate) fn new(client: &'a Client) -> Self {
+        Self { client, scope: SearchEventsRequest::default(), coverage: Coverage::default() }
+    }
+}
+
+impl Trail for ClusterTrail<'_> {
+    type Error = anyhow::Error;
+
+    async fn search(&mut self, filters: &[Filter<'_>], visit: &mut (dyn FnMut(&Value) + Send)) -> anyhow::Result<()> {
+        let attribute = |&(key, value): &Filter<'_>| LookupAttribute {
+            attribute_key: key.to_owned(),
+            attribute_value: value.to_owned(),
+        };
+        let lookup_attributes = filters.iter().map(attribute).collect();
+        let request = SearchEventsRequest { lookup_attributes, ..self.scope.clone() };
+        let mut pages = Pages::new(self.client, request, usize::MAX);
+        while let Some(page) = pages.next(&mut self.coverage).await? {
+            for event in &page.events {
+                visit(&record_fields(event));
+            }
+        }
+        Ok(())
+    }
 }
 
 pub(super) struct Pages<'a> {

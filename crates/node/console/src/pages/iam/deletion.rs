@@ -32,7 +32,7 @@ async fn confirm(visit: &Visit<'_>, kind: Kind, name: &str, removed: &[Doc]) -> 
             "The role's sessions stop working immediately, and nobody can assume it. Applications that use it can no longer read secrets."
         }
         _ => {
-            "The group's users immediately lose the access that only this group grants. Its Deny statements also stop applying."
+            "The group's users immediately lose the access that only this group grants. Its Deny statements also stop applying. Role sessions that they have started remain valid until you revoke them."
         }
     };
     let mut confirmation =

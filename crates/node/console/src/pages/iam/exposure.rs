@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use access::exposure::{self, Events, Exposure, RemovedIdentity, Source, VersionStages};
+use access::exposure::{self, Exposure, RemovedIdentity, Source, StoredSecret};
+use access::trail::{Filter, Trail};
 use api::audit::{LookupAttributeInput, SearchEventsInput};
 use api::secrets::DescribeSecretInput;
 use askama::Template;
@@ -42,8 +43,8 @@ async fn find(visit: &Visit<'_>, identity: RemovedIdentity<'_>) -> Result<Exposu
     if !visit.can(Action::LookupEvents) {
         return Err(form_error("searching the audit trail requires cloudtrail:LookupEvents"));
     }
-    let mut trail = Trail { visit, gaps: BTreeMap::new(), covered_days: u64::MAX };
-    let search = tokio::time::timeout(SEARCH_TIMEOUT, exposure::find(&mut trail, identity));
+    let mut trail = ClusterTrail { visit, gaps: BTreeMap::new(), covered_days: u64::MAX };
+    let search = tokio::time::timeout(SEARCH_TIMEOUT, exposure::find(&mut trail, identity, visit.service.now()));
     let mut exposure = search.await.map_err(|_| form_error("the search took too long, so run the command below"))??;
     exposure.gaps.extend(trail.gaps.into_iter().filter(|(_, end)| *end >= exposure.since).map(|(gap, _)| gap));
     if visit.service.now().since(exposure.since).as_secs() > trail.covered_days.saturating_mul(86_400) {
@@ -61,24 +62,22 @@ fn limit_rows(exposure: &mut Exposure) {
     }
 }
 
-struct Trail<'a> {
+struct ClusterTrail<'a> {
     visit: &'a Visit<'a>,
     /// The description and end of each gap.
     gaps: BTreeMap<String, Timestamp>,
     covered_days: u64,
 }
 
-impl Source for Trail<'_> {
+impl Trail for ClusterTrail<'_> {
     type Error = ApiError;
 
-    async fn search(&mut self, events: Events<'_>, add: &mut (dyn FnMut(&Value) + Send)) -> Result<(), ApiError> {
-        let (key, value) = match events {
-            Events::By(caller) => (service::caller_attribute_key(caller), caller),
-            Events::Named(event) => ("EventName", event),
-        };
+    async fn search(&mut self, filters: &[Filter<'_>], add: &mut (dyn FnMut(&Value) + Send)) -> Result<(), ApiError> {
+        let attribute =
+            |&(key, value): &Filter<'_>| input!(LookupAttributeInput { attribute_key: key, attribute_value: value });
         let mut token = None::<String>;
         loop {
-            let filter = vec![input!(LookupAttributeInput { attribute_key: key, attribute_value: value })];
+            let filter: Vec<_> = filters.iter().map(attribute).collect();
             let page = call!(
                 self.visit,
                 SearchEventsInput { lookup_attributes: filter, next_token: token, max_results: EVENTS_PER_REQUEST }
@@ -96,8 +95,10 @@ impl Source for Trail<'_> {
             token = Some(page["NextToken"].to_string());
         }
     }
+}
 
-    async fn versions(&self, region: Option<&str>, secret: &str) -> Result<Option<VersionStages>, ApiError> {
+impl Source for ClusterTrail<'_> {
+    async fn describe(&self, region: Option<&str>, secret: &str) -> Result<Option<StoredSecret>, ApiError> {
         let name = region.unwrap_or(self.visit.region.as_str());
         let region = self.visit.regions().into_iter().find(|served| served.as_str() == name);
         let region = region.ok_or_else(|| form_error("The region is no longer served."))?;
@@ -105,13 +106,15 @@ impl Source for Trail<'_> {
             Err(error) if error.code == ErrorCode::ResourceNotFound => return Ok(None),
             described => described?,
         };
-        let Doc::Map(versions) = &described["Secret"]["VersionIdsToStages"] else { return Ok(Some(Vec::new())) };
-        Ok(Some(
-            versions
-                .iter()
-                .map(|(id, stages)| (id.clone(), stages.list().iter().map(Doc::to_string).collect()))
-                .collect(),
-        ))
+        let stored = &described["Secret"];
+        let mut versions = Vec::new();
+        if let Doc::Map(stages_by_id) = &stored["VersionIdsToStages"] {
+            for (id, stages) in stages_by_id {
+                versions.push((id.clone(), stages.list().iter().map(Doc::to_string).collect()));
+            }
+        }
+        let is_scheduled_for_deletion = stored["DeletedDate"].is_present();
+        Ok(Some(StoredSecret { arn: stored["ARN"].to_string(), is_scheduled_for_deletion, versions }))
     }
 }
 

@@ -2,7 +2,7 @@
 
 pub mod args;
 mod sign_in;
-mod subject;
+pub(crate) mod subject;
 
 use std::io::Write;
 

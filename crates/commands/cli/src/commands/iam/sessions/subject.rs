@@ -30,7 +30,7 @@ enum Finding {
     NameOf(BTreeSet<String>),
 }
 
-pub(super) async fn revoke(client: &Client, provider: &str, subject: &str) -> anyhow::Result<Value> {
+pub(crate) async fn revoke(client: &Client, provider: &str, subject: &str) -> anyhow::Result<Value> {
     let request =
         RevokeSubjectSessionsRequest { open_id_connect_provider_arn: provider.to_owned(), subject: subject.to_owned() };
     let response = client.sessions().revoke_subject_sessions(request).await?.json();

@@ -1,0 +1,138 @@
+//! Trails that the model in `service` cannot produce: interrupted requests, and very long chains of sessions.
+
+use std::pin::pin;
+use std::task::{Context, Poll, Waker};
+
+use serde_json::{Value, json};
+use types::Timestamp;
+
+use crate::exposure::{self, Exposure, RemovedIdentity, Source, StoredSecret};
+use crate::group::unexpired_sessions;
+use crate::trail::{Filter, Trail};
+
+const USER: &str = "arn:aws:iam::123456789012:user/ann";
+const SESSION: &str = "arn:aws:sts::123456789012:assumed-role/app/laptop";
+const SECRET: &str = "arn:aws:secretsmanager:us-east-1:123456789012:secret:db-AbCdEf";
+/// 2024-08-01T13:05:09Z.
+const EXPIRY: Timestamp = Timestamp::from_millis(1_722_517_509_000);
+
+#[test]
+fn interrupted_write_is_listed_as_uncertain() {
+    let exposure = remove_ann(vec![failed("PutSecretValue", "OutcomeUnknown")]);
+    let [secret] = &exposure.secrets[..] else { panic!("{exposure:?}") };
+    assert!(!secret.certain);
+}
+
+#[test]
+fn interrupted_request_without_a_response_is_a_gap() {
+    for operation in ["AssumeRole", "CreateSecret"] {
+        assert_eq!(remove_ann(vec![failed(operation, "OutcomeUnknown")]).gaps.len(), 1, "{operation}");
+    }
+}
+
+#[test]
+fn denied_requests_expose_nothing() {
+    let operations = ["AssumeRole", "CreateSecret", "PutSecretValue", "CreateAccessKey"];
+    let exposure = remove_ann(operations.map(|operation| failed(operation, "AccessDenied")).into());
+    assert!(exposure.gaps.is_empty());
+    assert!(exposure.secrets.is_empty());
+}
+
+#[test]
+fn renewals_cost_no_search_each() {
+    let mut events = vec![assume_role(USER, "AKIA", "KEY0")];
+    for renewal in 0..100 {
+        events.push(assume_role(SESSION, &format!("KEY{renewal}"), &format!("KEY{}", renewal + 1)));
+    }
+    let mut read = request(SESSION, "KEY100", "GetSecretValue");
+    read["resources"] = json!([{"ARN": SECRET}]);
+    events.push(read);
+
+    let mut trail = Recorded { events, searches: 0 };
+    assert_eq!(find(&mut trail).secrets.len(), 1);
+    assert!(trail.searches < 20, "{} searches", trail.searches);
+}
+
+#[test]
+fn member_session_survives_until_it_expires() {
+    let mut trail = Recorded { events: vec![assume_role(USER, "AKIA", "KEY")], searches: 0 };
+    let mut at = |now| Vec::from_iter(ready(unexpired_sessions(&mut trail, "ann", "ANN", now)).unwrap());
+    assert_eq!(at(Timestamp::from_millis(EXPIRY.as_millis() - 1)), [(SESSION.to_owned(), EXPIRY)]);
+    assert_eq!(at(EXPIRY), []);
+}
+
+fn request(caller: &str, key: &str, operation: &str) -> Value {
+    let (id, name) = if caller == USER { ("ANN", "ann") } else { ("APP:laptop", "laptop") };
+    json!({
+        "eventName": operation, "eventTime": "2024-08-01T12:05:09Z", "recipientAccountId": "123456789012",
+        "eventSource": if operation == "AssumeRole" { "sts.amazonaws.com" } else { "other" },
+        "userIdentity": {"arn": caller, "accessKeyId": key, "principalId": id, "userName": name},
+    })
+}
+
+fn failed(operation: &str, code: &str) -> Value {
+    let mut event = request(USER, "AKIA", operation);
+    event["errorCode"] = code.into();
+    event["resources"] = json!([{"ARN": SECRET}]);
+    event
+}
+
+fn assume_role(caller: &str, key: &str, issued: &str) -> Value {
+    let mut event = request(caller, key, "AssumeRole");
+    event["responseElements"] = json!({
+        "credentials": {"accessKeyId": issued, "expiration": "Aug 1, 2024, 1:05:09 PM"},
+        "assumedRoleUser": {"arn": SESSION},
+    });
+    event
+}
+
+fn remove_ann(events: Vec<Value>) -> Exposure {
+    find(&mut Recorded { events, searches: 0 })
+}
+
+fn find(trail: &mut Recorded) -> Exposure {
+    let ann = RemovedIdentity { name: "user/ann", id: "ANN", created: Some(Timestamp::ZERO) };
+    ready(exposure::find(trail, ann, EXPIRY)).unwrap()
+}
+
+fn ready<T>(future: impl Future<Output = T>) -> T {
+    match pin!(future).poll(&mut Context::from_waker(Waker::noop())) {
+        Poll::Ready(output) => output,
+        Poll::Pending => panic!("the recorded trail never waits"),
+    }
+}
+
+struct Recorded {
+    /// Oldest first.
+    events: Vec<Value>,
+    searches: usize,
+}
+
+impl Trail for Recorded {
+    type Error = String;
+
+    async fn search(&mut self, filters: &[Filter<'_>], visit: &mut (dyn FnMut(&Value) + Send)) -> Result<(), String> {
+        self.searches += 1;
+        for event in self.events.iter().rev() {
+            let identity = &event["userIdentity"];
+            let matches = |&(key, value): &Filter<'_>| match key {
+                "EventName" => event["eventName"] == value,
+                "EventSource" => event["eventSource"] == value,
+                "Username" => identity["userName"] == value,
+                "Caller" => identity["arn"] == value,
+                "SessionKeys" => value.split(',').any(|key| identity["accessKeyId"] == key),
+                _ => panic!("unexpected filter {key}"),
+            };
+            if filters.iter().all(matches) {
+                visit(event);
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Source for Recorded {
+    async fn describe(&self, _: Option<&str>, _: &str) -> Result<Option<StoredSecret>, String> {
+        Ok(Some(StoredSecret { arn: SECRET.to_owned(), is_scheduled_for_deletion: false, versions: Vec::new() }))
+    }
+}
