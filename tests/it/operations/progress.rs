@@ -12,12 +12,12 @@ use crate::support::terminal::Terminal;
 fn backup_progress_requires_a_terminal() {
     let cluster = Cluster::start(1).unwrap();
     let directory = TempDir::new().unwrap();
-    let keyfile = Restored::new(&cluster).keyfile();
+    let restored = Restored::new(&cluster);
     let file = backup(&cluster, directory.path());
     for (command, phase) in [
         (cluster.conclave(["backup", "create", "--to"]).args([directory.path()]), "verifying the backup: "),
         (cluster.conclave(["backup", "check"]).args([&file]), "checking the backup: "),
-        (cluster.conclave(["restore", "--check", "--keyfile"]).args([&keyfile, &file]), "reading backups: "),
+        (restored.restore(&file, &restored.keyfile()).args(["--check", "--drill"]), "reading backups: "),
     ] {
         let mut terminal = Terminal::start(&command);
         assert_eq!(terminal.wait_for_exit().0, Some(0), "{}", terminal.screen());

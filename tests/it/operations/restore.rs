@@ -302,8 +302,9 @@ async fn clone_and_recover_leave_the_cluster_intact() {
         assert!(beside.code == Some(1) && beside.stderr.contains("is still serving"), "{beside:?}");
     }
     let check = cluster.conclave(["restore", "--check", "--keyfile"]).args([&clone.keyfile(), &file]);
-    let checked = check.run().unwrap().success().unwrap();
-    assert!(checked.contains("blocked") && checked.contains("is still serving"), "{checked}");
+    let checked = check.run().unwrap();
+    assert_eq!(checked.code, Some(6), "{checked:?}");
+    assert!(checked.stdout.contains("blocked") && checked.stdout.contains("is still serving"), "{checked:?}");
     let rehearsed = clone.restore(&file, &clone.keyfile()).args(["--rehearse"]).run().unwrap().success().unwrap();
     assert!(rehearsed.contains("one was read") && !clone.directories()[0].exists(), "{rehearsed}");
     let cloned = clone.restore(&file, &clone.keyfile()).args(["--as-new-cluster"]).run().unwrap().success().unwrap();
@@ -359,9 +360,27 @@ async fn restore_from_object_finds_newer_backups() {
 
     let keyfile = Restored::new(&cluster).keyfile().display().to_string();
     let check = |from: &str| with_store(&["restore", from, "--keyfile", &keyfile, "--check"]);
-    assert_eq!(check(&prefix).json().unwrap()["index"], newer["log_index"]);
-    let checked = check(&format!("{prefix}/{}", older["name"].as_str().unwrap())).json().unwrap();
+    // The cluster is still running, so the check prints its summary and exits 6.
+    let summary = |from: &str| serde_json::from_str::<Value>(&check(from).stdout).unwrap();
+    assert_eq!(summary(&prefix)["index"], newer["log_index"]);
+    let checked = summary(&format!("{prefix}/{}", older["name"].as_str().unwrap()));
     assert!(checked["index"] == older["log_index"] && checked["ended_since"].is_object(), "{checked}");
     let missing = check(&format!("{prefix}/missing"));
     assert!(missing.code == Some(1) && missing.stderr.contains("contains no backups"), "{missing:?}");
+}
+
+#[ignore = "needs `cargo xtask test`"]
+#[test]
+fn rehearsal_that_reads_no_secret_is_inconclusive() {
+    let cluster = Cluster::start(1).unwrap();
+    cluster.conclave(["secret", "create", NAME]).stdin("one").run().unwrap().success().unwrap();
+    cluster.conclave(["secret", "delete", NAME]).run().unwrap().success().unwrap();
+    let directory = TempDir::new().unwrap();
+    let file = backup(&cluster, directory.path());
+
+    let restored = Restored::new(&cluster);
+    let rehearsed = restored.restore(&file, &restored.keyfile()).args(["--rehearse"]).run().unwrap();
+
+    assert_eq!(rehearsed.code, Some(6), "{rehearsed:?}");
+    assert!(rehearsed.stdout.contains("rehearsal inconclusive"), "{rehearsed:?}");
 }

@@ -7,7 +7,7 @@
 //! | 3 | `secret diff --exit-code` found a difference, or `audit verify` found only known gaps |
 //! | 4 | the secret, key or other resource does not exist |
 //! | 5 | the node is sealed |
-//! | 6 | `audit verify` or a `chaos` command is inconclusive |
+//! | 6 | a verification, comparison or rehearsal is inconclusive |
 
 pub(crate) mod grant;
 

@@ -54,8 +54,8 @@ pub struct RestoreArgs {
     attended: AttendedArgs,
     #[command(flatten)]
     token: TokenArgs,
-    /// Do a dry run: list what would be restored without writing anything. A cluster that is still running or an
-    /// unusable directory is always reported, but fails the check only if you pass --host, --dir or --data-dir.
+    /// Do a dry run: list what would be restored without writing anything. If the cluster is still running or a
+    /// directory is unusable, exits 6, or 1 if you pass --host, --dir or --data-dir.
     #[arg(long)]
     pub(crate) check: bool,
     /// Skip files that cannot be read or decrypted. If a skipped file is a newer backup, the changes it contains are

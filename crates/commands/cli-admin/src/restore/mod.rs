@@ -26,6 +26,7 @@ pub(crate) mod summary;
 mod tests;
 
 use anyhow::Context;
+use cli::error::Inconclusive;
 use cli::output::progress::Progress;
 use cli::output::{Output, warn};
 use consensus::Clock;
@@ -44,6 +45,9 @@ use self::summary::Summary;
 use crate::install::systemd::Launcher;
 use crate::operator::args::ensure_distinct_ports;
 use crate::restore::args::RestoreArgs;
+
+const BLOCKED: &str = "the backup can be decrypted, but a restore here is blocked. To test a restore while the cluster \
+                       is running, pass --rehearse instead of --check";
 
 /// Restores a cluster, or checks or rehearses a restore.
 pub fn run(args: &RestoreArgs, output: Output) -> anyhow::Result<()> {
@@ -75,7 +79,13 @@ async fn restore(args: &RestoreArgs, output: Output) -> anyhow::Result<()> {
     if args.check {
         summary.blockers = Box::pin(prepare(args, &sources, &states, state)).await?.blockers;
         summary.audit = Some(states.audit.check()?);
-        return output.print(&summary.json(), |out| summary.write(out));
+        let printed = output.print(&summary.json(), |out| summary.write(out));
+        // A closed pipe must not hide the verdict.
+        return if summary.blockers.is_empty() {
+            printed
+        } else {
+            Err(anyhow::Error::new(Inconclusive).context(BLOCKED))
+        };
     }
     let progress = Progress::start();
     // The import of audit files prints its own progress.

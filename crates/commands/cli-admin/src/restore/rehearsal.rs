@@ -9,6 +9,7 @@ use std::process::Stdio;
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::Context;
+use cli::error::Inconclusive;
 use cli::interrupt::ScratchDir;
 use cli::output::Output;
 use client::{AttemptError, Client, ErrorCode, GetSecretValue, Why};
@@ -31,6 +32,8 @@ const START_TIMEOUT: Duration = Duration::from_mins(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The number of characters from the end of the node's log to include in an error.
 const LOG_TAIL_CHARS: usize = 2_000;
+const NOTHING_READ: &str = "no secret was decrypted. A rehearsal needs a secret in the first account whose key is \
+                            enabled, and a root certificate binding that is not pinned to a CA";
 
 /// Restores into a temporary directory and reports how long it took.
 pub(super) async fn run(
@@ -67,18 +70,20 @@ pub(super) async fn run(
         "seconds": seconds,
         "audit": audit.json(),
     });
-    output.print(&json, |out| {
-        let read = match (secrets, &name) {
-            (0, _) => "because the backup has none",
-            (_, Some(_)) => "and one was read",
-            (_, None) => "and none could be read",
+    let is_untested = secrets > 0 && name.is_none();
+    let printed = output.print(&json, |out| {
+        let (verdict, read) = match (secrets, &name) {
+            (0, _) => ("complete", "because the backup has none"),
+            (_, Some(_)) => ("complete", "and one was read"),
+            (_, None) => ("inconclusive", "and none could be read"),
         };
         let secrets = counted(secrets, "secret");
         writeln!(
             out,
-            "rehearsal complete: restored {secrets}, {read}. It took {seconds:.0} s; all temporary files were removed"
+            "rehearsal {verdict}: restored {secrets}, {read}. It took {seconds:.0} s; all temporary files were removed"
         )
-    })
+    });
+    if is_untested { Err(anyhow::Error::new(Inconclusive).context(NOTHING_READ)) } else { printed }
 }
 
 /// Returns the arguments for a node that listens only on loopback.
