@@ -18,6 +18,8 @@ pub(crate) type Versions = BTreeMap<Option<String>, String>;
 
 #[derive(Default)]
 pub(crate) struct Activity {
+    /// The account whose trail has the records.
+    pub(crate) account: Option<String>,
     /// Keyed by the secret's ARN.
     pub(crate) seen: BTreeMap<String, Versions>,
     pub(crate) sessions: Sessions,
@@ -29,6 +31,9 @@ pub(crate) struct Activity {
 
 impl Activity {
     pub(crate) fn add(&mut self, event: &Value) {
+        if self.account.is_none() {
+            self.account = text(event, "/recipientAccountId").map(str::to_owned);
+        }
         let name = text(event, "/eventName").unwrap_or_default();
         let time = text(event, "/eventTime").unwrap_or_default();
         let version = text(event, "/additionalEventData/versionId");

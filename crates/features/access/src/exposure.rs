@@ -191,7 +191,8 @@ impl<S: Source> Search<'_, S> {
         let Self { source, activity, mut exposure } = self;
         exposure.gaps.extend(unfollowed(&activity));
         for (arn, versions) in activity.seen {
-            classify(source, arn, &versions, &mut exposure).await;
+            let is_foreign = arn.split(':').nth(4) != activity.account.as_deref();
+            classify(source, arn, is_foreign, &versions, &mut exposure).await;
         }
         exposure
     }
@@ -221,16 +222,16 @@ fn is_arn_of(arn: &str, kind: &str, name: &str) -> bool {
 }
 
 /// Adds a secret to the right list. A deleted secret is listed too, because its value may live on elsewhere.
-async fn classify(source: &impl Source, arn: String, versions: &Versions, exposure: &mut Exposure) {
+async fn classify(source: &impl Source, arn: String, is_foreign: bool, versions: &Versions, exposure: &mut Exposure) {
     let region = arn.split(':').nth(3).unwrap_or_default().to_owned();
     let tail = arn.split_once(":secret:").map_or(arn.as_str(), |(_, tail)| tail);
     let name = tail.rsplit_once('-').map_or(tail, |(name, _)| name).to_owned();
     let last_seen = versions.values().max().cloned().unwrap_or_default();
     let mut secret = ExposedSecret { name, region, arn, last_seen, certain: true, deleted: false };
-    let stored = match describe(source, &secret).await {
+    let stored = match describe(source, &secret, is_foreign).await {
         Ok(stored) => stored.filter(|stored| !stored.is_scheduled_for_deletion),
         Err(error) => {
-            exposure.warnings.push(format!("cannot tell whether {} has changed: {error:#}", secret.name));
+            exposure.warnings.push(format!("cannot tell whether {} has changed: {error}", secret.name));
             secret.certain = false;
             return exposure.secrets.push(secret);
         }
@@ -249,11 +250,20 @@ async fn classify(source: &impl Source, arn: String, versions: &Versions, exposu
 }
 
 /// Describes a secret. If it is gone, tries the caller's region, where the primary of a removed replica usually is.
-async fn describe<S: Source>(source: &S, secret: &ExposedSecret) -> Result<Option<StoredSecret>, S::Error> {
-    match source.describe(Some(&secret.region), &secret.arn).await? {
-        None => source.describe(None, &secret.name).await,
-        found => Ok(found),
-    }
+///
+/// Fails with the reason why the secret's state is unknown.
+async fn describe(
+    source: &impl Source,
+    secret: &ExposedSecret,
+    is_foreign: bool,
+) -> Result<Option<StoredSecret>, String> {
+    let described = match source.describe(Some(&secret.region), &secret.arn).await {
+        // Another account's secret also looks missing to a caller who may not see it.
+        Ok(None) if is_foreign => return Err("it belongs to another account".to_owned()),
+        Ok(None) => source.describe(None, &secret.name).await,
+        described => described,
+    };
+    described.map_err(|error| format!("{error:#}"))
 }
 
 /// Returns the part of an ARN that a secret shares with its replicas, but not with a later secret of its name.
