@@ -1,5 +1,6 @@
 //! Tests of the use cases against an in-process cluster, with the real `apply` but no Raft log.
 
+mod access_model;
 mod admin;
 mod cloudwatch;
 mod sign_in;

@@ -2,6 +2,6 @@
 
 mod password_session;
 pub(crate) mod session;
-mod sso;
+pub(crate) mod sso;
 pub(crate) mod step_up;
 mod tickets;

@@ -2,7 +2,7 @@
 
 mod callback;
 mod device;
-mod provider;
+pub(crate) mod provider;
 mod revocation;
 mod tenant;
 

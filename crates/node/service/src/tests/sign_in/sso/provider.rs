@@ -22,14 +22,14 @@ use tokio_util::sync::CancellationToken;
 
 use crate::tests::support::world::START;
 
-pub(super) const CLIENT_ID: &str = "conclave";
+pub(crate) const CLIENT_ID: &str = "conclave";
 pub(super) const CLIENT_SECRET: &str = "canary: a+b";
 
 type Form = HashMap<String, String>;
 
-pub(super) struct Provider {
-    pub(super) url: String,
-    pub(super) ca: String,
+pub(crate) struct Provider {
+    pub(crate) url: String,
+    pub(crate) ca: String,
     /// The UserInfo response. Without one, no access token is issued.
     pub(super) user_info: Mutex<Option<Value>>,
     key: Ed25519KeyPair,
@@ -40,7 +40,7 @@ pub(super) struct Provider {
 }
 
 impl Provider {
-    pub(super) async fn start(method: &'static str) -> Arc<Self> {
+    pub(crate) async fn start(method: &'static str) -> Arc<Self> {
         let authority = CertificateAuthority::create("idp", SystemTime::now()).unwrap();
         let own = authority.issue_server(&["localhost".to_owned()], SystemTime::now()).unwrap();
         let tls = net::tls::client_port_server_config(authority.to_pem().0, &own.certificate, &own.key).unwrap();
@@ -61,7 +61,7 @@ impl Provider {
 
     /// Signs a person in at the authorization URL, and returns the redirect URI, the state and the code. `claims`
     /// override those of a valid ID token for Anna.
-    pub(super) fn authorize(&self, url: &str, claims: &Value) -> (String, String, String) {
+    pub(crate) fn authorize(&self, url: &str, claims: &Value) -> (String, String, String) {
         let request = parse_form(url.strip_prefix(&format!("{}/authorize?", self.url)).unwrap());
         assert_eq!([&*request["response_type"], &*request["code_challenge_method"]], ["code", "S256"]);
         assert_eq!([&*request["client_id"], &*request["scope"]], [CLIENT_ID, "openid profile email"]);
@@ -75,7 +75,7 @@ impl Provider {
         (redirect_uri, state, code)
     }
 
-    pub(super) fn id_token(&self, claims: &Value) -> String {
+    pub(crate) fn id_token(&self, claims: &Value) -> String {
         let now = START.as_millis() / 1_000;
         let mut payload = json!({
             "iss": self.url, "aud": CLIENT_ID, "iat": now, "exp": now + 86_400,
