@@ -1,6 +1,7 @@
 //! Reads secrets by version and by path.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 use anyhow::Context;
 use client::console::{DescribeSecretHistoryRequest, NumberedVersion};
@@ -36,10 +37,20 @@ pub async fn read(client: &Client, source: &Source) -> anyhow::Result<Secret> {
 /// Reads secrets concurrently, each of them once. Avoids `BatchGetSecretValue`, which is a separate permission.
 pub async fn read_all(client: &Client, sources: BTreeSet<Source>) -> anyhow::Result<BTreeMap<Source, Secret>> {
     let reads = stream::iter(sources).map(|source| async move {
-        let secret = read(client, &source).await.with_context(|| format!("cannot read {}", source.secret_id))?;
+        let secret = read(client, &source).await.with_context(|| Unreadable(source.secret_id.clone()))?;
         anyhow::Ok((source, secret))
     });
     reads.buffered(MAX_IN_FLIGHT).try_collect().await
+}
+
+/// The context of an error of [`read_all`]: the name or ARN of the secret.
+#[derive(Debug)]
+pub struct Unreadable(pub String);
+
+impl fmt::Display for Unreadable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "cannot read {}", self.0)
+    }
 }
 
 /// The secrets in a path, in order of their names.

@@ -4,14 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use anyhow::{Context, anyhow, ensure};
-use client::Client;
+use client::{Client, ErrorCode, Refusal};
 use env_file::name;
+use inject::fetch::Unreadable;
 use inject::variables::{self, Naming, Variable};
 use inject::{Changes, Reference, SCHEME, Source, fetch};
 use types::SecretName;
 use zeroize::Zeroizing;
 
 use super::RunArgs;
+use crate::error::with_hint;
 
 /// The variables to set, before any secret is read. Later fields take precedence over earlier ones.
 pub(super) struct Plan {
@@ -19,6 +21,8 @@ pub(super) struct Plan {
     secrets: Vec<Source>,
     /// Variables that the user named, from env files and then from `--env`.
     assignments: Vec<Assignment>,
+    /// The variable of each `--env` whose secret name may be a value, by that name.
+    possible_values: BTreeMap<String, String>,
     naming: Naming,
 }
 
@@ -48,11 +52,22 @@ impl Plan {
         for path in &args.env_files {
             assignments.extend(read_env_file(path)?);
         }
+        let mut possible_values = BTreeMap::new();
         for text in &args.assignments {
-            assignments.push(parse_assignment(text)?);
+            let (name, reference) = parse_assignment(text)?;
+            if may_be_value(text, &reference) {
+                possible_values.insert(reference.source.secret_id.clone(), name.clone());
+            }
+            assignments.push(Assignment::Secret(name, reference));
         }
         let secrets = args.secrets.iter().map(|reference| reference.source.clone()).collect();
-        Ok(Self { paths: args.paths.clone(), secrets, assignments, naming: Naming::from(&args.naming) })
+        Ok(Self {
+            paths: args.paths.clone(),
+            secrets,
+            assignments,
+            possible_values,
+            naming: Naming::from(&args.naming),
+        })
     }
 
     /// Starts following the secrets that the variables depend on.
@@ -79,7 +94,7 @@ impl Plan {
             secrets.extend(contents.secrets.into_iter().map(|secret| (Source::current(&secret.name), secret)));
         }
         let unread = self.named_sources().filter(|source| !secrets.contains_key(*source)).cloned().collect();
-        secrets.extend(fetch::read_all(client, unread).await?);
+        secrets.extend(fetch::read_all(client, unread).await.map_err(|error| self.without_possible_value(error))?);
 
         let mut derived = Vec::new();
         for (path, names) in self.paths.iter().zip(&listed) {
@@ -107,6 +122,24 @@ impl Plan {
         environment.warnings.extend(warnings);
         environment.is_limited = is_limited;
         Ok(environment)
+    }
+
+    /// Describes a failed read by its variable, if the secret's name may be a value.
+    fn without_possible_value(&self, error: anyhow::Error) -> anyhow::Error {
+        let Some(Unreadable(secret_id)) = error.downcast_ref() else { return error };
+        let Some(name) = self.possible_values.get(secret_id) else { return error };
+        let failure = format!("cannot read the secret that --env {name} names");
+        match error.downcast::<client::Error>() {
+            Ok(client::Error::Refused(refusal)) if is_about_secret(&refusal) => {
+                let message = "it does not exist, or you may not read it".to_owned();
+                let error = anyhow::Error::from(client::Error::Refused(Refusal { message, ..refusal }));
+                let hint =
+                    format!("{}. To see a secret's full error, write {name}={SCHEME}NAME", plain_variable_advice(name));
+                with_hint(error.context(failure), hint)
+            }
+            Ok(cause) => anyhow::Error::from(cause).context(failure),
+            Err(_) => anyhow!(failure),
+        }
     }
 
     fn named_sources(&self) -> impl Iterator<Item = &Source> {
@@ -176,16 +209,37 @@ fn resembles_reference(value: &str) -> bool {
 }
 
 /// Parses `VAR=NAME#KEY`. Errors do not quote the argument, in case the user passed a value instead of a reference.
-fn parse_assignment(text: &str) -> anyhow::Result<Assignment> {
+fn parse_assignment(text: &str) -> anyhow::Result<(String, Reference)> {
     let (name, reference) =
         text.split_once('=').filter(|(name, _)| name::is_valid(name)).context("--env expects VAR=NAME#KEY")?;
-    let reference: Reference = reference.parse().map_err(|error| anyhow!("--env {name}: {error}"))?;
+    let invalid = |error| with_hint(error, plain_variable_advice(name));
+    let reference: Reference = reference.parse().map_err(|error| invalid(anyhow!("--env {name}: {error}")))?;
     let secret_id = &reference.source.secret_id;
-    ensure!(
-        secret_id.starts_with("arn:") || SecretName::parse(secret_id).is_ok(),
-        "--env {name} expects the name of a secret, not a value"
-    );
-    Ok(Assignment::Secret(name.to_owned(), reference))
+    if !secret_id.starts_with("arn:") && SecretName::parse(secret_id).is_err() {
+        return Err(invalid(anyhow!("--env {name} expects the name of a secret, not a value")));
+    }
+    Ok((name.to_owned(), reference))
+}
+
+/// Returns whether `--env` may have been given a value, as in Docker. Most tokens and passwords are valid secret names.
+fn may_be_value(assignment: &str, reference: &Reference) -> bool {
+    let secret_id = &reference.source.secret_id;
+    let is_path = secret_id.contains(['/', ':']) && !types::redact::is_confidential(secret_id);
+    !is_path && !assignment.contains(SCHEME)
+}
+
+/// Returns whether the secret is missing or denied. A job's token can be denied too, before any secret is requested.
+fn is_about_secret(refusal: &Refusal) -> bool {
+    match refusal.code {
+        Some(ErrorCode::AccessDenied) => refusal.message.contains("secretsmanager:"),
+        code => code == Some(ErrorCode::ResourceNotFound),
+    }
+}
+
+fn plain_variable_advice(name: &str) -> String {
+    format!(
+        "--env takes the name of a secret. To set a plain variable, end the command with `-- env {name}=VALUE PROGRAM`"
+    )
 }
 
 #[cfg(test)]
@@ -202,6 +256,19 @@ mod tests {
         let environment = merge(&Naming::default(), derived, vec![variable("A", "named")]).unwrap();
         assert_eq!(*environment.variables["A"], "named");
         assert_eq!(environment.warnings.len(), 2);
+    }
+
+    #[test]
+    fn only_paths_and_explicit_references_are_quoted() {
+        for (text, expected) in [
+            ("A=hunter2", true),
+            ("A=hunter#2", true),
+            ("A=wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY", true),
+            ("A=prod/db#password", false),
+            ("A=conclave://db", false),
+        ] {
+            assert_eq!(may_be_value(text, &parse_assignment(text).unwrap().1), expected, "{text}");
+        }
     }
 
     #[test]
