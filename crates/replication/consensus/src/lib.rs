@@ -31,7 +31,8 @@ pub use base::config::{Custody, ReplicaConfig, Timeouts, Timing};
 pub use base::data_dir::incomplete_dir::{CreateDirError, IncompleteDirs, is_incomplete_dir};
 pub use base::data_dir::level::LevelReport;
 pub use base::data_dir::node_file::{
-    DataDirError, REPLACE_NODE_STEPS, check_data_dir, ensure_not_in_use, level_of_data, set_aside, unfence,
+    DataDirError, LOG as LOG_DIR, REPLACE_NODE_STEPS, STATE as STATE_DIR, check_data_dir, ensure_not_in_use,
+    level_of_data, set_aside, unfence,
 };
 pub use base::data_dir::tombstone::NextEpoch;
 pub use base::eligibility::conflict::Conflict;

@@ -36,6 +36,7 @@ mod schema;
 #[cfg(any(test, feature = "testing"))]
 pub mod scratch;
 mod snapshot;
+pub mod space;
 
 #[cfg(test)]
 mod golden;
@@ -44,9 +45,7 @@ pub use key_service::{Barrier, Keyring, OpenError, SealedKind, TermPublicKey, Tr
 
 #[cfg(any(test, feature = "testing"))]
 pub use checkpoint::conformance;
-pub use checkpoint::{
-    Damage, LoadedCheckpoint, RetainedData, SledStateStore, StateStore, StateStoreError, require_space, tree_bytes,
-};
+pub use checkpoint::{Damage, LoadedCheckpoint, RetainedData, SledStateStore, StateStore, StateStoreError, tree_bytes};
 #[cfg(any(test, feature = "testing"))]
 pub use checkpoint::{MemoryDisk, MemoryStateStore};
 pub use digest::digest;

@@ -7,6 +7,8 @@ use key_service::{Keyfile, Keyring};
 use tempfile::TempDir;
 use types::{ClusterId, Timestamp};
 
+use crate::space::Space;
+
 /// Minimum free space required to use tmpfs. sled blocks forever on a full file system.
 const MIN_TMPFS_FREE_BYTES: u64 = 512 << 20;
 
@@ -16,7 +18,7 @@ const MIN_TMPFS_FREE_BYTES: u64 = 512 << 20;
 /// If the directory cannot be created.
 pub fn directory() -> TempDir {
     let memory = Path::new("/dev/shm");
-    let free = rustix::fs::statvfs(memory).map_or(0, |free| free.f_bavail.saturating_mul(free.f_frsize));
+    let free = Space::of(memory).ok().filter(|_| memory.is_dir()).map_or(0, |space| space.free);
     let created = if free > MIN_TMPFS_FREE_BYTES { TempDir::new_in(memory) } else { TempDir::new() };
     created.expect("a temporary directory can be created")
 }

@@ -11,13 +11,12 @@ use atomic_file::sync_parent;
 use rustix::io::Errno;
 
 use crate::media;
+use crate::space::require_space;
 
 /// Maximum number of times a directory is listed while new files keep appearing during a sync.
 const MAX_LISTINGS: usize = 16;
 /// Bytes that are copied or checksummed at once.
 const CHUNK_BYTES: usize = 64 << 10;
-/// Free space that is left for the node's small files and for sled, which pads its last 2 MiB segment when it opens.
-const RESERVED_BYTES: u64 = 2_560 << 10;
 
 /// The total length of the files under a directory, and a checksum of their names and contents.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -84,20 +83,6 @@ pub fn tree_bytes(directory: &Path) -> io::Result<u64> {
 /// Fails like a write to a full disk, unless the file system has space for `bytes`.
 pub(super) fn ensure_space(directory: &Path, bytes: u64) -> io::Result<()> {
     require_space(directory, bytes).map_err(|_| Errno::NOSPC.into())
-}
-
-/// Checks that the file system has space for an operation that needs `bytes` in total. The error states the amount.
-pub fn require_space(directory: &Path, bytes: u64) -> io::Result<()> {
-    // Some file systems do not report their size.
-    let Some(space) = rustix::fs::statvfs(directory).ok().filter(|space| space.f_blocks > 0) else { return Ok(()) };
-    let free = space.f_bavail.saturating_mul(space.f_frsize);
-    let needed = bytes.saturating_add(RESERVED_BYTES);
-    if free >= needed {
-        return Ok(());
-    }
-    let message =
-        format!("{}: {} MiB must be free, but only {} MiB are", Errno::NOSPC, needed.div_ceil(1 << 20), free >> 20);
-    Err(io::Error::new(io::ErrorKind::StorageFull, message))
 }
 
 /// Checks that a file can be written to `directory`.

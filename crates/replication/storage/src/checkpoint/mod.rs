@@ -24,7 +24,7 @@ use std::fmt;
 use state::State;
 
 pub use error::{Damage, StateStoreError};
-pub use fsync::{require_space, tree_bytes};
+pub use fsync::tree_bytes;
 #[cfg(any(test, feature = "testing"))]
 pub use memory::{MemoryDisk, MemoryStateStore};
 pub use sled_store::SledStateStore;

@@ -10,6 +10,7 @@ use super::fsync::{self, TreeSummary};
 use super::marker::{self, EngineGeneration, Marker, engine_directories};
 use super::{Damage, LoadedCheckpoint, StateStoreError, load, second_copy, write};
 use crate::repairs::{self, Component};
+use crate::space::require_space;
 
 const SCRATCH_DIR_NAME: &str = "sled-scratch";
 
@@ -121,7 +122,7 @@ fn read_once(store: &Path, copy: &Path, marker: Marker, barrier: &Barrier) -> Re
     let scratch = store.join(SCRATCH_DIR_NAME);
     let mut found = catch_engine_panic("read its files", || {
         let contents = fsync::tree_bytes(&source)
-            .and_then(|bytes| fsync::require_space(store, bytes))
+            .and_then(|bytes| require_space(store, bytes))
             .and_then(|()| fsync::copy_tree(&source, &scratch))
             .map_err(StateStoreError::io("create a temporary copy of", &source))?;
         let mut engine = Engine::new(scratch.clone());

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use super::fsync::{self, TreeSummary};
 use super::marker::{Marker, engine_directories};
 use super::{Damage, StateStoreError};
+use crate::space::require_space;
 
 /// Release 0.4.0 keeps its second copy under this name, and accepts ours.
 pub(super) const DIR_NAME: &str = "sled-mirror";
@@ -40,7 +41,7 @@ fn copy(from: &Path, to: &Path, marker: Marker, contents: TreeSummary) -> Result
     let target = marker.files.directory(to);
     let copy_files = || {
         engine_directories(to)?.iter().try_for_each(|engine| fsync::remove_tree(engine))?;
-        fsync::require_space(to, contents.bytes)?;
+        require_space(to, contents.bytes)?;
         let copied = fsync::copy_tree(&marker.files.directory(from), &target)?;
         fsync::sync_tree(&target).map(|()| copied)
     };

@@ -76,6 +76,7 @@ pub use error::LogError;
 pub use memory::MemoryLog;
 pub use rebuild::{SalvagedLog, remove_damaged_segments};
 pub use salvage::salvage;
+pub use segment::has_next_segment;
 pub use segment_log::{Appender, LogOptions, SegmentLog};
 pub use sync_metrics::{SyncDelay, observe_syncs, sync_delay, watch_sync};
 

@@ -361,6 +361,11 @@ impl Header {
     }
 }
 
+/// Returns whether the log in `directory` has allocated the space for its next segment.
+pub fn has_next_segment(directory: &Path) -> bool {
+    directory.join(SPARE).exists()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

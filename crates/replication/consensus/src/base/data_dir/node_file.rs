@@ -39,8 +39,8 @@ use crate::base::data_dir::tombstone::{NextEpoch, Tombstone};
 pub(crate) use state::DataId;
 
 pub(crate) const MARKER: &str = "node";
-pub(crate) const LOG: &str = "log";
-pub(crate) const STATE: &str = "state";
+pub const LOG: &str = "log";
+pub const STATE: &str = "state";
 const INCOMING: &str = "incoming";
 /// The audit trail, managed by the `audit` crate. The other nodes hold copies of it.
 const AUDIT: &str = "audit";

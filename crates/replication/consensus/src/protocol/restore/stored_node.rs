@@ -240,7 +240,7 @@ fn require_scratch_space(dir: &Path, scratch: &Path) -> io::Result<()> {
     let size = |part| if dir.join(part).exists() { storage::tree_bytes(&dir.join(part)) } else { Ok(0) };
     let log = size(LOG)?;
     let working_space = SledStateStore::space_to_open(&dir.join(STATE))?.max(log);
-    storage::require_space(scratch, log + size(STATE)? + working_space + SCRATCH_SEGMENT_BYTES)
+    storage::space::require_space(scratch, log + size(STATE)? + working_space + SCRATCH_SEGMENT_BYTES)
 }
 
 /// Copies a directory, if it exists. The copies are writable even if the originals are not, and an unreadable sector
