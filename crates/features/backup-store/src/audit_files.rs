@@ -107,6 +107,7 @@ fn list(root: &Path) -> io::Result<BTreeMap<String, u64>> {
 fn write(root: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
     let dir = root.join(DIRECTORY);
     let permissions = fs::metadata(root)?.permissions();
+    storage::space::require_unreserved(root, bytes.len() as u64)?;
     // The files are encrypted, so anyone with access to the destination may read them. Nodes can run under different
     // user IDs.
     let mode = permissions.mode() & 0o644 | 0o600;

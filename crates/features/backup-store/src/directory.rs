@@ -22,6 +22,7 @@ use futures_util::future::join;
 use key_service::Barrier;
 use platform::fs::drop_page_cache;
 use storage::backup::{BACKUP_TRAILER_BYTES, BackupChecksum, BackupError, BackupReader, has_backup_trailer};
+use storage::space::require_unreserved;
 use tokio::sync::mpsc;
 
 use crate::destination::{BackupChunks, WrittenDigest, blocking};
@@ -97,6 +98,7 @@ fn write_backup(
     let mut written = WrittenDigest::default();
     while let Some(chunk) = chunks.blocking_recv() {
         let chunk = chunk.map_err(DestinationError::SourceFailed)?;
+        require_unreserved(directory, chunk.len() as u64).map_err(DestinationError::file("write to", directory))?;
         file.write_all(&chunk).map_err(DestinationError::file("write", &part.0))?;
         written.add(&chunk);
     }
@@ -113,6 +115,7 @@ pub(crate) async fn check_writable(directory: &Path, name: String) -> Result<(),
     let directory = directory.to_owned();
     blocking(move || {
         let (_part, mut file) = create(&directory, &name).map_err(DestinationError::file("write to", &directory))?;
+        require_unreserved(&directory, 0).map_err(DestinationError::file("write to", &directory))?;
         // A share reports a lack of space only when the data is synced.
         let written = file.write_all(&[0; TEST_WRITE_BYTES]).and_then(|()| file.sync_data());
         written.map_err(DestinationError::file("write to", &directory))

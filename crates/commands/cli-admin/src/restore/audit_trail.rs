@@ -18,6 +18,7 @@ use cli::period::{self, AgeOrTime};
 use key_service::Barrier;
 use server::{AUDIT_DIR, anchors};
 use state::State;
+use storage::space::Space;
 use tokio::runtime::Handle;
 use types::format::{rounded_duration, size};
 use types::{NodeId, Timestamp};
@@ -107,19 +108,16 @@ impl AuditRestore {
 
     /// Fails if the records will not fit on the file system of `data_dir`.
     pub(super) fn check_space(&self, data_dir: &Path) -> anyhow::Result<()> {
-        let data_dir = std::path::absolute(data_dir)?;
-        let existing = data_dir.ancestors().find(|path| path.exists()).unwrap_or(&data_dir);
-        let space = rustix::fs::statvfs(existing)
-            .with_context(|| format!("cannot determine the free space in {}", existing.display()))?;
-        let free = space.f_bavail.saturating_mul(space.f_frsize);
+        let Ok(space) = Space::of(data_dir) else { return Ok(()) };
         let needed = self.bytes().saturating_mul(DISK_PERCENT) / 100;
         anyhow::ensure!(
-            needed <= free,
-            "the audit trail needs about {}, but {} has {} free. Free some space, or restore fewer records with \
-             --audit-since",
+            needed == 0 || space.missing_for(needed) == 0,
+            "the audit trail needs about {} and a reserve of {}, but {} has {} free. Free some space, or restore fewer \
+             records with --audit-since",
             size(needed),
-            existing.display(),
-            size(free)
+            size(space.reserve),
+            data_dir.display(),
+            size(space.free)
         );
         Ok(())
     }

@@ -12,6 +12,7 @@ mod redact;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
+use anyhow::Context;
 use clap::Args;
 use cli::commands::block_on;
 use cli::connection::{Connection, ConnectionOptions, Environment};
@@ -68,6 +69,8 @@ pub fn run(args: &SupportBundleArgs, output: Output) -> anyhow::Result<()> {
         let mut out = stdio::raw_stdout();
         return Ok(out.write_all(&bytes).and_then(|()| out.flush())?);
     }
+    storage::space::require_unreserved(&args.out, bytes.len() as u64)
+        .with_context(|| format!("cannot write {path}; choose another disk, or pass `--out -`"))?;
     files::create(&args.out, Access::Private, &bytes)?;
     if args.config.is_none() && output != Output::Json {
         note("To include a node's log and configuration, run this command on its machine with --config.");

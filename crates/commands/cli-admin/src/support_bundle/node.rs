@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, anyhow, ensure};
 use files::ownership::effective_uid;
 use files::validity::date;
+use storage::space::Space;
 use tokio::process::Command;
 use toml::Table;
 
@@ -149,9 +150,9 @@ fn attributes(metadata: &Metadata) -> String {
 fn system(data_dir: Option<&Path>) -> String {
     let cpus = std::thread::available_parallelism().map_or(0, usize::from);
     let mut text = format!("{cpus} CPUs, {}\n", std::env::consts::ARCH);
-    if let Some(disk) = data_dir.and_then(|dir| rustix::fs::statvfs(dir).ok()) {
-        let [free, total] = [disk.f_bavail, disk.f_blocks].map(|blocks| blocks.saturating_mul(disk.f_frsize));
-        text += &format!("data directory: {free} of {total} bytes free, {} inodes free\n", disk.f_favail);
+    if let Some(Space { free, total, reserve, free_inodes, .. }) = data_dir.and_then(|dir| Space::of(dir).ok()) {
+        let inodes = free_inodes.map(|inodes| format!(", {inodes} inodes free")).unwrap_or_default();
+        text += &format!("data directory: {free} of {total} bytes free, {reserve} reserved{inodes}\n");
     }
     for path in SYSTEM_FILES {
         text += &format!("\n# {path}\n{}", fs::read_to_string(path).unwrap_or_else(|error| format!("{error}\n")));

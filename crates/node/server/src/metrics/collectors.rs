@@ -10,6 +10,7 @@ use key_service::memory::{self, MemoryStatus};
 use net::ListenerStats;
 use service::{BackupStatus, KeyringEditor, RequestMetrics, RotationCounts, Service, TermsHealth};
 use storage::repairs::{self, Component};
+use storage::space::Space;
 use types::Timestamp;
 
 use crate::audit::sinks::{Progress, SinksHandle};
@@ -133,10 +134,9 @@ fn disk(sheet: &MetricSet, data_dir: &Path) {
     let repairs = repairs::recorded();
     let counts = Component::ALL.map(|part| (part.name(), repairs.get(&part).map_or(0, |repairs| repairs.count)));
     sheet.counters("repairs_total", "Repairs of damaged data since this node started.", "component", &counts);
-    let Ok(space) = rustix::fs::statvfs(data_dir) else { return };
-    let bytes = |blocks: u64| blocks.saturating_mul(space.f_frsize) as f64;
-    sheet.gauge("disk_free_bytes", "Free space on the file system of the data directory.", bytes(space.f_bavail));
-    sheet.gauge("disk_size_bytes", "Size of the file system of the data directory.", bytes(space.f_blocks));
+    let Ok(space) = Space::of(data_dir) else { return };
+    sheet.gauge("disk_free_bytes", "Free space on the file system of the data directory.", space.free as f64);
+    sheet.gauge("disk_size_bytes", "Size of the file system of the data directory.", space.total as f64);
 }
 
 fn clients(sheet: &MetricSet, stats: &ListenerStats) {

@@ -25,7 +25,7 @@ pub(crate) async fn sample_periodically(metrics: Arc<Metrics>) {
             1e3 * (sum - old_sum) / count.saturating_sub(old_count).max(1) as f64
         };
         let data_dir = metrics.sources.data_dir.clone();
-        let space = tasks::blocking(move || rustix::fs::statvfs(data_dir).ok()).await.ok().flatten();
+        let space = tasks::blocking(move || storage::space::Space::of(&data_dir).ok()).await.ok().flatten();
         service.record_load(LoadSample {
             time: service.now(),
             requests: per_second(new.requests.0.saturating_sub(old.requests.0)),
@@ -33,8 +33,7 @@ pub(crate) async fn sample_periodically(metrics: Arc<Metrics>) {
             request_ms: mean_ms(new.requests, old.requests),
             log_entries: per_second(index.saturating_sub(old_index)),
             sync_ms: mean_ms(new.syncs, old.syncs),
-            disk_percent: space
-                .map_or(0.0, |space| 100.0 * (1.0 - space.f_bavail as f64 / space.f_blocks.max(1) as f64)),
+            disk_percent: space.map_or(0.0, |space| 100.0 * (1.0 - space.free as f64 / space.total.max(1) as f64)),
         });
         before = now;
     }

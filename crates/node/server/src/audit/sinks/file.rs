@@ -1,4 +1,6 @@
 //! The file sink: one line per record. A record is confirmed when the file has been synced.
+//!
+//! The sink pauses before it would use the [reserve](storage::space) of its disk, and is retried like a failing one.
 
 use std::fs::{self, File, OpenOptions, Permissions};
 use std::io::{self, ErrorKind, Write};
@@ -7,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail, ensure};
 use rustix::fs::{Access, access};
+use storage::space::require_unreserved;
 
 use super::confinement::Confinement;
 use super::event::lines;
@@ -94,6 +97,11 @@ impl FileSink {
             None => self.reopen()?,
         };
         let before = file.metadata()?;
+        if before.is_file() {
+            let paused =
+                |error: io::Error| io::Error::new(error.kind(), format!("paused until space is freed: {error}"));
+            require_unreserved(&self.path, lines.len() as u64).map_err(paused)?;
+        }
         if std::mem::replace(&mut self.is_mid_line, true) {
             file.write_all(b"\n")?;
         }
