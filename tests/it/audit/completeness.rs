@@ -383,6 +383,11 @@ async fn full_audit_disk_rejects_reads() {
     cluster.secrets(leader).unwrap().get_secret_value(requests::secret_value(SECRET, None)).await.unwrap();
     // The victim was the leader, so another node takes over.
     cluster.leader(Some(victim)).await.unwrap();
+    // Settings may be what has filled the disk.
+    let at_victim = [("CONCLAVE_ENDPOINTS", cluster.node(victim).unwrap().client_addr)];
+    for change in ["cluster config unset audit.file", "cluster config set audit.max_bytes=1GiB"] {
+        cluster.conclave(change.split(' ')).envs(at_victim.clone()).run().unwrap().success().unwrap();
+    }
 
     disk.free().unwrap();
     until_async("the node to serve again", WAIT_TIMEOUT, async || {

@@ -72,6 +72,7 @@ const JOBS: &[(&str, Schedule)] = &[
     ("connection balancing", Undated),
     ("connection shedding", Undated),
     ("disk monitor", Undated),
+    ("space monitor", Undated),
     ("election", Undated),
     ("epoch check", Undated),
     ("eviction check", Undated),

@@ -18,7 +18,7 @@
 //! store        every file: hash-chained runs, intents, archives and their index, retained records, the eviction list
 //! replication  copies of the other nodes' records
 //! write        group commit and witnesses
-//! retention    expiry, and fair eviction from a full trail
+//! retention    expiry, the capacity that the disk allows, and fair eviction from a full trail
 //! search       evaluates a query
 //! verify       hash chain verification
 //! backup       export to a backup destination, and import during a restore
@@ -58,6 +58,7 @@ pub use record::{
     UNAUTHENTICATED, Value, is_global_service,
 };
 pub use replication::copies::{Parcel, ParcelError};
+pub use store::files::ARCHIVE as ARCHIVE_DIR;
 pub use store::past::{Past, write_past};
 pub use store::run::Head;
 pub use trail::before_rejoin::FormerTrail;
@@ -65,8 +66,9 @@ pub use trail::completeness::CopyRound;
 pub use trail::memory::MemoryTrail;
 pub use trail::node::{NodeTrail, RetentionLimits, TrailMetrics, TrailOptions};
 pub use trail::repair::Hole;
+pub use trail::space::{ArchiveSize, UnrecordedEvictions, make_room};
 pub use trail::verification::OfflineVerification;
-pub use trail::{MIN_INTENT_LIFETIME, Trail, TrailFuture};
+pub use trail::{MIN_INTENT_LIFETIME, Trail, TrailFuture, wait_while_congested};
 pub use unavailable::Unavailable;
 pub use verify::chain::Anchor;
 pub use write::ticket::Ticket;

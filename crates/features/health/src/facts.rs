@@ -148,6 +148,21 @@ pub struct AuditForecast {
     pub needed_bytes: u64,
 }
 
+/// A node's audit limits, the size of its archive, and the size that its disk has room for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AuditCapacity {
+    pub days: u32,
+    pub max_bytes: u64,
+    pub stored_bytes: u64,
+    pub disk_bytes: u64,
+}
+
+impl AuditCapacity {
+    pub(crate) const fn is_limited_by_disk(&self) -> bool {
+        self.disk_bytes < self.max_bytes
+    }
+}
+
 /// A node's audit limits, and the number of records that it has written since it started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditTraffic {
@@ -396,6 +411,8 @@ pub struct AuditFacts {
     pub forecast: Option<AuditForecast>,
     /// `None` before release 0.7.
     pub traffic: Option<AuditTraffic>,
+    /// `None` before release 0.7, and if the disk does not report its size.
+    pub capacity: Option<AuditCapacity>,
     /// True if some of the node's own records are lost.
     #[serde(default)]
     pub has_lost_records: bool,

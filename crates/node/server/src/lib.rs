@@ -12,6 +12,7 @@
 //! startup, sealed      the checks before a start, and the API of a sealed node
 //! listeners            the ports and their routes
 //! metrics              what `/metrics` reports
+//! space                the disk space that the node needs
 //! audit                the trail's background tasks and its sinks
 //! health, seal, tls    the probes; the keyring and its providers; certificates and trust
 //! config               the configuration file
@@ -36,6 +37,7 @@ mod sealed;
 mod self_check;
 mod settings;
 mod signals;
+mod space;
 mod startup;
 mod stopped_node;
 mod systemd;
@@ -52,6 +54,7 @@ pub use crate::seal::keyring::{is_sealed_by_operator, store_first_keyring};
 pub use crate::seal::providers::{AvailableProviders, barrier};
 pub use crate::self_check::key_setup::{PROTECTED_KEYFILE, is_on_data_disk, readable_credential_path};
 pub use crate::self_check::keyfile_copies::KeyfileSource;
+pub use crate::space::rejoin::require_room_to_rejoin;
 pub use crate::startup::check::CheckReport;
 pub use crate::stopped_node::StoppedNode;
 pub use crate::tls::client_trust::SAVED_CLIENT_CAS_SINCE;

@@ -1,6 +1,8 @@
 //! A node whose log runs out of space exits with a clear error, and one whose checkpoint does so retries it. The others
 //! keep serving, and the node recovers once space is freed.
 
+mod reserve;
+
 use std::fs;
 
 use anyhow::{Context, Result, ensure};

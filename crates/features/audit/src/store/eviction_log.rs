@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use key_service::{Barrier, SealedKind};
 use parking_lot::Mutex;
@@ -49,6 +50,19 @@ pub(crate) struct EvictionList {
     accounts: BTreeMap<u64, Evicted>,
     #[prost(message, repeated, tag = "4")]
     pub(crate) declarations: Vec<SavedRecord>,
+    /// Set by evictions during a shortage of disk space. Releases before 0.7.0 drop this field.
+    #[prost(message, optional, tag = "5")]
+    pub(crate) held: Option<Held>,
+}
+
+/// The size that the archive had before a shortage of disk space.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub(crate) struct Held {
+    #[prost(uint64, tag = "1")]
+    pub(crate) bytes: u64,
+    /// The time of the eviction.
+    #[prost(uint64, tag = "2")]
+    pub(crate) at_ms: u64,
 }
 
 /// A declaration from an evicted file. Other accounts' results still depend on it.
@@ -98,6 +112,17 @@ impl EvictionList {
         self.add(node, new);
         self.charge_all_accounts(new);
     }
+
+    fn merge(&mut self, new: &Self) {
+        for (node, evicted) in &new.nodes {
+            self.add(NodeId(*node), *evicted);
+        }
+        for (account, evicted) in &new.accounts {
+            self.charge(*account, *evicted);
+        }
+        self.declarations.extend_from_slice(&new.declarations);
+        self.held = new.held.or(self.held);
+    }
 }
 
 /// A trail's evictions, limited to those whose records would still be within the retention period.
@@ -105,6 +130,8 @@ impl EvictionList {
 pub(crate) struct Evictions {
     dir: PathBuf,
     list: Mutex<EvictionList>,
+    /// True if the file lacks part of the list, because the disk was full.
+    is_unsaved: AtomicBool,
     /// True if the file could not be decrypted, so earlier evictions are unknown.
     pub(crate) is_damaged: bool,
 }
@@ -124,7 +151,7 @@ impl Evictions {
         if list.accounts.is_empty() {
             list.nodes.clone().into_values().for_each(|span| list.charge_all_accounts(span));
         }
-        Ok(Self { dir: dir.to_owned(), is_damaged, list: Mutex::new(list) })
+        Ok(Self { dir: dir.to_owned(), is_damaged, list: Mutex::new(list), is_unsaved: AtomicBool::new(false) })
     }
 
     /// Returns the gaps in the records of an account, or of all accounts.
@@ -158,6 +185,10 @@ impl Evictions {
         self.list.lock().nodes.get(&node.0).copied()
     }
 
+    pub(crate) fn held(&self) -> Option<Held> {
+        self.list.lock().held
+    }
+
     pub(crate) fn nodes(&self) -> Vec<NodeId> {
         self.list.lock().nodes.keys().copied().map(NodeId).collect()
     }
@@ -176,13 +207,29 @@ impl Evictions {
         self.update(barrier, |list| list.expired_before_ms = list.expired_before_ms.max(time.as_millis()))
     }
 
+    /// Like [`Self::set_expired_before`], for records that are deleted even if the disk is full.
+    pub(crate) fn remember_expiry(&self, time: Timestamp) {
+        self.remember(|list| list.expired_before_ms = list.expired_before_ms.max(time.as_millis()));
+    }
+
     /// Durably records evictions. The caller deletes the evicted records only afterwards.
     pub(crate) fn add(&self, barrier: &Barrier, new: &EvictionList) -> io::Result<()> {
-        self.update(barrier, |list| {
-            new.nodes.iter().for_each(|(node, evicted)| list.add(NodeId(*node), *evicted));
-            new.accounts.iter().for_each(|(account, evicted)| list.charge(*account, *evicted));
-            list.declarations.extend_from_slice(&new.declarations);
-        })
+        self.update(barrier, |list| list.merge(new))
+    }
+
+    /// Like [`Self::add`], for records that are already deleted.
+    pub(crate) fn remember_evictions(&self, new: &EvictionList) {
+        self.remember(|list| list.merge(new));
+    }
+
+    /// Changes the list in memory. The next successful update saves it.
+    fn remember(&self, change: impl FnOnce(&mut EvictionList)) {
+        change(&mut self.list.lock());
+        self.is_unsaved.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn save(&self, barrier: &Barrier) -> io::Result<()> {
+        self.update(barrier, |_| {})
     }
 
     /// Drops the evictions whose records would all have expired by now.
@@ -199,12 +246,13 @@ impl Evictions {
     fn update(&self, barrier: &Barrier, change: impl FnOnce(&mut EvictionList)) -> io::Result<()> {
         let mut list = self.list.lock().clone();
         change(&mut list);
-        if list == *self.list.lock() {
+        if list == *self.list.lock() && !self.is_unsaved.load(Ordering::Relaxed) {
             return Ok(());
         }
         let sealed = barrier.seal(SealedKind::AuditTable, MAGIC, &list.encode_to_vec());
         atomic_file::replace(&self.dir.join(Self::FILE), &[MAGIC.as_slice(), &sealed].concat())?;
         *self.list.lock() = list;
+        self.is_unsaved.store(false, Ordering::Relaxed);
         Ok(())
     }
 }

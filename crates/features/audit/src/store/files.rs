@@ -38,7 +38,8 @@ use crate::store::summary;
 use crate::store::usage::Usage;
 
 pub(crate) const LOG: &str = "log";
-pub(crate) const ARCHIVE: &str = "archive";
+/// The directory of the archive files.
+pub const ARCHIVE: &str = "archive";
 pub(crate) const RETAINED: &str = "retained";
 /// File extension of a log segment.
 const SEGMENT: &str = "log";
@@ -252,19 +253,21 @@ impl Store {
         Run::open(&self.terms.barrier, entry.id.leader, entry.id.term, entry.payload.bytes())
     }
 
-    /// Moves the oldest entries before `end` into one new archive file. Archiving stops at a damaged entry; the next
-    /// call finds that entry at the start of the log and quarantines it.
-    pub(crate) fn archive(&self, node: NodeId, catalog: &Catalog, end: Index) -> io::Result<Archived> {
+    /// Moves the oldest entries before `end` into one new archive file, until they exceed `max_bytes`. Archiving stops
+    /// at a damaged entry; the next call finds that entry at the start of the log and quarantines it.
+    pub(crate) fn archive(&self, node: NodeId, catalog: &Catalog, end: Index, max_bytes: u64) -> io::Result<Archived> {
         let _alone = self.archiving.lock();
         let mut reader = Reader::new(self);
         let mut index = self.first();
         let mut failed = None;
+        let mut bytes = 0;
         let next = || {
-            while index < end {
+            while index < end && bytes <= max_bytes {
                 match reader.run(index) {
                     Ok(run) => {
                         index += 1;
                         if let Some(run) = run {
+                            bytes += run.frame_bytes().len() as u64;
                             return Some((run, index));
                         }
                     }

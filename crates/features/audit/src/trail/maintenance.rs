@@ -1,8 +1,8 @@
-//! The maintenance thread: reopens an unavailable trail, processes witness notes, archives and summarizes the log,
-//! applies retention, and scrubs.
+//! The maintenance thread: applies retention, reopens an unavailable trail, processes witness notes, archives and
+//! summarizes the log, and scrubs.
 
+use std::collections::VecDeque;
 use std::io;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex, RwLock};
@@ -10,19 +10,22 @@ use storage::log::LogStore;
 use types::{AccountId, Timestamp};
 
 use crate::record::{Record, Value};
-use crate::retention::enforce::{Report, Round};
+use crate::retention::enforce::{Files, Report, Round};
 use crate::store::catalog::Index;
 use crate::store::files::{Archived, Store, sync};
 use crate::store::usage::Owner;
 use crate::trail::node::{RetentionLimits, TrailOptions};
 use crate::trail::scrub::Scrub;
 use crate::trail::shared::{TrailCore, error_line};
+use crate::trail::space::{Allowance, UnrecordedEvictions};
 use crate::verify::chain::cutoff;
 
 /// Nice value increment for the maintenance thread.
 const NICE: i32 = 10;
 /// Interval between maintenance passes.
 pub(super) const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(1);
+/// The interval on a disk that is so full that its log may have to be archived sooner.
+const TIGHT_INTERVAL: Duration = Duration::from_millis(100);
 /// When the log is archived, the newest 1/N of its entries stay in it.
 const LOG_KEEP_DIVISOR: u64 = 4;
 /// Age at which a quiet node's log is archived, because only archived records can expire.
@@ -31,10 +34,12 @@ const MAX_LOG_AGE: Duration = Duration::from_hours(24);
 /// The state of the maintenance thread.
 #[derive(Debug, Default)]
 pub(super) struct Maintenance {
-    /// Overrides the trail's options. No records are deleted while this is `None`.
+    /// Overrides the trail's options. While this is `None`, records are deleted only for lack of disk space.
     enforced_retention: RwLock<Option<RetentionLimits>>,
-    /// The next log index as of the previous pass.
-    seen: AtomicU64,
+    /// Evictions wait here while the trail cannot be written.
+    unrecorded: Mutex<UnrecordedEvictions>,
+    /// The next log index at each recent pass, oldest first.
+    seen: Mutex<VecDeque<(Instant, Index)>>,
     is_closing: Mutex<bool>,
     closing: Condvar,
 }
@@ -46,6 +51,22 @@ impl Maintenance {
 
     pub(super) fn enforced_retention(&self) -> Option<RetentionLimits> {
         *self.enforced_retention.read()
+    }
+
+    pub(super) fn record_later(&self, evictions: &UnrecordedEvictions) {
+        self.unrecorded.lock().add(&evictions.0);
+    }
+
+    /// Notes the next log index, and returns what it was at least [`MAINTENANCE_INTERVAL`] ago.
+    fn settled_index(&self, next: Index) -> Index {
+        let now = Instant::now();
+        let is_old = |(at, _): &(Instant, Index)| now - *at >= MAINTENANCE_INTERVAL;
+        let mut seen = self.seen.lock();
+        seen.push_back((now, next));
+        while seen.get(1).is_some_and(is_old) {
+            seen.pop_front();
+        }
+        seen.front().filter(|sample| is_old(sample)).map_or(0, |(_, index)| *index)
     }
 
     /// Makes the thread exit after its current pass.
@@ -70,7 +91,9 @@ impl TrailCore {
         let mut scrub = Scrub::new(Instant::now());
         let mut is_closing = self.maintenance.is_closing.lock();
         while !*is_closing {
-            self.maintenance.closing.wait_for(&mut is_closing, MAINTENANCE_INTERVAL);
+            let is_tight = self.disk.is_tight() && self.committer.unavailable().is_none();
+            let interval = if is_tight { TIGHT_INTERVAL } else { MAINTENANCE_INTERVAL };
+            self.maintenance.closing.wait_for(&mut is_closing, interval);
             if !*is_closing {
                 drop(is_closing);
                 self.maintain(&mut scrub);
@@ -82,8 +105,14 @@ impl TrailCore {
 
     fn maintain(&self, scrub: &mut Scrub) {
         self.check_skipped_entries();
+        // This comes first, because it frees the space that reopening and archiving need.
+        if let Some(Err(error)) = self.store().map(|store| self.apply_retention(&store)) {
+            tracing::warn!(%error, "cannot delete the oldest audit records");
+        }
         if self.committer.unavailable().is_some() {
+            self.disk.set_archiving_blocked(true);
             self.try_open();
+            self.record_evictions();
             return;
         }
         let rejected = self.committer.take_rejected();
@@ -98,14 +127,13 @@ impl TrailCore {
             );
         }
         self.process_notes(&store, Instant::now());
-        if let Err(error) = self.archive(&store) {
+        let archived = self.archive(&store);
+        self.disk.set_archiving_blocked(archived.is_err() || self.needs_intents());
+        if let Err(error) = archived {
             tracing::warn!(error = error_line(&error), "cannot archive audit records; they remain in the log");
         }
         if let Err(error) = self.summarize_if_due(&store) {
             tracing::warn!(%error, "cannot summarize the audit log; the next start will take longer");
-        }
-        if let Err(error) = self.apply_retention(&store) {
-            tracing::warn!(%error, "cannot delete the oldest audit records");
         }
         if let Err(error) = self.head_file.sync() {
             tracing::warn!(%error, "cannot save the head of the audit hash chain");
@@ -115,10 +143,10 @@ impl TrailCore {
         }
     }
 
-    /// Archives the older part of the log if the log is too large or too old. Entries added since the previous pass
+    /// Archives the older part of the log if the log is too large or too old. Entries added in the last second
     /// are not archived, because they may contain the intents of in-flight requests.
     fn archive(&self, store: &Store) -> io::Result<()> {
-        let seen = self.maintenance.seen.swap(store.next(), Ordering::Relaxed);
+        let seen = self.maintenance.settled_index(store.next());
         while store.log.state().bytes > self.options.log_bytes && !self.needs_intents() {
             let first = store.first();
             let end = store.next();
@@ -163,7 +191,7 @@ impl TrailCore {
 
     /// Archives the oldest entries before `end`, up to one file's worth. Returns false if there are none.
     fn archive_some(&self, store: &Store, end: Index) -> io::Result<bool> {
-        match store.archive(self.node, &self.catalog, end)? {
+        match store.archive(self.node, &self.catalog, end, self.archive_file_limit(store)?)? {
             Archived::Nothing => return Ok(false),
             Archived::Entries => {}
             Archived::Damaged(records) => self.record_gap(records),
@@ -191,22 +219,34 @@ impl TrailCore {
 
     /// Deletes expired records and, if the trail is full, evicts others. Evictions are themselves recorded.
     pub(super) fn apply_retention(&self, store: &Store) -> io::Result<()> {
-        if self.maintenance.enforced_retention().is_none() {
-            return Ok(());
-        }
-        let capacity = self.retention().archive_bytes;
-        let is_expired = self.expiry();
-        let round = Round { store, catalog: &self.catalog, node: self.node, capacity, is_expired: &is_expired };
+        let files = Files::of(store, &self.catalog);
+        let limits = self.maintenance.enforced_retention();
+        let Allowance { capacity, is_urgent, held } = self.disk_allowance(store, &files);
+        let capacity = limits.map_or(capacity, |limits| capacity.min(limits.archive_bytes));
+        let expiry = self.expiry();
+        let is_expired = |time| limits.is_some() && expiry(time);
+        let round = Round { files, node: self.node, capacity, is_urgent, held, is_expired: &is_expired };
         let mut report = Report::default();
         let result = round.run(&mut report);
-        if report.needs_record && report.evicted.is_empty() {
+
+        if report.needs_record && report.evicted.is_empty() && self.committer.unavailable().is_none() {
             drop(self.committer.add(&self.event("conclave:AuditTrailFull")));
         }
-        for (owner, records) in report.evicted {
+        self.maintenance.unrecorded.lock().add(&report.evicted);
+        self.record_evictions();
+        result
+    }
+
+    /// Adds the records of the evictions so far, unless the trail would reject them.
+    fn record_evictions(&self) {
+        if self.committer.unavailable().is_some() {
+            return;
+        }
+        let UnrecordedEvictions(evicted) = std::mem::take(&mut *self.maintenance.unrecorded.lock());
+        for (owner, records) in evicted {
             tracing::warn!(?owner, records, "the audit trail is full; evicted records before they expired");
             drop(self.committer.add(&self.eviction(owner, records)));
         }
-        result
     }
 
     /// Returns the record of an eviction, which the affected account can see.

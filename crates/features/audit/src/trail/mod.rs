@@ -14,6 +14,7 @@ mod read;
 pub(crate) mod repair;
 mod scrub;
 mod shared;
+pub(crate) mod space;
 mod summaries;
 pub(crate) mod verification;
 
@@ -35,6 +36,18 @@ use crate::write::ticket::Ticket;
 /// Minimum time for which an intent stays in the log. A response that takes longer must wait for its final record.
 pub const MIN_INTENT_LIFETIME: Duration = Duration::from_millis(500);
 
+/// The longest delay that a congested trail causes, and how often the wait checks whether it is over.
+const MAX_CONGESTION_DELAY: Duration = Duration::from_secs(3);
+const CONGESTION_POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Slows down a source of records to the rate at which `trail` archives them.
+pub async fn wait_while_congested(trail: &dyn Trail) {
+    let until = tokio::time::Instant::now() + MAX_CONGESTION_DELAY;
+    while trail.is_congested() && tokio::time::Instant::now() < until {
+        tokio::time::sleep(CONGESTION_POLL_INTERVAL).await;
+    }
+}
+
 /// The future returned by asynchronous [`Trail`] methods.
 pub type TrailFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, Unavailable>> + Send + 'a>>;
 
@@ -44,6 +57,12 @@ pub trait Trail: Send + Sync {
     /// before it is made.
     fn ready(&self) -> Result<(), Unavailable> {
         Ok(())
+    }
+
+    /// Returns whether records arrive faster than the disk has room to archive them. Whoever adds records should then
+    /// [wait](wait_while_congested).
+    fn is_congested(&self) -> bool {
+        false
     }
 
     /// Adds a record. Records are stored in the order in which they are added.

@@ -31,6 +31,7 @@ use crate::trail::completeness::ALL_TIME;
 use crate::trail::maintenance::MAINTENANCE_INTERVAL;
 use crate::trail::read::unreadable;
 use crate::trail::shared::TrailCore;
+use crate::trail::space::UnrecordedEvictions;
 use crate::trail::{Trail, TrailFuture};
 use crate::unavailable::Unavailable;
 use crate::verify::chain::cutoff;
@@ -52,7 +53,7 @@ pub struct TrailOptions {
     pub segment_bytes: u64,
     /// Log size above which older records are archived.
     pub log_bytes: u64,
-    /// Archive size above which the largest owners' records are evicted.
+    /// Archive size above which the largest owners' records are evicted, unless the disk holds less.
     pub archive_bytes: u64,
     /// Retention period in days.
     pub days: u32,
@@ -110,7 +111,7 @@ impl NodeTrail {
         Ok(trail)
     }
 
-    /// Like [`Self::open`], but deletes no records until [`Self::enforce_retention`] is called.
+    /// Like [`Self::open`], but deletes records only for lack of disk space until [`Self::enforce_retention`] is called.
     pub fn open_without_deleting(
         dir: PathBuf,
         node: NodeId,
@@ -136,6 +137,11 @@ impl NodeTrail {
         self.inner.maintenance.enforce_retention(limits);
     }
 
+    /// Adds the `AuditEviction` records for evictions that preceded the opening of the trail.
+    pub fn record_evictions(&self, evictions: &UnrecordedEvictions) {
+        self.inner.maintenance.record_later(evictions);
+    }
+
     /// Returns the limits in effect, or `None` before [`Self::enforce_retention`].
     pub fn retention_limits(&self) -> Option<RetentionLimits> {
         self.inner.maintenance.enforced_retention()
@@ -149,7 +155,8 @@ impl NodeTrail {
         let mut growth = Growth::until((self.inner.options.now)());
         store.archive.each_block_size(|block, bytes| growth.add(block.latest, bytes));
         let stored = store.archive.bytes() + store.retained().bytes();
-        Some((limits, growth.needed_bytes(stored, limits)?))
+        let archive_bytes = limits.archive_bytes.min(self.archive_size().map_or(u64::MAX, |size| size.fitting));
+        Some((limits, growth.needed_bytes(stored, RetentionLimits { archive_bytes, ..limits })?))
     }
 
     /// Sets the gauge of in-flight requests, so that records that are about to arrive can share a batch.
@@ -209,7 +216,7 @@ impl NodeTrail {
     #[cfg(test)]
     pub(crate) fn archive_before(&self, end: u64) {
         let store = self.inner.store().unwrap();
-        store.archive(self.inner.node, &self.inner.catalog, end).unwrap();
+        store.archive(self.inner.node, &self.inner.catalog, end, u64::MAX).unwrap();
         crate::store::files::sync(&store.log).unwrap();
         assert_eq!(store.first(), end);
     }
@@ -414,6 +421,11 @@ impl NodeTrail {
         TrailMetrics { written: committer.written(), waiting: committer.waiting(), disk_bytes, evicted }
     }
 
+    /// Counts this node's records since startup.
+    pub fn written(&self) -> u64 {
+        self.inner.committer.written()
+    }
+
     /// Counts this node's records after `sequence`.
     pub fn own_count_after(&self, sequence: u64) -> u64 {
         self.inner.catalog.count_after(self.inner.node, sequence)
@@ -451,6 +463,10 @@ impl Trail for NodeTrail {
     fn ready(&self) -> Result<(), Unavailable> {
         self.inner.committer.ready()?;
         self.stalled.read().clone().map_or(Ok(()), Err)
+    }
+
+    fn is_congested(&self) -> bool {
+        self.inner.is_congested()
     }
 
     fn add(&self, record: Record) -> Ticket {

@@ -14,6 +14,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::RwLock;
 use storage::repairs::{self, Component};
+use storage::space::Space;
 
 use crate::store::files::{DamageScope, OpenError, Store, quarantine_all};
 use crate::store::replay::ReplayMode;
@@ -105,15 +106,16 @@ impl TrailCore {
     /// Opens the files. Returns the number of records that were lost, or rejected while the trail was unavailable, and
     /// whether the log was lost.
     fn open_store(&self) -> Result<(u64, bool), OpenError> {
-        // Drop a failed log first, because it holds the directory lock.
-        if self.opening.store.write().take().is_some() {
-            self.opening.needs_space.store(true, Ordering::Relaxed);
+        let has_failed = self.store().is_some();
+        let needs_space = self.opening.needs_space.fetch_or(has_failed, Ordering::Relaxed) || has_failed;
+        // A normal start continues in the existing segment and needs no free space. Otherwise the files stay open until
+        // there is enough, so that retention can free it.
+        if needs_space {
+            ensure_free_space(&self.dir, self.bytes_to_reopen())?;
         }
+        // A failed log holds the directory lock.
+        self.close_store();
         let segment_bytes = self.options.segment_bytes;
-        // A normal start continues in the existing segment and needs no free space.
-        if self.opening.needs_space.load(Ordering::Relaxed) {
-            ensure_free_space(&self.dir, 2 * segment_bytes)?;
-        }
         let cluster = Arc::clone(&self.cluster);
         let (mut store, next) =
             Store::open(&self.dir, self.node, cluster, segment_bytes, &self.catalog, ReplayMode::AfterSummary)?;
@@ -154,9 +156,9 @@ impl TrailCore {
 
 /// Fails if the file system of `dir` has fewer than `needed` bytes free.
 fn ensure_free_space(dir: &Path, needed: u64) -> Result<(), OpenError> {
-    let exists = |path: &&Path| path.exists();
-    let Some(there) = dir.ancestors().find(exists) else { return Ok(()) };
-    let space = rustix::fs::statvfs(there).map_err(|error| OpenError::Io(there.to_owned(), error.into()))?;
-    let free = space.f_bavail.saturating_mul(space.f_frsize);
-    if free < needed { Err(OpenError::Space { free, needed }) } else { Ok(()) }
+    match Space::of(dir) {
+        Ok(Space { free, .. }) if free < needed => Err(OpenError::Space { free, needed }),
+        // If the space cannot be measured, opening the files shows whether it is enough.
+        _ => Ok(()),
+    }
 }

@@ -18,6 +18,7 @@ use crate::trail::maintenance::Maintenance;
 use crate::trail::node::TrailOptions;
 use crate::trail::open::Opening;
 use crate::trail::read::LoggedDamage;
+use crate::trail::space::DiskState;
 use crate::trail::summaries::SummaryGate;
 use crate::trail::verification::Verifications;
 use crate::unavailable::Unavailable;
@@ -49,6 +50,7 @@ pub(super) struct TrailCore {
     pub(super) verifications: Verifications,
     pub(super) opening: Opening,
     pub(super) maintenance: Maintenance,
+    pub(super) disk: DiskState,
 }
 
 impl TrailCore {
@@ -74,6 +76,7 @@ impl TrailCore {
             verifications: Verifications::default(),
             opening: Opening::default(),
             maintenance: Maintenance::default(),
+            disk: DiskState::default(),
         }
     }
 

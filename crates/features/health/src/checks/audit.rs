@@ -68,7 +68,7 @@ fn incomplete_copy(id: NodeId, audit: &AuditFacts) -> Option<Finding> {
     Some(Finding::warning(Check::AuditTrail, message, action).on(id))
 }
 
-fn trail(id: NodeId, AuditFacts { failure, evicted, is_evicting, .. }: &AuditFacts) -> Option<Finding> {
+fn trail(id: NodeId, AuditFacts { failure, evicted, is_evicting, capacity, .. }: &AuditFacts) -> Option<Finding> {
     if let Some(failure) = failure {
         let message = format!("node {id} cannot write audit records, so it returns no secret values: {failure}");
         let action = "Free space on its disk, or repair the `audit` directory in its data directory";
@@ -76,7 +76,11 @@ fn trail(id: NodeId, AuditFacts { failure, evicted, is_evicting, .. }: &AuditFac
     }
     if *is_evicting {
         let message = format!("the audit trail of node {id} is full and is evicting records before they expire");
-        let action = "Raise max_bytes in [audit] and restart the node, or stop the client that floods the trail";
+        let action = if capacity.is_some_and(|capacity| capacity.is_limited_by_disk()) {
+            "Enlarge its disk or remove other files from it, or stop the client that floods the trail"
+        } else {
+            "Raise audit.max_bytes, or stop the client that floods the trail"
+        };
         return Some(Finding::problem(Check::AuditTrail, message, action).run(EVICTIONS));
     }
     let message = format!("node {id} has evicted {} within the retention period", counted(*evicted, "audit record"));
@@ -91,7 +95,7 @@ pub(super) fn sinks(facts: &ClusterFacts) -> Vec<Finding> {
 fn sink(id: NodeId, SinkFacts { name, failure, overdue, skipped }: &SinkFacts) -> Option<Finding> {
     let sink = format!("the {name} audit sink of node {id}");
     if let Some(failure) = failure {
-        let action = "Repair the destination, or correct the sink's settings";
+        let action = "Repair the destination or free space on it, or correct the sink's settings";
         let finding = Finding::problem(Check::AuditSink, format!("{sink} is failing: {failure}"), action);
         return Some(finding.run("conclave cluster config get"));
     }

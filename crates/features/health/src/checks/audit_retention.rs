@@ -1,8 +1,10 @@
 //! Warns before audit records are deleted earlier than the current retention period says.
 
+use types::NodeId;
 use types::format::{counted, node_list, size};
+use types::limits::AUDIT_DEFAULT_BYTES;
 
-use crate::facts::{AuditForecast, AuditTraffic, ClusterFacts, ReductionFacts};
+use crate::facts::{AuditCapacity, AuditFacts, AuditForecast, AuditTraffic, ClusterFacts, ReductionFacts};
 use crate::finding::{Check, Finding};
 use crate::format::date;
 
@@ -33,13 +35,11 @@ pub(super) fn forecast(facts: &ClusterFacts) -> Vec<Finding> {
 
 fn shortfall(facts: &ClusterFacts, is_local: bool) -> Option<Finding> {
     let reports = facts.reports().filter(|(id, _)| facts.settings.local_audit_sizes.contains(id) == is_local);
+    let reports = reports.filter(|(_, report)| small_disk(&report.audit).is_none());
     let forecasts = reports.filter_map(|(id, report)| Some((id, report.audit.forecast?)));
     let (nodes, forecasts): (Vec<_>, Vec<_>) = forecasts.filter(|(_, it)| it.needed_bytes > it.max_bytes).unzip();
     let AuditForecast { days, max_bytes, needed_bytes } = forecasts.into_iter().max_by_key(|it| it.needed_bytes)?;
-    let held = match max_bytes.saturating_mul(days.into()) / needed_bytes {
-        0 => "less than a day".to_owned(),
-        held => format!("about {}", counted(held, "day")),
-    };
+    let held = period_held(max_bytes, days, needed_bytes);
     let message = format!(
         "at the current rate, audit.max_bytes ({}) holds {held} of audit records on {}, but audit.days is {days}, which \
          needs {}",
@@ -60,6 +60,56 @@ fn shortfall(facts: &ClusterFacts, is_local: bool) -> Option<Finding> {
     })
 }
 
+/// Describes how long `capacity` lasts, if `days` need `needed_bytes`.
+fn period_held(capacity: u64, days: u32, needed_bytes: u64) -> String {
+    match capacity.saturating_mul(days.into()) / needed_bytes.max(1) {
+        0 => "less than a day".to_owned(),
+        held => format!("about {}", counted(held, "day")),
+    }
+}
+
+/// Returns the node's capacity if its disk will cause evictions before `max_bytes` does. Without a forecast, only a limit
+/// that an operator chose suggests that the trail will reach it.
+fn small_disk(audit: &AuditFacts) -> Option<AuditCapacity> {
+    audit.capacity.filter(AuditCapacity::is_limited_by_disk).filter(|capacity| match audit.forecast {
+        Some(forecast) => forecast.needed_bytes > capacity.disk_bytes,
+        None => capacity.max_bytes != AUDIT_DEFAULT_BYTES,
+    })
+}
+
+pub(super) fn small_disks(facts: &ClusterFacts) -> Vec<Finding> {
+    let finding = |id: NodeId, audit: &AuditFacts| {
+        let AuditCapacity { days, max_bytes, disk_bytes, .. } = small_disk(audit)?;
+        let estimate = || daily_records(facts).ok().map(|records| bytes_for(records, days));
+        let needed = audit.forecast.map(|forecast| forecast.needed_bytes).or_else(estimate);
+        let held = needed.filter(|needed| *needed > disk_bytes).map(|needed| {
+            let held = period_held(disk_bytes, days, needed);
+            format!(". At the current rate that is {held}, but audit.days is {days}")
+        });
+        let message = format!(
+            "the disk of node {id} has room for {} of audit records, which is less than audit.max_bytes ({}){}",
+            size(disk_bytes),
+            size(max_bytes),
+            held.unwrap_or_default()
+        );
+        let action = "Enlarge the disk or remove other files from it. Otherwise the node evicts what does not fit";
+        Some(Finding::warning(Check::AuditRetention, message, action).on(id))
+    };
+    facts.reports().filter_map(|(id, report)| finding(id, &report.audit)).collect()
+}
+
+/// Returns the cluster's rate since the nodes started, or a node that has not measured its own.
+fn daily_records(facts: &ClusterFacts) -> Result<u64, NodeId> {
+    facts.reports().try_fold(0_u64, |sum, (id, report)| {
+        let traffic = report.audit.traffic.filter(|traffic| traffic.seconds >= MIN_TRAFFIC_SECONDS).ok_or(id)?;
+        Ok(sum.saturating_add(traffic.records.saturating_mul(DAY_SECONDS) / traffic.seconds))
+    })
+}
+
+fn bytes_for(daily_records: u64, days: u32) -> u64 {
+    daily_records.saturating_mul(RECORD_BYTES).saturating_mul(days.into())
+}
+
 /// Covers the nodes that have no forecast, which takes two days of archived records, for the production checklist. Their
 /// limits must fit the traffic since the nodes started. If they do not, the cause may be a burst, so nothing is known.
 pub(super) fn early_estimate(facts: &ClusterFacts) -> Vec<Finding> {
@@ -69,29 +119,32 @@ pub(super) fn early_estimate(facts: &ClusterFacts) -> Vec<Finding> {
         return Vec::new();
     }
     // Every node stores the records of all nodes.
-    let mut daily_records: u64 = 0;
-    for (id, report) in facts.reports() {
-        let Some(traffic) = report.audit.traffic.filter(|traffic| traffic.seconds >= MIN_TRAFFIC_SECONDS) else {
+    let daily_records = match daily_records(facts) {
+        Ok(records) => records,
+        Err(id) => {
             let action = "Wait half a minute after it starts. It must run release 0.7 or later";
             return unknown(format!("node {id} has not measured its request rate"), action);
-        };
-        daily_records = daily_records.saturating_add(traffic.records.saturating_mul(DAY_SECONDS) / traffic.seconds);
+        }
+    };
+    for (id, report) in without_forecast {
+        let Some(AuditTraffic { days, max_bytes, .. }) = report.audit.traffic else { continue };
+        let needed = bytes_for(daily_records, days);
+        let needs = format!("at the request rate since the nodes started, audit.days needs about {}", size(needed));
+        if needed > max_bytes {
+            let action = "Raise audit.max_bytes if that rate is normal. Otherwise wait until the trail is two days old";
+            return unknown(format!("{needs}, but audit.max_bytes is {}", size(max_bytes)), action);
+        }
+        if let Some(capacity) = report.audit.capacity.filter(|capacity| needed > capacity.disk_bytes) {
+            let action = "Enlarge the disk if that rate is normal. Otherwise wait until the trail is two days old";
+            let room = size(capacity.disk_bytes);
+            return unknown(format!("{needs}, but the disk of node {id} has room for {room}"), action);
+        }
     }
-    let needed = |limits: &AuditTraffic| daily_records.saturating_mul(RECORD_BYTES).saturating_mul(limits.days.into());
-    let mut limits = without_forecast.filter_map(|(_, report)| report.audit.traffic);
-    let Some(too_small) = limits.find(|limits| needed(limits) > limits.max_bytes) else { return Vec::new() };
-    let message = format!(
-        "at the request rate since the nodes started, audit.days needs about {}, but audit.max_bytes is {}",
-        size(needed(&too_small)),
-        size(too_small.max_bytes)
-    );
-    unknown(message, "Raise audit.max_bytes if that rate is normal. Otherwise wait until the trail is two days old")
+    Vec::new()
 }
 
 #[cfg(test)]
 mod tests {
-    use types::NodeId;
-
     use super::*;
     use crate::checks::testing::{cluster, found, report};
 
@@ -109,5 +162,26 @@ mod tests {
 
         facts.settings.local_audit_sizes = vec![NodeId(1), NodeId(2)];
         assert_eq!(forecast(&facts)[0].command, None);
+    }
+
+    #[test]
+    fn small_disk_is_reported_with_its_retention() {
+        let mut facts = cluster(3);
+        let capacity = |max_bytes| AuditCapacity { days: 90, max_bytes, stored_bytes: GIB, disk_bytes: 10 * GIB };
+        report(&mut facts, 1).audit.forecast = None;
+        report(&mut facts, 1).audit.capacity = Some(capacity(AUDIT_DEFAULT_BYTES));
+        assert_eq!(found(&facts), [""; 0]);
+
+        report(&mut facts, 1).audit.capacity = Some(capacity(145 * GIB));
+        assert_eq!(small_disks(&facts).len(), 1);
+
+        let forecast = |needed_bytes| Some(AuditForecast { days: 90, max_bytes: 145 * GIB, needed_bytes });
+        report(&mut facts, 1).audit.forecast = forecast(9 * GIB);
+        assert_eq!(found(&facts), [""; 0]);
+
+        report(&mut facts, 1).audit.forecast = forecast(180 * GIB);
+        assert_eq!(found(&facts).len(), 1);
+        let finding = small_disks(&facts).remove(0);
+        assert!(finding.message.contains("that is about 5 days, but audit.days is 90"), "{finding:?}");
     }
 }

@@ -94,6 +94,7 @@ const CHECKS: &[fn(&ClusterFacts) -> Vec<Finding>] = &[
     audit::sinks,
     audit_retention::reductions,
     audit_retention::forecast,
+    audit_retention::small_disks,
     settings::differences,
     settings::unapplied,
     settings::proxies,

@@ -391,7 +391,7 @@ impl Default for Storage {
 
 impl Storage {
     /// Every segment holds a file descriptor, so the default size grows with the log that is retained.
-    fn segment_bytes(&self) -> u64 {
+    pub(crate) fn segment_bytes(&self) -> u64 {
         let share = self.checkpoint_log_bytes.saturating_add(self.kept_log_bytes) / USUAL_SEGMENTS;
         let default = share.next_power_of_two().clamp(LogOptions::default().segment_bytes, MAX_DEFAULT_SEGMENT_BYTES);
         self.log_segment_bytes.unwrap_or(default)

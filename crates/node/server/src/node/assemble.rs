@@ -15,9 +15,9 @@ use crate::clock::NodeClock;
 use crate::health::disk;
 use crate::metrics::{MetricSources, Metrics};
 use crate::options::Options;
-use crate::settings;
 use crate::startup::validation::Services;
 use crate::tls::renewal;
+use crate::{settings, space};
 
 /// What the ports serve.
 pub(super) struct Components {
@@ -71,12 +71,14 @@ async fn start_audit(node: &OpenedNode, sinks: Sinks) -> anyhow::Result<(Arc<Nod
         .context("cannot open the audit trail")?;
     // Checking before the first new record avoids reusing a sequence number. Anchoring repeats the check.
     let _repeated_later = trail::anchoring::confirm(&trail, &replica.local_state().state).await;
+    trail.record_evictions(&node.evictions);
     trail::enable_intent_records(replica, &trail);
     trail::follow_anchors(replica, &trail);
     custody.set_trail(trail.clone());
     replica.register_trail(Arc::new(PeerTrailSource { trail: trail.clone(), durable: config.audit.durable }));
     critical.spawn("audit replication", trail::replication::run(replica.clone(), trail.clone(), config.keys.clone()));
     critical.spawn("disk monitor", disk::watch(replica.clone(), trail.clone()));
+    critical.spawn("space monitor", space::watch(config.clone(), replica.clone(), trail.clone()));
     custody.scrub_periodically(&critical);
     let sinks = sinks.start(&config.node.data_dir, &trail, critical.clone())?;
     sinks.release_when_allowed(replica.clone());

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use anyhow::Context;
+use audit::UnrecordedEvictions;
 use consensus::{PeerTrust, Replica, ReplicaConfig, Timeouts};
 use key_service::Barrier;
 use net::tls::PeerDialer;
@@ -20,6 +21,7 @@ use crate::seal::keyring::Custody;
 use crate::seal::term_usage::{self, TermCount};
 use crate::sealed;
 use crate::signals::Signals;
+use crate::space::{self, rejoin};
 use crate::startup::{ballast, diagnosis};
 use crate::tls::renewal::CertificateRenewer;
 use crate::tls::{Tls, known_peers};
@@ -34,6 +36,8 @@ pub(super) struct OpenedNode {
     pub(super) custody: Arc<Custody>,
     pub(super) replica: Replica,
     pub(super) unsealed_by: Vec<sealed::Caller>,
+    /// The audit records that were evicted so that the replica could start.
+    pub(super) evictions: UnrecordedEvictions,
 }
 
 /// The node's ports, which are bound but do not serve the APIs yet.
@@ -83,6 +87,7 @@ pub(super) async fn open(
         set_aside(config, &tls.dialer)?;
     }
     ballast::release(&config.node.data_dir);
+    let evictions = space::make_room(config, &barrier).await;
     let term_count =
         TermCount::resume(&config.node.data_dir, barrier.clone()).context("cannot load the barrier key usage count")?;
     let term_count = Arc::new(term_count);
@@ -118,12 +123,14 @@ pub(super) async fn open(
         custody,
         replica,
         unsealed_by,
+        evictions,
     };
     Ok(Some((node, Ports { client: client_port, peer: peer_port, metrics: metrics_port, console, tls })))
 }
 
 /// Moves the previous node's data aside, so that a new node can use the data directory.
 fn set_aside(config: &Config, dialer: &PeerDialer) -> anyhow::Result<()> {
+    rejoin::require_room_to_rejoin(&config.node.data_dir, None).context("the node cannot rejoin")?;
     let stamp = jiff::Timestamp::now().strftime("%Y%m%dT%H%M%SZ").to_string();
     let aside =
         consensus::set_aside(&config.node.data_dir, config.node.id, &stamp).context("the node cannot rejoin")?;

@@ -8,11 +8,14 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use ::health::{AuditFacts, AuditForecast, AuditTraffic, Disk, NextStart, NodeReport, RepairFacts, SinkFacts};
-use audit::{GapCause, NodeTrail, Trail};
+use ::health::{
+    AuditCapacity, AuditFacts, AuditForecast, AuditTraffic, Disk, NextStart, NodeReport, RepairFacts, SinkFacts,
+};
+use audit::{GapCause, NodeTrail, RetentionLimits, Trail};
 use files::validity::seconds;
 use net::ClientIdentity;
 use parking_lot::Mutex;
+use storage::space::Space;
 use tokio::sync::watch::Receiver;
 
 use super::key_setup::KeyInspector;
@@ -200,6 +203,10 @@ fn sample(sources: &MetricSources, history: &mut History) -> NodeReport {
                 records: written.saturating_sub(first.written),
                 seconds: (now - first.at).as_secs(),
             }),
+            capacity: sources.trail.retention_limits().zip(sources.trail.archive_size()).map(|(limits, size)| {
+                let RetentionLimits { days, archive_bytes } = limits;
+                AuditCapacity { days, max_bytes: archive_bytes, stored_bytes: size.stored, disk_bytes: size.fitting }
+            }),
             is_evicting: history.is_evicting(now),
             is_copying: sources.trail.is_copying(),
             contradicted: sources.trail.contradicted_chains().into_iter().map(|id| id.0).collect(),
@@ -234,12 +241,8 @@ fn gap_facts(trail: &NodeTrail, evicted: u64) -> AuditFacts {
 }
 
 fn disk(data_dir: &Path) -> Option<Disk> {
-    let space = rustix::fs::statvfs(data_dir).ok()?;
-    Some(Disk {
-        free_bytes: space.f_bavail.saturating_mul(space.f_frsize),
-        total_bytes: space.f_blocks.saturating_mul(space.f_frsize),
-        free_inodes: (space.f_files > 0).then_some(space.f_favail),
-    })
+    let Space { total, free, free_inodes, .. } = Space::of(data_dir).ok()?;
+    Some(Disk { free_bytes: free, total_bytes: total, free_inodes })
 }
 
 #[derive(Clone, Copy)]

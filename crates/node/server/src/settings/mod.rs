@@ -7,6 +7,7 @@
 
 mod addresses;
 mod component;
+mod notes;
 pub(crate) mod proxies;
 mod report;
 #[cfg(test)]
@@ -14,7 +15,7 @@ mod tests;
 
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use audit::{NodeTrail, RetentionLimits};
 use consensus::{AccessChanges, SettingsReport};
@@ -61,7 +62,8 @@ pub(crate) fn start(
     let (term_grace, current_grace) = watch::channel(config.keys.term_grace(config.keys.retire_barrier_terms));
     let node = Node { service: service.clone(), trail, sinks, term_grace, loader };
     let address_problem = addresses::publish(service.replica().clone(), config.clone());
-    let mut applier = Applier { node, address_problem, barrier, slots, seen: None, is_settled: false };
+    let mut applier =
+        Applier { node, address_problem, barrier, slots, seen: None, is_settled: false, started: Instant::now() };
     applier.refresh();
     let replica = service.replica();
     replica.supervisor().isolated().spawn("cluster settings", follow(applier, replica.access_changes()));
@@ -102,6 +104,7 @@ struct Applier {
     slots: [Slot; Component::ALL.len()],
     seen: Option<Arc<Settings>>,
     is_settled: bool,
+    started: Instant,
 }
 
 /// What this node has done with one component's settings.
@@ -139,6 +142,7 @@ impl Applier {
             report.problems.extend(slot.problems.iter().cloned());
         }
         report.problems.extend(self.address_problem.borrow().clone());
+        report.notes = notes::of_node(&self.node.trail, &self.node.sinks, self.started.elapsed());
         report.settled &= !self.node.sinks.is_switching();
         self.seen = state.settings().cloned();
         self.is_settled = report.settled;

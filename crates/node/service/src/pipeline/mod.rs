@@ -310,6 +310,9 @@ impl<R: Replicated> Pipeline<R> {
         call: &mut dyn DynWrite,
     ) -> Result<ServiceResponse<()>, ApiError> {
         let mut record = self.open_record(call.action(), caller).of_operation(call.operation());
+        if call.action() == Action::UpdateSettings {
+            record = record.for_administration();
+        }
         let result = self.write_recorded(caller, call, &mut record).await;
         if let (Ok(response), Some(output)) = (&result, call.output()) {
             record.capture_response(output, response.applied_index);

@@ -10,7 +10,7 @@ use anyhow::Context;
 use clap::{Args, Subcommand};
 use cli::commands::connect;
 use cli::connection::Connection;
-use cli::output::{Output, warn};
+use cli::output::{Output, note, warn};
 use client::Client;
 use client::settings::{DescribeSettingsRequest, DescribeSettingsResponse, UpdateSettingsRequest};
 use serde_json::json;
@@ -106,19 +106,24 @@ async fn describe(client: &Client) -> Result<DescribeSettingsResponse, client::E
 async fn update(client: &Client, request: UpdateSettingsRequest, output: Output) -> anyhow::Result<()> {
     let sections = change::sections(&request);
     let revision = client.settings().update_settings(request).await?.revision;
-    let warnings = match wait_until_applied(client, revision).await {
+    let applied = wait_until_applied(client, revision).await;
+    let warnings = match &applied {
         Ok(described) => [
-            show::overrides(&described, &sections),
-            show::problems(&described),
-            show::lagging(&described),
-            show::reductions(&described),
+            show::overrides(described, &sections),
+            show::problems(described),
+            show::lagging(described),
+            show::reductions(described),
         ]
         .concat(),
         Err(error) => vec![format!("{error:#}")],
     };
-    output.print(&json!({ "revision": revision, "warnings": warnings }), |out| {
+    let notes = applied.map(|described| show::notes(&described, &sections)).unwrap_or_default();
+    output.print(&json!({ "revision": revision, "warnings": warnings, "notes": notes }), |out| {
         writeln!(out, "the cluster settings are at revision {revision}")
     })?;
+    for text in &notes {
+        note(text);
+    }
     for warning in warnings.iter() {
         warn(warning);
     }

@@ -81,6 +81,18 @@ pub(super) fn problems(described: &DescribeSettingsResponse) -> Vec<String> {
     described.differences.iter().map(|difference| difference.description.clone()).chain(failures).collect()
 }
 
+/// Returns the nodes' notes about `sections`.
+pub(super) fn notes(described: &DescribeSettingsResponse, sections: &BTreeSet<&str>) -> Vec<String> {
+    let mut notes = Vec::new();
+    for node in &described.nodes {
+        for section in sections {
+            let texts = node.notes.iter().filter_map(|note| note.strip_prefix(&format!("[{section}] ")));
+            notes.extend(texts.map(|text| format!("On node {}, {text}.", node.id)));
+        }
+    }
+    notes
+}
+
 /// Describes the nodes that are not known to have applied the current revision.
 pub(super) fn lagging(described: &DescribeSettingsResponse) -> Vec<String> {
     let describe = |node: &NodeSettings| match node.status.as_str() {

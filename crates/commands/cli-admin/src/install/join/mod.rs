@@ -1,6 +1,6 @@
 //! `conclave join`: turns this machine into a node of an existing cluster.
 //!
-//! 1. Check the directories and ports, fetch the keyring, and unseal it. Nothing has changed up to this point.
+//! 1. Check the directories, disk and ports, fetch the keyring, and unseal it. Nothing has changed up to this point.
 //! 2. Save a new node key, then redeem the token for that key. If the command is interrupted after this, the saved key
 //!    lets it redeem the token again.
 //! 3. Move a former node's files aside and write the new ones, which keep its settings.
@@ -26,7 +26,9 @@ use serde_json::json;
 use server::{InheritedConfig, PROTECTED_KEYFILE, is_on_data_disk};
 use service::JoinToken;
 use state::{JoinStage, Level, Levels};
+use storage::space::Space;
 use types::Reason;
+use types::format::size;
 use types::shell::quoted;
 use zeroize::Zeroizing;
 
@@ -168,6 +170,7 @@ impl Joiner<'_> {
             self.report("this token joins a restore drill, not production");
         }
         machine.ensure_no_member(&offer)?;
+        self.check_space(offer.audit_bytes)?;
         let keyring = Keyring::decode(&offer.keyring).context("the cluster sent an unreadable keyring")?;
         anyhow::ensure!(keyring.cluster() == self.token.cluster, "the keyring belongs to another cluster");
         let former_keys = match machine.configured_id() {
@@ -216,6 +219,17 @@ impl Joiner<'_> {
             "this binary does not support cluster version {}. Install the release that the other nodes run",
             offer.level
         );
+        Ok(())
+    }
+
+    /// Refuses to crowd a former node's audit trail. A disk that is merely small must not prevent a replacement.
+    fn check_space(&self, archive_bytes: Option<u64>) -> anyhow::Result<()> {
+        server::require_room_to_rejoin(&self.node.data_dir, archive_bytes)?;
+        let space = Space::of(&self.node.data_dir).ok();
+        let missing = space.zip(archive_bytes).map_or(0, |(space, bytes)| space.missing_for(bytes));
+        if missing > 0 {
+            warn(&format!("the disk lacks {} for the audit trail, so this node will evict records", size(missing)));
+        }
         Ok(())
     }
 

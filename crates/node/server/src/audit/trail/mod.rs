@@ -37,7 +37,7 @@ const SUMMARY_LEVEL: Level = Level(3);
 
 /// Opens the audit trail. If the disk is full, the node still starts and reports why it rejects requests.
 ///
-/// `retention` defaults to that of the file. It is provisional, so nothing is deleted yet.
+/// `retention` defaults to that of the file. It is provisional, so it is not enforced yet.
 pub(crate) async fn open(
     config: &Config,
     barrier: Arc<Barrier>,

@@ -24,22 +24,49 @@ const ADOPTED_MARKER: &str = "audit-merged";
 /// The former node's keyring, next to its trail.
 const KEYRING: &str = "keyring";
 
-/// Merges all former trails in the data directory, and logs whether each may be deleted. Must not run concurrently with
-/// copying from peers.
-pub(super) async fn merge_all(trail: &Arc<NodeTrail>, members: &BTreeSet<NodeId>, keys: &Keys, account: AccountId) {
-    let Some(data_dir) = trail.dir().parent() else { return };
-    let dirs = match former_trails(data_dir) {
-        Ok(dirs) => dirs,
-        Err(error) => return tracing::error!(%error, "cannot search the data directory for former audit trails"),
-    };
+/// Merges all former trails in the data directory, and returns those that may now be deleted. Must not run concurrently
+/// with copying from peers.
+pub(super) async fn merge_all(
+    trail: &Arc<NodeTrail>,
+    members: &BTreeSet<NodeId>,
+    keys: &Keys,
+    account: AccountId,
+) -> Vec<PathBuf> {
+    let dirs = trail.dir().parent().map_or_else(|| Ok(BTreeSet::new()), former_trails).unwrap_or_else(|error| {
+        tracing::error!(%error, "cannot search the data directory for former audit trails");
+        BTreeSet::new()
+    });
+    let mut merged = Vec::new();
     for dir in dirs {
         match merge(&dir, trail, members, keys, account).await {
             Ok(()) => tracing::info!(dir = %dir.display(), "merged a former audit trail; it can now be deleted"),
             // Its key may have been retired since its records were copied.
             Err(error) if lacks_key(&error) && dir.with_file_name(ADOPTED_MARKER).exists() => {}
-            Err(error) => report_failure(dir, format!("{error:#}"), trail, account).await,
+            Err(error) => {
+                report_failure(dir, format!("{error:#}"), trail, account).await;
+                continue;
+            }
         }
+        merged.push(dir);
     }
+    merged
+}
+
+/// Deletes merged trails, so that duplicates do not take the space of history.
+pub(super) async fn delete(merged: Vec<PathBuf>) {
+    let delete_all = move || {
+        for dir in merged {
+            // A partly deleted trail must not be merged at the next start.
+            let doomed = dir.with_extension("deleted");
+            match fs::rename(&dir, &doomed).and_then(|()| fs::remove_dir_all(&doomed)) {
+                Ok(()) => tracing::warn!(dir = %dir.display(), "deleted a merged audit trail to free disk space"),
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                Err(error) => tracing::warn!(dir = %dir.display(), %error, "cannot delete a merged audit trail"),
+            }
+        }
+    };
+    // A panic in the task has already been reported.
+    let _deleted = tasks::blocking(delete_all).await;
 }
 
 fn lacks_key(error: &anyhow::Error) -> bool {
@@ -161,8 +188,11 @@ mod tests {
         prepare(&aside);
 
         let trail = Arc::new(NodeTrail::open(data_dir.path().join(AUDIT_DIR), NodeId(2), keys, options).unwrap());
-        merge_all(&trail, &[NodeId(2)].into(), &config.keys, AccountId::from_number(1).unwrap()).await;
-        trail.failed_merges().into_values().collect()
+        let merged = merge_all(&trail, &[NodeId(2)].into(), &config.keys, AccountId::from_number(1).unwrap()).await;
+        delete(merged).await;
+        let failures: Vec<String> = trail.failed_merges().into_values().collect();
+        assert_eq!(aside.join(AUDIT_DIR).exists(), !failures.is_empty(), "only a merged trail may be deleted");
+        failures
     }
 
     fn mark_adopted(aside: &Path) {

@@ -8,9 +8,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use audit::{Hole, NodeTrail, Parcel, Trail};
+use audit::{Gap, GapCause, Hole, NodeTrail, Parcel, Trail};
 use consensus::{Replica, TrailParcel, TrailPeer};
 use key_service::record_term;
+use storage::space::Space;
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
@@ -28,6 +29,8 @@ const TURN_TIME: Duration = Duration::from_secs(2);
 const MAX_RESPONSES_PER_HOLE: usize = 16;
 /// How often a request is sent if other peers keep supplying the same chain first.
 const MAX_ATTEMPTS: usize = 3;
+/// How often the peers are asked whether they have evicted the records that this node lacks.
+const ROUNDS_PER_GAP_CHECK: u64 = 5;
 /// How long a removed node is polled for the records of its last requests.
 const REMOVAL_GRACE: Duration = Duration::from_secs(15);
 /// How long after its removal a node may take to write the records of its last responses.
@@ -40,6 +43,7 @@ pub(crate) async fn run(replica: Replica, trail: Arc<NodeTrail>, keys: Keys) {
     let mut turns =
         Turns { sources: BTreeMap::new(), running: JoinSet::new(), next_start: Instant::now() + COPY_INTERVAL };
     let mut has_merged = false;
+    let mut merged = Vec::new();
     let mut requests = trail.round_requests();
     for number in 1..=u64::MAX {
         let _requested_or_due = timeout_at(turns.next_start, requests.changed()).await;
@@ -54,7 +58,11 @@ pub(crate) async fn run(replica: Replica, trail: Arc<NodeTrail>, keys: Keys) {
             let responsive = with(Supply::Nothing).chain(with(Supply::Repairs)).collect();
             // Without any peer, this node cannot tell what the cluster lacks.
             if let Some(account) = copier.account().filter(|_| members.len() == 1 || !drained.is_empty()) {
-                if !has_merged {
+                // A full peer may also evict records while this node is running, but too slow to copy them.
+                let is_unexplained = |gap: &Gap| matches!(gap.cause, GapCause::Damage | GapCause::Uncopied);
+                if !has_merged
+                    || number.is_multiple_of(ROUNDS_PER_GAP_CHECK) && trail.current_gaps().iter().any(is_unexplained)
+                {
                     Box::pin(copier.adopt_deletions(&drained)).await;
                 }
                 if let Err(error) = Box::pin(trail.review_former_members(account)).await {
@@ -64,7 +72,10 @@ pub(crate) async fn run(replica: Replica, trail: Arc<NodeTrail>, keys: Keys) {
                 // A hash chain is append-only, so the cluster's older records must be copied first.
                 if !std::mem::replace(&mut has_merged, true) {
                     let _storing = copier.storing.lock().await;
-                    Box::pin(rejoin::merge_all(trail, &members, &keys, account)).await;
+                    merged = Box::pin(rejoin::merge_all(trail, &members, &keys, account)).await;
+                }
+                if !merged.is_empty() && copier.disk_is(|space| space.missing_for(0) > 0).await {
+                    rejoin::delete(std::mem::take(&mut merged)).await;
                 }
             } else {
                 trail.finish_copy_round(round, &responsive, drained);
@@ -236,6 +247,10 @@ impl Copier {
             let deadline = Instant::now() + TURN_TIME;
             while self.copy(&source.peer, left_out).await? {
                 self.trail.report_backlog();
+                if self.disk_is(|space| space.free < space.reserve / 2).await {
+                    // Old records bypass the log, and arrive faster than the trail can evict others.
+                    sleep(COPY_INTERVAL).await;
+                }
                 if Instant::now() >= deadline {
                     return Ok(Supply::Backlog);
                 }
@@ -277,6 +292,11 @@ impl Copier {
         Ok(())
     }
 
+    async fn disk_is(&self, condition: fn(&Space) -> bool) -> bool {
+        let dir = self.trail.dir().to_owned();
+        tasks::blocking(move || Space::of(&dir).is_ok_and(|space| condition(&space))).await.unwrap_or(false)
+    }
+
     /// Returns the operators' account, once the cluster has one.
     fn account(&self) -> Option<AccountId> {
         self.replica.local_state().state.cluster().map(|cluster| cluster.account)
@@ -309,6 +329,7 @@ impl Copier {
         let is_complete = parcels.len() == received;
         let trail = self.trail.clone();
         tasks::blocking(move || trail.import_parcels(&parcels)).await??.durable().await?;
+        audit::wait_while_congested(&*self.trail).await;
         Ok(is_complete)
     }
 

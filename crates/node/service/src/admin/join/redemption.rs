@@ -136,7 +136,9 @@ impl Service {
     }
 
     async fn offer(&self, state: &State, join: &Join) -> Result<pb::JoinOffer, ApiError> {
-        let inherited = self.inherited_options().await;
+        let report = self.own_report().await;
+        let audit_bytes = report.as_ref().and_then(|report| report.audit.capacity).map(|size| size.stored_bytes);
+        let inherited = report.and_then(inherited_options);
         let (keyring, keyring_revision) = self.replica().encoded_keyring(state).map_err(|error| {
             tracing::error!(%error, "cannot read the keyring for a joining node");
             ApiError::new(ErrorCode::ServiceUnavailable, "This node cannot read its keyring. Its log shows the cause.")
@@ -152,14 +154,14 @@ impl Service {
             drill: state.is_drill(),
             standby: join.standby,
             inherited,
+            audit_bytes,
         })
     }
 
-    /// Reads the options from this node's health report, which the server publishes before it opens the peer port.
-    async fn inherited_options(&self) -> Option<pb::InheritedOptions> {
+    /// Returns this node's health report, which the server publishes before it opens the peer port.
+    async fn own_report(&self) -> Option<::health::NodeReport> {
         let own = Box::pin(self.replica().probe_member(self.replica().id())).await.ok()?;
-        let keys = ::health::NodeReport::decode(&own.report)?.keys?;
-        Some(pb::InheritedOptions { protect_keyfile: keys.protect_keyfile, peer_unseal: keys.peer_unseal })
+        ::health::NodeReport::decode(&own.report)
     }
 
     fn progress(&self, join: &Join) -> Result<pb::JoinProgress, ApiError> {
@@ -206,7 +208,7 @@ impl Service {
         // Issue first, so that a failure does not use up the token. The grant is released only after the commit.
         let server_key = LeafPublicKey::parse(&redemption.server_key).ok_or_else(malformed)?;
         let mut grant = self.grant(state, join, &key, &server_key)?;
-        grant.inherited = self.inherited_options().await;
+        grant.inherited = self.own_report().await.and_then(inherited_options);
         grant.term = Some(JoinProof::Member.sign(barrier, term.term, request.binding));
         let command = Command::RedeemJoin(RedeemJoin { node: join.node, secret_hash: request.secret_hash, member });
         let receipt =
@@ -342,6 +344,11 @@ fn client_ca_bundle(state: &State, voters: &BTreeSet<NodeId>) -> Result<String, 
     let servers = pki::certificates(&trusted_authorities(state, AuthorityRole::Server)).unwrap_or_default();
     let servers = servers.iter().map(String::as_str).filter(|ca| !pki::may_sign_clients(ca));
     Ok(trusted.iter().map(|ca| &**ca).chain(servers).collect())
+}
+
+fn inherited_options(report: ::health::NodeReport) -> Option<pb::InheritedOptions> {
+    let keys = report.keys?;
+    Some(pb::InheritedOptions { protect_keyfile: keys.protect_keyfile, peer_unseal: keys.peer_unseal })
 }
 
 fn hosts(join: &Join) -> Vec<String> {

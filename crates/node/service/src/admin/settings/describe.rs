@@ -42,6 +42,7 @@ struct NodeSettings {
     /// The settings that the node cannot apply, or the reason why it is unavailable.
     problems: Vec<String>,
     file_sections: Vec<String>,
+    notes: Vec<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -87,6 +88,7 @@ responses! {
         "Settings": node.settings,
         "Problems": node.problems,
         "FileSections": node.file_sections,
+        "Notes": node.notes,
     }
     Difference: |difference| {
         "Section": difference.section,
@@ -167,7 +169,14 @@ impl NodeSettings {
         };
         let describe = |ReportedSetting { key, value, source, .. }| DescribedSetting { key, value, source };
         let settings = report.settings.into_iter().map(describe).collect();
-        Self { id, status, settings, problems: report.problems, file_sections: report.file_sections }
+        Self {
+            id,
+            status,
+            settings,
+            problems: report.problems,
+            file_sections: report.file_sections,
+            notes: report.notes,
+        }
     }
 }
 

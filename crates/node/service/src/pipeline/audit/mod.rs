@@ -362,7 +362,7 @@ impl<'a> OpenRecord<'a> {
 
     /// Rejects a change or a secret read with `ServiceUnavailable` while the trail cannot accept records.
     pub(crate) fn check_recordable(&self) -> Result<(), ApiError> {
-        if is_read_only(self.event().1) && !self.may_return_secrets() {
+        if self.may_go_without || is_read_only(self.event().1) && !self.may_return_secrets() {
             return Ok(());
         }
         self.recording.trail.ready().map_err(|reason| not_recordable(&reason))
@@ -390,6 +390,7 @@ impl<'a> OpenRecord<'a> {
         let mut of_end = Vec::new();
         self.write(outcome, error.as_ref(), &mut |ticket| of_end.extend((!is_in_time).then_some(ticket)));
         let intent = self.intent.take().filter(|_| is_in_time);
+        let trail = &*self.recording.trail;
         drop(self);
         for ticket in intent.into_iter().chain(of_end).filter(|_| must_wait) {
             let ticket = if has_changed { ticket.without_witness() } else { ticket };
@@ -401,6 +402,9 @@ impl<'a> OpenRecord<'a> {
                 Err(reason) if has_changed => return Err(changed_without_record(&reason)),
                 Err(reason) => return Err(not_recordable(&reason)),
             }
+        }
+        if trail.is_congested() {
+            Box::pin(::audit::wait_while_congested(trail)).await;
         }
         Ok(())
     }
