@@ -20,6 +20,7 @@ Summary: %{conclave_summary}
 License: Apache-2.0
 Requires(pre): shadow-utils
 Recommends: ca-certificates
+Recommends: logrotate
 # Without it, systemd cannot encrypt the keyfile with a TPM.
 Recommends: tpm2-tss
 Provides: user(conclave) group(conclave)
@@ -96,5 +97,6 @@ fi
 %license /usr/share/licenses/conclave
 %dir %attr(0700, conclave, conclave) /etc/conclave
 %config(noreplace) %attr(0644, conclave, conclave) /etc/conclave/conclave.toml
+%config(noreplace) /etc/logrotate.d/conclave
 %dir %attr(0700, conclave, conclave) /var/lib/conclave
 %dir %attr(0750, conclave, conclave) /var/log/conclave

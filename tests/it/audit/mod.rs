@@ -4,6 +4,7 @@ mod attribution;
 mod completeness;
 mod filters;
 mod gaps;
+mod logrotate;
 mod lookup;
 mod restore;
 mod retention;

@@ -15,9 +15,10 @@ use crate::step::{Step, print_status, root};
 
 pub(super) const CHECKSUMS: &str = "SHA256SUMS";
 /// Repository files and their names in the bundle.
-const FILES: [(&str, &str); 4] = [
+const FILES: [(&str, &str); 5] = [
     ("deploy/bundle-readme.txt", "README.txt"),
     ("deploy/compose.yaml", "compose.yaml"),
+    ("deploy/conclave.logrotate", "conclave.logrotate"),
     ("deploy/conclave.service", "conclave.service"),
     ("LICENSE", "LICENSE"),
 ];

@@ -17,7 +17,7 @@ const TPM_LIBRARIES: &str = "libtss2-esys-3.0.2-0 | libtss2-esys-3.0.2-0t64, lib
 const FILES: [(&str, &str); 3] =
     [("copyright", "usr/share/doc/conclave/copyright"), ("postinst", "DEBIAN/postinst"), ("postrm", "DEBIAN/postrm")];
 /// Files whose local modifications survive an upgrade.
-const CONFFILES: &str = "/etc/conclave/conclave.toml\n";
+const CONFFILES: &str = "/etc/conclave/conclave.toml\n/etc/logrotate.d/conclave\n";
 const MAINTAINER: &str = "Conclave <conclave@example.invalid>";
 
 pub(super) fn build(release: &Release) -> Result<()> {
@@ -71,7 +71,7 @@ Architecture: {ARCH}
 Maintainer: {MAINTAINER}
 Installed-Size: {kibibytes}
 Depends: libc6 (>= {glibc}), libgcc-s1, passwd
-Recommends: ca-certificates, {TPM_LIBRARIES}
+Recommends: ca-certificates, logrotate, {TPM_LIBRARIES}
 Section: admin
 Priority: optional
 Description: {SUMMARY}

@@ -16,6 +16,7 @@ pub(super) fn stage(release: &Release, tree: &Staging, zsh_directory: &str) -> R
     tree.copy(release.program(), "usr/bin/conclave")?;
     tree.copy("deploy/conclave.service", "usr/lib/systemd/system/conclave.service")?;
     tree.copy("deploy/conclave.toml", "etc/conclave/conclave.toml")?;
+    tree.copy("deploy/conclave.logrotate", "etc/logrotate.d/conclave")?;
     let completions = [
         ("bash", "bash-completion/completions/conclave"),
         ("fish", "fish/vendor_completions.d/conclave.fish"),

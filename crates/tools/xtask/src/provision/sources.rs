@@ -78,6 +78,10 @@ pub(crate) const RSYSLOG: Source = Unpacked {
     path: "",
 };
 const RSYSLOGD: &str = "usr/sbin/rsyslogd";
+/// logrotate with its library, in the same order.
+pub(crate) const LOGROTATE: Source =
+    Unpacked { packages: &[("libpopt0", LOGROTATE_BINARY), ("logrotate", LOGROTATE_BINARY)], path: "" };
+const LOGROTATE_BINARY: &str = "usr/sbin/logrotate";
 /// HAProxy with its libraries, in the same order.
 pub(crate) const HAPROXY: Source = Unpacked {
     packages: &[

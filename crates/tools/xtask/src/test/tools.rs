@@ -133,6 +133,7 @@ pub(super) const TOOLS: &[Tool] = &[
         ],
     ),
     Tool::new("rsyslog", sources::RSYSLOG, &["audit::sinks::rsyslog_"]),
+    Tool::new("logrotate", sources::LOGROTATE, &["audit::logrotate::"]),
     Tool::new("prometheus", sources::PROMETHEUS, &["operations::prometheus::"]),
     Tool::new("haproxy", sources::HAPROXY, &["operations::load_balancer::"]),
     Tool::new("nginx", sources::NGINX, &["operations::load_balancer::"]),
