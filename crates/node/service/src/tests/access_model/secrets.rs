@@ -134,7 +134,8 @@ impl Site {
         let deleted = self.secrets.iter().find(|secret| secret.is_deleted && secret.account == account);
         let reused = deleted.map(|secret| secret.name.clone()).filter(|_| self.one_in(3));
         let folder = self.pick(&FOLDERS);
-        reused.unwrap_or_else(|| self.unique(&format!("{folder}db")))
+        let is_free = |name: &String| self.secrets.iter().all(|secret| secret.is_deleted || secret.name != *name);
+        reused.filter(is_free).unwrap_or_else(|| self.unique(&format!("{folder}db")))
     }
 
     /// Returns a key's ARN, or an empty string for the default key.
