@@ -11,8 +11,24 @@ pub const PLACEHOLDER: &str = "[not shown: looks like a credential or file conte
 const BEGIN: &str = "-----BEGIN ";
 const END: &str = "-----END ";
 const DASHES: &str = "-----";
-/// The starts of JWTs, join tokens, and the tokens of Vault, GitHub and GitLab.
-const TOKEN_PREFIXES: [&str; 8] = ["eyJ", "cj1.", "hvs.", "hvb.", "ghp_", "ghs_", "github_pat_", "glpat-"];
+/// The starts of JWTs, join tokens, and the tokens of Vault, GitHub, GitLab, Stripe and Slack.
+const TOKEN_PREFIXES: &[&str] = &[
+    "eyJ",
+    "cj1.",
+    "hvs.",
+    "hvb.",
+    "ghp_",
+    "gho_",
+    "ghs_",
+    "github_pat_",
+    "glpat-",
+    "sk_live_",
+    "sk_test_",
+    "rk_live_",
+    "whsec_",
+    "xoxb-",
+    "xoxp-",
+];
 const MIN_TOKEN_CHARS: usize = 12;
 /// The length of a secret access key.
 const MIN_KEY_CHARS: usize = 40;
@@ -184,6 +200,7 @@ mod tests {
             "/var/lib/kubelet/pods/0b5c7a1e-93f4-4c1d-8e57-2f6a9d3b7c10/volumes/kubernetes.io~projected/token",
             "Production/PaymentsService/DatabasePassword2027",
             "production/payments/STRIPE_WEBHOOK_SIGNING_SECRET",
+            "stripe/sk_live_payments_service",
             "it has no `-----BEGIN` line",
             "expected -----BEGIN CERTIFICATE----- on line 1",
         ] {

@@ -68,4 +68,4 @@ pub use subject::{Subject, SubjectKind};
 pub use topic::AlarmMessage;
 pub use types::Steps;
 pub use unknowns::Keys;
-pub use web_identity::{is_github_issuer, is_reserved_issuer};
+pub use web_identity::{is_github_issuer, is_reserved_issuer, is_wide_subject};

@@ -307,8 +307,9 @@ fn check_web_identity(findings: &mut Findings, steps: &Steps, statement: &Statem
     }
     for issuer in open_issuers(steps, statement)? {
         let message = format!(
-            "Any subject with a token from {issuer} can assume the role; on Kubernetes, that is every pod. Add a \
-             condition on {issuer}:sub or on another claim that identifies the caller."
+            "Any subject with a token from {issuer} may be able to assume the role; on Kubernetes, that is every pod. \
+             Add a condition on {issuer}:sub that names the owner in full, or on another claim that identifies the \
+             caller."
         );
         findings.add(SecurityWarning, "ALLOWS_EVERY_SUBJECT", message);
     }

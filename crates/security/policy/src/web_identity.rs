@@ -28,6 +28,32 @@ const SHARED_CLAIMS: &[&str] =
 /// Prefixes that all subjects of a well-known issuer share.
 const SHARED_SUBJECT_PREFIXES: &[&str] =
     &["system:serviceaccount:", "project_path:", "repo:", "organization:", "org/", "spiffe://"];
+/// Subject prefixes that an owner's name follows: those of GitLab, GitHub Enterprise and Forgejo, HCP Terraform and
+/// Buildkite, CircleCI, Vercel, Scalr, and Pulumi.
+const OWNER_SUBJECT_PREFIXES: &[&str] = &[
+    "project_path:",
+    "repo:",
+    "organization:",
+    "org/",
+    "owner:",
+    "account:",
+    "pulumi:deploy:org:",
+    "pulumi:environments:org:",
+];
+/// Issuers, other than GitHub, that sign tokens for anyone who registers.
+const PUBLIC_ISSUERS: &[&str] = &[
+    "accounts.google.com",
+    "agent.buildkite.com",
+    "api.pulumi.com/oidc",
+    "app.eu.terraform.io",
+    "app.terraform.io",
+    "codeberg.org/api/actions",
+    "gitlab.com",
+    "oidc.circleci.com",
+    "oidc.codefresh.io",
+    "oidc.vercel.com",
+    "scalr.io",
+];
 
 /// The built-in keys of AssumeRoleWithWebIdentity, in lower case. A trailing `/` or `:` marks a prefix.
 pub(crate) const REQUEST_KEYS: &[&str] = &[
@@ -69,6 +95,13 @@ pub fn is_github_issuer(url: &str) -> bool {
     let url = strip_prefix_ignoring_case(url, "https://").unwrap_or(url).trim_end_matches('/');
     let host = url.split_once(':').map_or(url, |(host, _port)| host);
     !url.contains('/') && host.trim_end_matches('.').eq_ignore_ascii_case(GITHUB)
+}
+
+/// Returns whether a `sub` pattern, in which only `*` is special, matches all of an issuer's subjects or those of an
+/// owner that it does not name. `issuer` has no scheme.
+pub fn is_wide_subject(issuer: &str, pattern: &str) -> bool {
+    let prefix = pattern.split('*').next().unwrap_or_default();
+    is_wide(issuer, Literal { prefix, is_exact: prefix.len() == pattern.len() })
 }
 
 /// Returns whether a key of the form `ISSUER:claim` could collide with a built-in condition key, such as
@@ -115,7 +148,7 @@ pub(crate) fn open_github_trust(
     }))
 }
 
-/// Returns the issuers, other than GitHub, for which the statement allows every subject.
+/// Returns the issuers, other than GitHub, for which the statement allows every subject, or those of unnamed owners.
 pub(crate) fn open_issuers<'s>(steps: &Steps, statement: &'s Statement) -> Result<Vec<&'s str>, TooComplex> {
     if !allows_web_identity(statement) {
         return Ok(Vec::new());
@@ -265,6 +298,23 @@ fn is_github_name(name: &str) -> bool {
     !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
 }
 
+fn is_wide(issuer: &str, subject: Literal<'_>) -> bool {
+    if is_github_issuer(issuer) {
+        return !subject_names_owner(subject);
+    }
+    if subject.is_exact {
+        return false;
+    }
+    if SHARED_SUBJECT_PREFIXES.iter().any(|shared| shared.starts_with(subject.prefix)) {
+        return true;
+    }
+    match OWNER_SUBJECT_PREFIXES.iter().find_map(|prefix| subject.prefix.strip_prefix(prefix)) {
+        // The owner's name must end before the wildcard: anyone can register `corp-x` to match `corp*`.
+        Some(rest) => rest.find(['/', ':', '@']).is_none_or(|length| length == 0),
+        None => PUBLIC_ISSUERS.iter().any(|public| issuer.trim_end_matches('/').eq_ignore_ascii_case(public)),
+    }
+}
+
 /// Returns whether the condition plausibly selects some subjects of an issuer. This is a heuristic for a lint.
 fn restricts_subject(statement: &Statement, condition: &Condition, issuer: &str) -> bool {
     let Condition { key, values, .. } = condition;
@@ -274,9 +324,7 @@ fn restricts_subject(statement: &Statement, condition: &Condition, issuer: &str)
     let Some(mut literals) = required_values(statement, condition, issuer) else { return false };
     let is_specific = |value: &String| value.contains(char::is_alphanumeric);
     match claim_of(key, issuer) {
-        Some(claim) if claim.eq_ignore_ascii_case("sub") => literals.all(|value| {
-            value.is_exact || !SHARED_SUBJECT_PREFIXES.iter().any(|shared| shared.starts_with(value.prefix))
-        }),
+        Some(claim) if claim.eq_ignore_ascii_case("sub") => literals.all(|value| !is_wide(issuer, value)),
         Some(claim) => !is_listed(claim, SHARED_CLAIMS) && values.iter().all(is_specific),
         // The issuer sets these keys through the token.
         None => is_listed(key, &["aws:requesttag/", "sts:sourceidentity"]) && values.iter().all(is_specific),

@@ -56,6 +56,17 @@ impl State {
         self.identities.index.names.get(&(account, kind))?.get(folded)
     }
 
+    /// Returns the stored name of the identity that has this name in any letter case.
+    pub fn stored_spelling(&self, account: AccountId, kind: IdentityKind, name: &str) -> Option<&str> {
+        let id = self.named(account, kind, &name.to_ascii_lowercase().into())?;
+        match kind {
+            IdentityKind::User => self.user(id).map(|user| user.name.as_str()),
+            IdentityKind::Group => self.group(id).map(|group| group.name.as_str()),
+            IdentityKind::Role => self.role(id).map(|role| role.name.as_str()),
+            IdentityKind::Policy => self.managed_policy(id).map(|policy| policy.name.as_str()),
+        }
+    }
+
     pub fn identity_count(&self, account: AccountId, kind: IdentityKind) -> usize {
         self.identities.index.names.get(&(account, kind)).map_or(0, |names| names.len())
     }

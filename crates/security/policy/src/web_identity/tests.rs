@@ -160,6 +160,29 @@ fn lint_warns_about_open_issuers() {
 }
 
 #[test]
+fn wildcard_subject_must_name_its_owner() {
+    for (is_wide, issuer, subject) in [
+        (true, "gitlab.com", "project_path:*"),
+        (true, "gitlab.com", "project_path:acme*"),
+        (true, "gitlab.com", "project_path:*/shop:ref_type:branch:ref:main"),
+        (true, "gitlab.com", "*:ref:main"),
+        (true, "gitlab.example.com", "project_path:acme*"),
+        (true, "app.terraform.io", "organization:acme*"),
+        (true, "accounts.google.com", "1079*"),
+        (true, "k8s.example", "system:serviceaccount:*"),
+        (false, "gitlab.com", "project_path:acme/*"),
+        (false, "app.terraform.io", "organization:acme:project:*"),
+        (false, "accounts.google.com", "107978799123456789"),
+        (false, "k8s.example", "system:serviceaccount:team-*:app"),
+        (false, "idp.example", "build-*"),
+    ] {
+        assert_eq!(super::is_wide_subject(issuer, subject), is_wide, "{issuer} {subject}");
+        let condition = format!(r#"{{"StringLike":{{"@sub":"{subject}"}}}}"#);
+        assert_eq!(has_finding(&allow(issuer, &condition), Kind::Trust, "ALLOWS_EVERY_SUBJECT"), is_wide, "{subject}");
+    }
+}
+
+#[test]
 fn lint_reports_keys_that_are_never_present() {
     for (key, in_trust_policy, in_identity_policy) in [
         ("idp.example:sub", false, false),
