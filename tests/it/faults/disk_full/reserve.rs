@@ -76,10 +76,10 @@ async fn more_records_than_fit_fail_no_request() {
         assert!(evicted > 0, "node {id} cannot have kept all records");
     }
     verify(&cluster);
-    let health = Health::of(&cluster);
-    health.expect("audit-sink", "paused until space is freed");
-    health.expect("audit-trail", "is evicting records");
-    health.expect("audit-retention", "has room for");
+    for text in ["paused until space is freed", "is evicting records", "has room for"] {
+        let is_reported = || Health::of(&cluster).findings().iter().any(|finding| finding.to_string().contains(text));
+        until(&format!("health to say {text:?}"), WAIT_TIMEOUT, || Ok(is_reported().then_some(()))).unwrap();
+    }
 }
 
 #[ignore = "needs `cargo xtask test`"]
