@@ -95,6 +95,53 @@ fn agent_leaks_no_names_values_or_credentials() {
     assert!(scan.files == 2 && scan.findings.is_empty(), "{scan:?}");
 }
 
+#[ignore = "needs `cargo xtask test`"]
+#[test]
+fn mistyped_credentials_reach_no_error_or_audit_record() {
+    let cluster = Cluster::start(1).unwrap();
+    let random = || Uuid::new_v4().simple().to_string();
+    let token = format!("sk_live_51Hx{}", random());
+    let secret_key = format!("wJalrXUt{}", random());
+    let password = random();
+    let document = json!({ "password": password }).to_string();
+    let as_key = |id: &str, secret: &str, line: &str| {
+        let key =
+            [("CONCLAVE_CERT", ""), ("CONCLAVE_KEY", ""), ("AWS_ACCESS_KEY_ID", id), ("AWS_SECRET_ACCESS_KEY", secret)];
+        cluster.conclave(line.split(' ')).envs(key)
+    };
+    let succeed = |line: &str| cluster.conclave(line.split(' ')).run().unwrap().json().unwrap();
+    succeed("iam create-user nobody -o json");
+    let key = succeed("iam create-access-key --user-name nobody -o json")["AccessKey"].take();
+    let denied =
+        |line: &str| as_key(key["AccessKeyId"].as_str().unwrap(), key["SecretAccessKey"].as_str().unwrap(), line);
+
+    let mut text = String::new();
+    for command in [
+        as_key(&secret_key, "AKIAIOSFODNN7EXAMPLE", "secret list"),
+        denied(&format!("run --env KEY={token} -- true")),
+        denied(&format!("secret describe {token}")),
+        denied(&format!("secret get {document}")),
+        cluster.conclave(["secret", "get", &token]),
+        cluster.conclave(["iam", "get-user", "--user-name", &token]),
+        denied("secret get prod/ordinary"),
+    ] {
+        let output = command.run().unwrap();
+        assert_ne!(output.code, Some(0), "{output:?}");
+        text += &output.stderr;
+    }
+    assert!(text.contains("-- env KEY=VALUE PROGRAM"), "{text}");
+
+    let read_trail = || {
+        let trail = succeed("audit lookup --max-items 1000 -o json").to_string();
+        Ok(trail.contains("prod/ordinary").then_some(trail))
+    };
+    text += &until("the last request's record", WAIT_TIMEOUT, read_trail).unwrap();
+    for needle in [token, secret_key, password] {
+        let leaks: Vec<_> = text.split("eventVersion").filter(|part| part.contains(&needle)).collect();
+        assert!(leaks.is_empty(), "{leaks:#?}");
+    }
+}
+
 /// Passes credentials where paths and other settings belong, and checks the output. Returns the canaries.
 fn misplace_credentials(cluster: &Cluster) -> Vec<(String, Vec<u8>)> {
     let body = STANDARD.encode(canary("key"));

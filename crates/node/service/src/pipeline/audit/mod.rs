@@ -18,6 +18,7 @@ mod actor;
 mod batch;
 mod counters;
 mod interrupted;
+mod misplaced;
 mod recorder;
 mod request_fields;
 mod resources;
@@ -326,6 +327,7 @@ impl<'a> OpenRecord<'a> {
         let mut record = self.bare();
         let (principal, session) = claimed.map(|claimed| (claimed.principal, claimed.session)).unzip();
         record.actor = actor::actor(self.caller, principal.as_ref(), session.flatten().as_deref(), record.time);
+        self.recording.conceal_unknown_key(&mut record.actor);
         self.parameters.show(&mut record, true);
         self.intent = self.recording.trail.begin(&record);
         self.begun = Some(record);
@@ -376,6 +378,7 @@ impl<'a> OpenRecord<'a> {
     /// * `ServiceUnavailable` if the response contains a secret and the record cannot be written.
     /// * `OutcomeUnknown` if a change was made and the record cannot be written.
     pub(crate) fn end<T>(self, result: Result<T, ApiError>) -> impl Future<Output = Result<T, ApiError>> {
+        let result = result.map_err(|error| self.parameters.misplaced.conceal_error(error));
         self.end_with(result.as_ref().err().cloned()).map(|ended| ended.and(result))
     }
 
@@ -475,6 +478,7 @@ impl<'a> OpenRecord<'a> {
         let mut record = self.begun.take().unwrap_or_else(|| self.bare());
         record.time = self.recording.now();
         record.actor = actor::actor(caller, self.principal.as_ref(), self.session.as_deref(), record.time);
+        self.recording.conceal_unknown_key(&mut record.actor);
         if let Some(federation) = &self.federation {
             record.actor = actor::web_identity_actor(record.actor, federation);
             if let Some(person) = self.person.take() {
@@ -500,6 +504,9 @@ impl<'a> OpenRecord<'a> {
         record.response = members;
         record.resources = resource.into_iter().chain(self.resources.drain(..)).collect();
         record.resources.extend(source_key.map(Resource::from_arn));
+        if record.failure.is_some() || self.batch.iter().any(|item| item.failure.is_some()) {
+            self.parameters.misplaced.conceal_record(&mut record);
+        }
         record.details.append(&mut self.details);
         record.decision = decision.map(decided);
         record.version_id = version_id;
@@ -521,7 +528,7 @@ impl<'a> OpenRecord<'a> {
             // If access was denied, the owning account gets no copy of the record.
             let is_read = item.failure.is_none();
             resource.account = resource.account.filter(|owner| is_read || Some(*owner) == batch.account);
-            audit::Record {
+            let mut record = audit::Record {
                 action: Action::GetSecretValue.name().to_owned(),
                 parameters: vec![("secretId".to_owned(), Value::Text(item.secret))],
                 failure: item.failure,
@@ -530,7 +537,11 @@ impl<'a> OpenRecord<'a> {
                 version_id: item.version_id,
                 details: vec![(audit::IN_BATCH.to_owned(), Value::Bool(true))],
                 ..batch.clone()
+            };
+            if !is_read {
+                self.parameters.misplaced.conceal_record(&mut record);
             }
+            record
         };
         secrets.into_iter().map(of).collect()
     }

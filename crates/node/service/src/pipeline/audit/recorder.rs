@@ -12,8 +12,12 @@ use consensus::{Clock, MembershipEvent, Published, Purged, Replica};
 use net::ClientIdentity;
 use state::{EncryptionKey, Secret};
 use tasks::Ticker;
-use types::{AccountId, ApiError, KeyId, Namespace, NodeId, Region, SecretArn, Timestamp, TlsDetails, VersionId};
+use types::redact::PLACEHOLDER;
+use types::{
+    AccessKeyId, AccountId, ApiError, KeyId, Namespace, NodeId, Region, SecretArn, Timestamp, TlsDetails, VersionId,
+};
 
+use super::misplaced::is_generated_key_id;
 use super::request_fields::Members;
 use super::rotation_event::RotationEvent;
 use super::unauthenticated::UnauthenticatedLimiter;
@@ -140,6 +144,16 @@ impl Recording {
         owner.or_else(|| state.cluster().map(|cluster| cluster.account))
     }
 
+    /// Conceals an access key ID that may be a secret access key, because the client has swapped the two.
+    pub(super) fn conceal_unknown_key(&self, actor: &mut Actor) {
+        let Some(id) = actor.access_key.as_mut().filter(|id| !is_generated_key_id(id)) else { return };
+        // The first key of a cluster can have any ID.
+        let is_known = AccessKeyId::parse(id).is_some_and(|id| (self.state)().state.access_key(&id).is_some());
+        if !is_known {
+            PLACEHOLDER.clone_into(id);
+        }
+    }
+
     /// Returns the region in which IAM, STS and cluster events appear.
     fn global_region(&self) -> Option<Region> {
         let regions = (self.state)().state.served_regions(&self.configured_regions);
@@ -163,11 +177,12 @@ impl Recording {
         });
         let event @ (service, name) = event.unwrap_or(UNKNOWN);
         self.recorder.record_rejected(event, error.code);
-        let actor = Actor {
+        let mut actor = Actor {
             access_key: request.access_key.map(str::to_owned),
             certificate: request.certificate.map(str::to_owned),
             ..Actor::new(ActorKind::Unknown)
         };
+        self.conceal_unknown_key(&mut actor);
         let account = (self.state)().state.cluster().map(|cluster| cluster.account);
         let record = Record {
             request_id: request.request_id.to_owned(),

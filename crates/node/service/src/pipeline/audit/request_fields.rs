@@ -9,6 +9,7 @@ use audit::{Record, Value};
 use state::{SettingKey, SettingKind};
 use types::limits;
 
+use super::misplaced::Misplaced;
 use super::response_fields::{DATE, format_date};
 use super::summaries::{summary, without_credentials};
 use super::truncate::{fit, size};
@@ -24,6 +25,7 @@ pub(super) struct Parameters {
     members: Members,
     /// Size of the fields before any truncation.
     bytes: usize,
+    pub(super) misplaced: Misplaced,
 }
 
 impl Parameters {
@@ -31,17 +33,21 @@ impl Parameters {
     pub(super) fn of(message: &Message, input: &mut dyn Input) -> Self {
         let mut members = members(message, input);
         let bytes = size(&members);
+        let misplaced = Misplaced::find(&members);
         if bytes > limits::PARAMETERS_BYTES {
+            // A truncated credential could no longer be found.
+            misplaced.conceal_parameters(&mut members);
             fit(&mut members, limits::PARAMETERS_BYTES);
         }
-        Self { members, bytes }
+        Self { members, bytes, misplaced }
     }
 
     /// Moves the fields into `record`, unless it already has them. Oversized fields are truncated and marked as such. A
     /// failed request has a smaller limit, because callers can send anything.
     pub(super) fn show(&mut self, record: &mut Record, is_refused: bool) {
         let max = if is_refused { limits::REFUSED_PARAMETERS_BYTES } else { limits::PARAMETERS_BYTES };
-        if self.bytes <= max {
+        let conceals = is_refused && !self.misplaced.is_empty();
+        if self.bytes <= max && !conceals {
             if !self.members.is_empty() {
                 record.parameters = std::mem::take(&mut self.members);
             }
@@ -49,7 +55,11 @@ impl Parameters {
         }
         record.parameters.clone_from(&self.members);
         if is_refused {
+            self.misplaced.conceal_parameters(&mut record.parameters);
             fit(&mut record.parameters, max);
+        }
+        if self.bytes <= max {
+            return;
         }
         record.parameters.extend([
             ("truncated".to_owned(), Value::Bool(true)),
@@ -179,6 +189,17 @@ mod tests {
         };
         assert!(is_truncated(shown(tagged(&long), true)) && !is_truncated(shown(tagged(&long), false)));
         assert!(is_truncated(shown(tagged(&"v".repeat(limits::PARAMETERS_BYTES)), false)));
+    }
+
+    #[test]
+    fn name_that_resembles_a_credential_is_concealed_only_on_failure() {
+        let name = "0f".repeat(32);
+        let recorded = |is_refused| {
+            let put = PutSecretValueInput { secret_id: Some(name.clone()), ..Default::default() };
+            shown(put, is_refused).remove(0).1
+        };
+        assert_eq!(recorded(true), text(types::redact::PLACEHOLDER));
+        assert_eq!(recorded(false), text(&name));
     }
 
     const CANARY: &str = "canary";
