@@ -73,11 +73,14 @@ fn require_mfa(cluster: &Cluster, template: &str) {
     let ann = Actor::user(cluster, "ann", &[template, &allow("secretsmanager:*")]);
     let device = ann.enrol("").unwrap();
     ann.cannot(&[READ]);
-    assert!(ann.enrol(" --device-name ann-spare").is_none());
+    let user = conclave(cluster, "iam get-user --user-name ann -o json").run().unwrap().json().unwrap();
+    let spare = format!(" --device-name ann-spare-{}", user["User"]["UserId"].as_str().unwrap());
+    assert!(ann.enrol(&spare).is_none());
     let session =
         ann.session(&format!("sts get-session-token --serial-number {} --token-code {}", device.serial, device.code()));
     session.can(&[READ]);
-    assert!(session.enrol(" --device-name ann-spare").is_some());
+    assert!(session.enrol(&spare).is_some());
+    session.cannot(&["iam mfa enable --device-name ann-lee"]);
 }
 
 fn trust_account(cluster: &Cluster, template: &str) {

@@ -11,6 +11,8 @@ pub fn one_time_password() -> Zeroizing<String> {
 }
 
 /// Returns the name and text of the inline policy that lets a person change their password and add an MFA device.
+///
+/// The names of further devices end with the user's ID, because `ann-*` would match the devices of `ann-lee`.
 pub fn own_credentials_policy(account: &str) -> (&'static str, String) {
     let own = |resource: &str| format!("arn:aws:iam::{account}:{resource}/${{aws:username}}");
     let policy = json!({
@@ -24,7 +26,7 @@ pub fn own_credentials_policy(account: &str) -> (&'static str, String) {
             {
                 "Effect": "Allow",
                 "Action": ["iam:CreateVirtualMFADevice", "iam:DeleteVirtualMFADevice"],
-                "Resource": [own("mfa"), own("mfa") + "-*"],
+                "Resource": [own("mfa"), own("mfa") + "-*-${aws:userid}"],
             },
         ],
     });

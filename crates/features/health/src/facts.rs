@@ -44,6 +44,8 @@ pub struct ClusterFacts {
     pub keyring_bytes: usize,
     /// `None` unless the policy `ReadOnlyAccess` allows reading secret values.
     pub legacy_read_only: Option<ReadOnlyFacts>,
+    /// The users whose inline policy covers the MFA devices of another user.
+    pub wide_mfa_policies: Vec<String>,
     /// The highest timestamp in the log, or zero if it is unknown.
     pub log_time: Timestamp,
     pub storage: Option<StorageFacts>,

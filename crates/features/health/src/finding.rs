@@ -64,6 +64,7 @@ checks! {
     SecretKey = "secret-key",
     SecretExpiry = "secret-expiry",
     ReadOnlyAccess = "read-only-access",
+    MfaPolicy = "mfa-policy",
     AuditTrail = "audit-trail",
     AuditRetention = "audit-retention",
     AuditSink = "audit-sink",

@@ -17,6 +17,7 @@ mod host_names;
 mod identity_providers;
 mod joins;
 mod keyfile;
+mod mfa_policies;
 mod monitoring;
 mod next_start;
 mod paused;
@@ -88,6 +89,7 @@ const CHECKS: &[fn(&ClusterFacts) -> Vec<Finding>] = &[
     secret_keys::unusable,
     expiry::secrets,
     read_only_access::legacy,
+    mfa_policies::too_wide,
     host_names::missing,
     audit::trails,
     audit::integrity,

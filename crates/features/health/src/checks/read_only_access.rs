@@ -35,7 +35,7 @@ pub(super) fn legacy(facts: &ClusterFacts) -> Vec<Finding> {
     ]
 }
 
-fn shortened(names: impl ExactSizeIterator<Item = String>) -> Vec<String> {
+pub(super) fn shortened(names: impl ExactSizeIterator<Item = String>) -> Vec<String> {
     let omitted = names.len().saturating_sub(MAX_NAMED);
     names.take(MAX_NAMED).chain((omitted > 0).then(|| format!("{omitted} more"))).collect()
 }

@@ -18,7 +18,7 @@ const IDENTITY: &[Source] = &[
 "Action": ["iam:CreateVirtualMFADevice", "iam:DeleteVirtualMFADevice"],
 "Resource": [
   "arn:aws:iam::ACCOUNT:mfa/${aws:username}",
-  "arn:aws:iam::ACCOUNT:mfa/${aws:username}-*"
+  "arn:aws:iam::ACCOUNT:mfa/${aws:username}-*-${aws:userid}"
 ]"#,
             r#""Effect": "Allow",
 "Action": ["iam:ChangePassword", "iam:EnableMFADevice", "iam:ListMFADevices"],

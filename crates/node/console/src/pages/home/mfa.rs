@@ -121,7 +121,9 @@ async fn create_device(visit: &Visit<'_>, user: &str) -> Result<Doc, ApiError> {
     let serial = |name: &str| format!("arn:aws:iam::{}:mfa/{name}", visit.visitor.account);
     // Many policies allow only a device that has exactly the user's name.
     let labelled = visit.form.non_empty("device").map(|label| format!("{user}-{label}"));
-    let labelled = labelled.filter(|name| visit.can_on_arn(Action::CreateVirtualMFADevice, &serial(name)));
+    let with_id = labelled.as_ref().zip(visit.visitor.principal.unique_id()).map(|(name, id)| format!("{name}-{id}"));
+    let mut names = labelled.into_iter().chain(with_id);
+    let labelled = names.find(|name| visit.can_on_arn(Action::CreateVirtualMFADevice, &serial(name)));
     let name = labelled.unwrap_or_else(|| user.to_owned());
     let exists = |error: &ApiError| error.code == ErrorCode::EntityAlreadyExists;
     let created = call!(visit, CreateVirtualMFADeviceInput { virtual_mfa_device_name: name.as_str() });

@@ -3,6 +3,7 @@
 mod alarms;
 pub(crate) mod client_cas;
 mod expiring;
+mod mfa_policies;
 pub(crate) mod operators;
 mod read_only_access;
 mod rotations;
@@ -146,12 +147,13 @@ impl Service {
                 alarms::undelivered(&state, settled),
                 rotations::failing(&state, settled),
                 read_only_access::legacy(&state),
+                mfa_policies::too_wide(&state),
                 client_cas::facts(&state, &voters),
                 pipeline.extension::<UnusableKeys>().count(&state),
             )
         })
         .await;
-        let (alarms, rotations, legacy_read_only, client_cas, unusable_keys) =
+        let (alarms, rotations, legacy_read_only, wide_mfa_policies, client_cas, unusable_keys) =
             counted.map_err(|_| ErrorCode::InternalService)?;
         Ok(ClusterFacts {
             now,
@@ -177,6 +179,7 @@ impl Service {
             review_credentials: expiring::review_credentials(&published.state, self.pipeline.barrier()),
             settings,
             legacy_read_only,
+            wide_mfa_policies,
             client_cas,
             keyring_bytes: published.state.keyring().map_or(0, |keyring| keyring.sealed.len() + keyring.terms.len()),
             log_time: published.state.time(),

@@ -13,6 +13,9 @@ use super::sessions::RoleObject;
 use crate::pipeline::RequestContext;
 use crate::pipeline::resource_id::{KeyName, KeyTarget, SecretTarget, alias_arn, key_arn};
 
+/// Stands for the random suffix that a missing secret would have.
+const MISSING_SUFFIX: &str = "-??????";
+
 /// The resource that an action applies to.
 #[derive(Debug)]
 pub(crate) enum Object<'v> {
@@ -49,7 +52,8 @@ impl Object<'_> {
     /// because the owner receives a copy of the audit record.
     pub(super) fn recorded(&self, ctx: &RequestContext<'_>, is_allowed: bool) -> Option<Resource> {
         let Self::Secret(SecretObject { secret: Some(secret), .. }) = self else {
-            let mut resource = Resource::from_arn(self.arn()?.to_owned());
+            let arn = self.arn()?;
+            let mut resource = Resource::from_arn(arn.strip_suffix(MISSING_SUFFIX).unwrap_or(arn).to_owned());
             let is_let_in = matches!(self, Self::Role(role) if is_allowed && role.role.is_some());
             resource.account = resource.account.filter(|owner| is_let_in || *owner == ctx.namespace.account);
             return Some(resource);
@@ -66,7 +70,8 @@ impl Object<'_> {
 #[derive(Debug)]
 pub(crate) struct SecretObject<'v> {
     /// For a nonexistent secret, the ARN ends with the name and has no suffix. A policy on `name-??????` does not match
-    /// it, so a caller with only that policy cannot learn that the secret does not exist.
+    /// it, so a caller with only that policy cannot learn that the secret does not exist. [`missing_arn`] has the one
+    /// exception.
     pub(crate) arn: Cow<'v, str>,
     /// `None` if the secret does not exist.
     pub(crate) secret: Option<&'v Arc<Secret>>,
@@ -82,9 +87,18 @@ impl<'v> SecretObject<'v> {
             None if target.given.starts_with("arn:") => {
                 Self { arn: Cow::Borrowed(&target.given), secret: None, policy: None }
             }
-            None => Self { arn: Cow::Owned(secret_arn(&ctx.namespace, &target.given)), secret: None, policy: None },
+            None => Self { arn: Cow::Owned(missing_arn(&ctx.namespace, &target.given)), secret: None, policy: None },
         }
     }
+}
+
+/// Returns the ARN against which a request for a missing secret is authorized.
+///
+/// Without a suffix, `shop-backup` would match the pattern `shop-??????`, but only while it does not exist. A policy for
+/// `shop` would then reveal which of its neighbours exist.
+fn missing_arn(namespace: &Namespace, name: &str) -> String {
+    let resembles_suffix = name.bytes().nth_back(MISSING_SUFFIX.len() - 1) == Some(b'-');
+    secret_arn(namespace, name) + if resembles_suffix { MISSING_SUFFIX } else { "" }
 }
 
 /// Returns the ARN for a secret name, without the random suffix.
