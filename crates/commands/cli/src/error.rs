@@ -47,7 +47,10 @@ pub(crate) enum Credential {
     AccessKey,
     /// Temporary credentials from the environment or an AWS profile.
     SessionToken,
-    WebIdentity,
+    /// `claims` describes the token, if it can be decoded.
+    WebIdentity {
+        claims: Option<String>,
+    },
     /// A saved session. `advice` names the commands that replace or discard it.
     LoginSession {
         advice: String,
@@ -69,7 +72,7 @@ impl Credential {
                 "the temporary credentials (AWS_SESSION_TOKEN, or the profile) were revoked, predate a restore or \
                  belong to another cluster"
             }
-            Self::WebIdentity => "the session of the role (AWS_ROLE_ARN) was revoked or predates a restore",
+            Self::WebIdentity { .. } => "the session of the role (AWS_ROLE_ARN) was revoked or predates a restore",
             Self::LoginSession { advice } => &format!("the login session was revoked or predates a restore: {advice}"),
         };
         hint.to_owned()
@@ -80,9 +83,22 @@ impl Credential {
         let (credential, advice) = match self {
             Self::LoginSession { advice } => ("the login session", advice.as_str()),
             Self::SessionToken => ("the session token (AWS_SESSION_TOKEN, or the profile)", "request a new one"),
-            Self::Certificate | Self::AccessKey | Self::WebIdentity => return None,
+            Self::Certificate | Self::AccessKey | Self::WebIdentity { .. } => return None,
         };
         Some(format!("{credential} has expired, was revoked or predates a restore: {advice}"))
+    }
+
+    /// Returns the hint for a rejected OIDC token. The cluster uses AWS's messages, which name no claim.
+    fn token_hint(&self, refusal: &Refusal) -> Option<String> {
+        let Self::WebIdentity { claims: Some(claims) } = self else { return None };
+        let advice = match refusal.code? {
+            ErrorCode::AccessDenied if refusal.message.contains("sts:AssumeRoleWithWebIdentity") => {
+                "The role (AWS_ROLE_ARN) must exist, and its trust policy must accept them"
+            }
+            ErrorCode::InvalidIdentityToken => "An identity provider must have this issuer, audience and signing key",
+            _ => return None,
+        };
+        Some(format!("the token has {claims}. {advice}"))
     }
 }
 
@@ -105,6 +121,10 @@ pub(crate) fn with_hint(error: anyhow::Error, hint: String) -> anyhow::Error {
     error.context(Hint(hint))
 }
 
+pub(crate) fn has_hint(error: &anyhow::Error) -> bool {
+    error.is::<Hint>()
+}
+
 /// Adds advice to a denial that has none yet. The cluster uses AWS's message, which never names the failed condition.
 pub(crate) fn with_denial_hint(error: anyhow::Error) -> anyhow::Error {
     with_denial_hint_for(error, Need::DeniedAction)
@@ -116,7 +136,7 @@ pub(crate) fn with_denial_hint_for(error: anyhow::Error, need: Need) -> anyhow::
         error.code() == Some(ErrorCode::AccessDenied) && error.reason() != Some(Reason::MfaRequired)
     };
     match error.downcast_ref::<client::Error>() {
-        Some(denial) if is_general(denial) && !error.is::<Hint>() => {
+        Some(denial) if is_general(denial) && !has_hint(&error) => {
             let hint = grant::for_error(denial, need).unwrap_or_else(|| match need {
                 Need::MoreThanGrant => format!("{BEYOND_GRANTS}. If you need that, {DENIAL_HINT}"),
                 _ => DENIAL_HINT.to_owned(),
@@ -249,7 +269,8 @@ impl ErrorReport {
         let reason = client.and_then(client::Error::reason);
         let code = client.and_then(client::Error::code);
         let grant = || grant::for_error(client?, Need::DeniedAction);
-        let hint = own.or_else(grant).or_else(|| match reason {
+        let token_hint = refusal.as_ref().and_then(|refusal| CREDENTIAL.lock().token_hint(refusal));
+        let hint = token_hint.or(own).or_else(grant).or_else(|| match reason {
             _ if code == Some(ErrorCode::ExpiredToken) => CREDENTIAL.lock().expiry_hint(),
             Some(reason) => hint(reason, &CREDENTIAL.lock()),
             None if refusal.is_some() => None,
@@ -361,7 +382,11 @@ mod tests {
         set_credential(Credential::LoginSession { advice: "run `conclave login`".to_owned() });
         let hint = ErrorReport::of(&refused(ErrorCode::ExpiredToken)).hint.unwrap();
         assert!(hint.contains("restore") && hint.ends_with("run `conclave login`"), "{hint}");
-        assert_eq!(Credential::WebIdentity.expiry_hint(), None, "the client renews such a session by itself");
+        assert_eq!(
+            Credential::WebIdentity { claims: None }.expiry_hint(),
+            None,
+            "the client renews such a session by itself"
+        );
     }
 
     #[test]

@@ -29,6 +29,11 @@ pub(crate) enum Content {
 }
 
 impl Entry {
+    /// Returns whether the secret has a tag other than its expiry date.
+    pub fn has_custom_tags(&self) -> bool {
+        matches!(&self.content, Content::Secret(secret) if secret.tags.iter().any(|(key, _)| key != expiry::TAG))
+    }
+
     pub(crate) fn new(source: impl Into<String>, secret: Secret, warnings: Vec<String>) -> Self {
         Self { source: source.into(), content: Content::Secret(Box::new(secret)), warnings }
     }

@@ -38,6 +38,10 @@ fn build_client(connection: &Connection, consistency: Consistency) -> anyhow::Re
 /// Returns a client builder that has the cluster's settings, but no credentials yet.
 pub fn builder_for(connection: &Connection) -> anyhow::Result<Builder> {
     let (endpoints, ca) = connection.endpoints_and_ca()?;
+    if ca.as_os_str().as_encoded_bytes().ends_with(b"\r") {
+        let message = "CONCLAVE_CA ends with a carriage return: save the file that sets it with Unix line endings (LF)";
+        return Err(Usage(message.to_owned()).into());
+    }
     let builder =
         Client::builder().endpoints(endpoints.split(',').map(str::trim).filter(|endpoint| !endpoint.is_empty()));
     let certificates = read_certificates(ca)?;
@@ -73,8 +77,9 @@ fn connect_as_caller(builder: Builder, connection: &Connection) -> anyhow::Resul
             (credential, with_access_key(builder, key).ok_or_else(|| session::no_session_error(connection))?)
         }
         Caller::WebIdentity { token_file, role_arn, role_session_name } => {
-            drop(Zeroizing::new(read_token(token_file).map_err(|error| Usage(format!("{error:#}")))?));
-            (Credential::WebIdentity, builder.web_identity(role_arn, role_session_name, token_file))
+            let token = Zeroizing::new(read_token(token_file).map_err(|error| Usage(format!("{error:#}")))?);
+            let claims = crate::connection::web_identity::describe_claims(&token);
+            (Credential::WebIdentity { claims }, builder.web_identity(role_arn, role_session_name, token_file))
         }
     };
     error::set_credential(credential);

@@ -2,7 +2,12 @@
 
 use std::path::PathBuf;
 
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use serde_json::Value;
+
 use super::Environment;
+use crate::output::stdio;
 
 pub(crate) const TOKEN_FILE: &str = "AWS_WEB_IDENTITY_TOKEN_FILE";
 pub(crate) const ROLE_ARN: &str = "AWS_ROLE_ARN";
@@ -26,4 +31,13 @@ impl WebIdentity {
             role_session_name: environment.text(ROLE_SESSION_NAME).unwrap_or_else(|| DEFAULT_SESSION_NAME.to_owned()),
         })
     }
+}
+
+/// Describes the claims that decide which roles a token can assume. Does not verify the token.
+pub(crate) fn describe_claims(token: &str) -> Option<String> {
+    let payload = URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?;
+    let claims: Value = serde_json::from_slice(&payload).ok()?;
+    let text =
+        format!("the subject {}, the audience {} and the issuer {}", claims["sub"], claims["aud"], claims["iss"]);
+    Some(stdio::escape(&text))
 }

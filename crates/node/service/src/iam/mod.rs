@@ -38,7 +38,7 @@ use std::sync::Arc;
 use state::{
     Applied, Group, IdentityApplied, IdentityChange, IdentityRefusal, ManagedPolicy, Owner, PolicyRef, Role, User,
 };
-use types::{ApiError, ErrorCode, GroupName, Principal, RoleName, Tag, UniqueId, UserName};
+use types::{ApiError, ErrorCode, GroupName, IdentityKind, Principal, RoleName, Tag, UniqueId, UserName};
 
 use crate::pipeline::authorize::{Action, Object, must_be_allowed};
 use crate::pipeline::{Change, Plan, RequestContext, audit};
@@ -97,15 +97,30 @@ const NO_USER: &str = "Must specify userName when calling with non-User credenti
 const POLICY_OUTSIDE_ACCOUNT: &str = "Policy is outside your own account.";
 
 fn user<'v>(ctx: &'v RequestContext<'_>, name: &UserName) -> Result<&'v Arc<User>, ApiError> {
-    ctx.state().user_named(ctx.namespace.account, name).ok_or_else(|| no_such("user", name))
+    ctx.state()
+        .user_named(ctx.namespace.account, name)
+        .ok_or_else(|| missing(ctx, IdentityKind::User, "user", name.as_str()))
 }
 
 fn group<'v>(ctx: &'v RequestContext<'_>, name: &GroupName) -> Result<&'v Arc<Group>, ApiError> {
-    ctx.state().group_named(ctx.namespace.account, name).ok_or_else(|| no_such("group", name))
+    ctx.state()
+        .group_named(ctx.namespace.account, name)
+        .ok_or_else(|| missing(ctx, IdentityKind::Group, "group", name.as_str()))
 }
 
 fn role<'v>(ctx: &'v RequestContext<'_>, name: &RoleName) -> Result<&'v Arc<Role>, ApiError> {
-    ctx.state().role_named(ctx.namespace.account, name).ok_or_else(|| no_such("role", name))
+    ctx.state()
+        .role_named(ctx.namespace.account, name)
+        .ok_or_else(|| missing(ctx, IdentityKind::Role, "role", name.as_str()))
+}
+
+/// Returns the error for a missing identity. Names are unique regardless of case, so it may exist in another spelling.
+fn missing(ctx: &RequestContext<'_>, kind: IdentityKind, noun: &str, name: &str) -> ApiError {
+    let mut error = no_such(noun, name);
+    if let Some(stored) = ctx.state().stored_spelling(ctx.namespace.account, kind, name) {
+        error.message = format!("{} Its name is spelled {stored}.", error.message).into();
+    }
+    error
 }
 
 /// Resolves the ARN of a built-in policy or of one of the account's managed policies.

@@ -320,7 +320,8 @@ impl<R: Replicated> Pipeline<R> {
         secrets: [Plaintext; 3],
         record: &mut OpenRecord<'_>,
     ) -> Result<(Claims, Origin), ApiError> {
-        let claim = self.throttle.enter_claim(system_context.caller, &names)?;
+        // Every spelling of a name signs in as the same user, so all of them share one limit.
+        let claim = self.throttle.enter_claim(system_context.caller, &(names.0, names.1.to_ascii_lowercase()))?;
         let result = self.verify_user(system_context, names, secrets, record).await;
         match &result {
             Ok(_) => self.throttle.claim_verified(system_context.caller, claim),
@@ -337,9 +338,10 @@ impl<R: Replicated> Pipeline<R> {
         record: &mut OpenRecord<'_>,
     ) -> Result<(Claims, Origin), ApiError> {
         let state = system_context.state();
-        let user = account_of(account, state)
-            .zip(UserName::parse(name).ok())
-            .and_then(|(account, name)| state.user_named(account, &name));
+        let user = account_of(account, state).and_then(|account| {
+            let stored = state.stored_spelling(account, types::IdentityKind::User, name)?;
+            state.user_named(account, &UserName::parse(stored).ok()?)
+        });
         let known = user.and_then(|user| state.login_profile(&user.id));
         // Failed attempts are recorded in the user's own account too.
         record.principal = user.map(|user| user.principal());

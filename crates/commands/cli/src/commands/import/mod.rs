@@ -76,6 +76,7 @@ async fn import_entries(
     args: &CommonArgs,
     output: Output,
 ) -> anyhow::Result<()> {
+    let need = if entries.iter().any(Entry::has_custom_tags) { Need::MoreThanGrant } else { Need::Write };
     let mut plan =
         with_progress("Comparing", async |progress| Plan::new(client, entries, options, progress).await).await?;
     if plan.is_circular() {
@@ -90,14 +91,14 @@ async fn import_entries(
     // Saving the preview also shows that the file is writable, before anything changes.
     report::save(&preview, true, region, args.report.as_deref())?;
     if args.dry_run {
-        return finish(preview, true, region, output);
+        return finish(preview, true, need, region, output);
     }
     if !args.yes && prompt::is_interactive() && preview.count(Action::Create) + preview.count(Action::Update) > 0 {
         prompt::confirm(&report::question(&preview, region)?, "yes")?;
     }
     let report = with_progress("Writing", async |progress| apply(plan, client, progress).await).await?;
     let saved = report::save(&report, false, region, args.report.as_deref());
-    finish(report, false, region, output).and(saved)
+    finish(report, false, need, region, output).and(saved)
 }
 
 /// Applies the plan. The first SIGINT or SIGTERM lets the secrets in progress finish, so that none is left with an
@@ -120,7 +121,13 @@ async fn apply(plan: Plan, client: &Client, progress: &import::Progress) -> anyh
 }
 
 /// Prints the report, and fails unless every secret was imported or skipped.
-fn finish(mut report: Report, is_dry_run: bool, region: Option<&str>, output: Output) -> anyhow::Result<()> {
+fn finish(
+    mut report: Report,
+    is_dry_run: bool,
+    need: Need,
+    region: Option<&str>,
+    output: Output,
+) -> anyhow::Result<()> {
     // A closed stdout must not hide a failure.
     let printed = report::print(&report, is_dry_run, region, output);
     let failed = report.count(Action::Fail);
@@ -136,7 +143,7 @@ fn finish(mut report: Report, is_dry_run: bool, region: Option<&str>, output: Ou
         let error = anyhow!(
             "{failed} of {total} entries {verb}. The report gives each cause: correct them, and run the import again"
         );
-        let grant = report.secrets.iter().find_map(|secret| grant::for_error(secret.error.as_ref()?, Need::Write));
+        let grant = report.secrets.iter().find_map(|secret| grant::for_error(secret.error.as_ref()?, need));
         return Err(match grant {
             Some(hint) => with_hint(error, hint),
             None => error,

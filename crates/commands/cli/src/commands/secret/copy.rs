@@ -59,11 +59,12 @@ pub(super) async fn copy(args: CopyArgs, connection: &Connection, output: Output
         Some(path) if path.ends_with('/') => format!("{path}{}", last_segment(&secret.name)),
         name => name.clone().unwrap_or_else(|| secret.name.clone()),
     };
-    let request = create_request(&args, &from, &secret, &name).await?;
+    let (request, need_to_create) = create_request(&args, &from, &secret, &name).await?;
     // Connect last, so that the hint for an authentication error describes the right credential.
     let to = connect(&destination(&args, connection))?;
     let existing = if args.overwrite { describe(&to, &name).await } else { Ok(None) };
     let copies_tags = args.metadata && matches!(existing, Ok(None));
+    let need = if copies_tags { need_to_create } else { Need::Write };
     let written = match existing {
         Ok(Some(existing)) => overwrite(&to, &existing, secret.value, args.force, output).await,
         Ok(None) => create(&to, request.value(secret.value), output).await,
@@ -77,7 +78,7 @@ pub(super) async fn copy(args: CopyArgs, connection: &Connection, output: Output
             Some(ErrorCode::ResourceExists) => {
                 with_hint(error, "pass --overwrite to replace its whole value".to_owned())
             }
-            _ => with_denial_hint_for(error, Need::Write),
+            _ => with_denial_hint_for(error, need),
         }
     })
 }
@@ -97,17 +98,27 @@ fn destination(args: &CopyArgs, connection: &Connection) -> Connection {
     }
 }
 
-async fn create_request(args: &CopyArgs, from: &Client, source: &Secret, name: &str) -> anyhow::Result<CreateSecret> {
+/// Returns the request, and what a grant would have to allow for it.
+async fn create_request(
+    args: &CopyArgs,
+    from: &Client,
+    source: &Secret,
+    name: &str,
+) -> anyhow::Result<(CreateSecret, Need)> {
     let mut request = CreateSecret::new(name);
+    let mut need = Need::WriteWithExpiry;
     if let Some(kms_key_id) = &args.kms_key_id {
         request = request.kms_key_id(kms_key_id);
     }
     if args.metadata {
         let described = from.describe_secret(&source.arn).await?;
+        if described.tags.iter().flatten().any(|(key, _)| key != expiry::TAG) {
+            need = Need::MoreThanGrant;
+        }
         request = described.description.into_iter().fold(request, CreateSecret::description);
         request = described.tags.into_iter().flatten().fold(request, |request, (key, value)| request.tag(key, value));
     }
-    Ok(request)
+    Ok((request, need))
 }
 
 async fn describe(client: &Client, name: &str) -> anyhow::Result<Option<SecretDescription>> {

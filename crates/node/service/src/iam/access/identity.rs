@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use state::{ManagedPolicy, PolicyRef, State};
-use types::{ApiError, ErrorCode, GroupName, RoleName, Timestamp, UniqueId, UserName};
+use types::{ApiError, ErrorCode, GroupName, IdentityKind, RoleName, Timestamp, UniqueId, UserName};
 
 use crate::iam::id_of;
 use crate::iam::validate::{Entity, IdentityRequest};
@@ -32,6 +32,14 @@ impl Kind {
             Self::User => "user",
             Self::Group => "group",
             Self::Role => "role",
+        }
+    }
+
+    const fn identity_kind(self) -> IdentityKind {
+        match self {
+            Self::User => IdentityKind::User,
+            Self::Group => IdentityKind::Group,
+            Self::Role => IdentityKind::Role,
         }
     }
 
@@ -93,7 +101,7 @@ impl IdentityName {
     ) -> Result<Identity, ApiError> {
         let mut found = Vec::new();
         let mut denial = None;
-        for kind in Kind::ALL.into_iter().filter(|kind| self.kind.is_none_or(|given| given == *kind)) {
+        for kind in self.kinds() {
             let Some(entity) = kind.entity(&self.name) else { continue };
             match authorize_on(ctx, action(kind), entity.clone()) {
                 Ok(()) => found.extend(find(kind, &entity)),
@@ -105,9 +113,23 @@ impl IdentityName {
             let message = format!("The name {} is ambiguous. Specify {}.", self.name, names.join(" or "));
             return Err(ApiError::new(ErrorCode::InvalidInput, message));
         }
+        found.pop().ok_or_else(|| denial.unwrap_or_else(|| self.missing(ctx, action)))
+    }
+
+    fn kinds(&self) -> impl Iterator<Item = Kind> {
+        Kind::ALL.into_iter().filter(|kind| self.kind.is_none_or(|given| given == *kind))
+    }
+
+    /// Names an identity that differs only in letter case, if the caller may act on it.
+    fn missing(&self, ctx: &RequestContext<'_>, action: fn(Kind) -> Action) -> ApiError {
+        let respelled = |kind: Kind| {
+            let stored = ctx.state().stored_spelling(ctx.namespace.account, kind.identity_kind(), &self.name)?;
+            authorize_on(ctx, action(kind), kind.entity(stored)?).ok()?;
+            Some(format!(" Did you mean {}/{stored}?", kind.name()))
+        };
         let kinds = self.kind.map_or("user, group or role", Kind::name);
-        let missing = || ApiError::new(ErrorCode::NoSuchEntity, format!("There is no {kinds} named {}.", self.name));
-        found.pop().ok_or_else(|| denial.unwrap_or_else(missing))
+        let suggestion = self.kinds().find_map(respelled).unwrap_or_default();
+        ApiError::new(ErrorCode::NoSuchEntity, format!("There is no {kinds} named {}.{suggestion}", self.name))
     }
 }
 

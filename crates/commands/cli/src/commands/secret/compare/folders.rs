@@ -11,6 +11,7 @@ use types::SecretName;
 
 use super::keys::{self, Keys};
 use crate::error::not_found;
+use crate::output::note;
 
 /// Maximum number of secrets that are compared concurrently.
 const MAX_IN_FLIGHT: usize = 16;
@@ -43,6 +44,10 @@ pub(super) async fn compare(
         let message =
             format!("there are no secrets in {} or {}: check the names and the region", first.path, second.path);
         return Err(not_found(ErrorCode::ResourceNotFound, message).into());
+    }
+    if let Some(empty) = [first, second].into_iter().find(|folder| folder.names.is_empty()) {
+        let which = if empty.is_limited { "secrets that you can list" } else { "secrets" };
+        note(&format!("there are no {which} in {}: check the name and the region", empty.path));
     }
     let rows = stream::iter(first.names.union(&second.names)).map(|name| async move {
         let in_first = first.read(client, name, keys_only).await?;
