@@ -176,10 +176,10 @@ fn job_needs_its_subject(cluster: &Cluster, admin: &Shell) {
 }
 
 /// The `conclave` command in someone's environment.
-struct Shell(Program);
+pub(super) struct Shell(Program);
 
 impl Shell {
-    fn root(cluster: &Cluster) -> Self {
+    pub(super) fn root(cluster: &Cluster) -> Self {
         Self(cluster.conclave([""; 0]).in_directory(cluster.dir()))
     }
 
@@ -190,7 +190,7 @@ impl Shell {
     }
 
     /// Adds a service, and reads its settings as Docker does.
-    fn of_service(cluster: &Cluster, admin: &Self, name: &str, options: &str) -> Self {
+    pub(super) fn of_service(cluster: &Cluster, admin: &Self, name: &str, options: &str) -> Self {
         admin.text(&format!("access add-service {name} --out {name} {options}"));
         let path = cluster.dir().join(name).join("env");
         assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o077, 0);
@@ -202,7 +202,7 @@ impl Shell {
         self.0.clone().args(line.split_whitespace())
     }
 
-    fn json(&self, line: &str) -> Value {
+    pub(super) fn json(&self, line: &str) -> Value {
         serde_json::from_str(&self.succeeds(&format!("{line} --output json"))).unwrap()
     }
 
@@ -219,13 +219,13 @@ impl Shell {
     }
 
     /// Returns the error output.
-    fn fails(&self, line: &str) -> String {
+    pub(super) fn fails(&self, line: &str) -> String {
         let output = self.command(line).run().unwrap();
         assert_ne!(output.code, Some(0), "{line}: {output:?}");
         output.stderr
     }
 
-    fn can_read(&self, name: &str) -> bool {
+    pub(super) fn can_read(&self, name: &str) -> bool {
         self.command(&format!("secret get {name}")).run().unwrap().code == Some(0)
     }
 }

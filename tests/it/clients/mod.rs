@@ -1,6 +1,7 @@
 //! Conclave's own clients, and unmodified third-party tools.
 
 mod access;
+mod access_trust;
 mod agent;
 mod alarm;
 mod ansible;

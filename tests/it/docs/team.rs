@@ -29,7 +29,7 @@ const FAKE_CURL: &str = r#"curl() { [[ $* == *audience=conclave ]] && jq -n '{va
 /// The heading of each CI job, and the issuer and subject of its token.
 const JOBS: &[(&str, &str, &str)] = &[
     ("GitLab", "https://gitlab.example.com", "project_path:acme/shop:ref_type:branch:ref:main"),
-    ("GitHub", "https://token.actions.githubusercontent.com", "repo:acme/shop:ref:refs/tags/v1"),
+    ("GitHub", "https://token.actions.githubusercontent.com", "repo:acme@123456/shop@789012:ref:refs/tags/v1"),
 ];
 
 pub(super) fn follow_pages(cluster: &Cluster) {

@@ -57,7 +57,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
         &[
             "conclave access add-service shop --out shop-login --installed-at /etc/shop",
             "conclave access add-service deploy --issuer https://gitlab.example.com \\\n    --subject 'project_path:acme/shop:ref_type:branch:ref:main'",
-            "conclave access add-service release --issuer https://token.actions.githubusercontent.com \\\n    --subject 'repo:acme/shop:ref:refs/tags/*'",
+            "conclave access add-service release --issuer https://token.actions.githubusercontent.com \\\n    --subject 'repo:acme@123456/shop@789012:ref:refs/tags/*'",
         ],
     ),
     (

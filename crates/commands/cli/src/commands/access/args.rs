@@ -104,15 +104,15 @@ pub struct ServiceArgs {
     /// Issue a client certificate from this operator directory instead of an access key. AWS SDKs cannot use it.
     #[arg(long, value_name = "DIR", conflicts_with = "issuer")]
     pub(super) operator_dir: Option<PathBuf>,
-    /// Issuer URL of the job's OIDC tokens. It is registered as an identity provider if necessary.
+    /// Issuer URL of the job's OIDC tokens. It is registered as an identity provider, unless one has the same issuer and keys.
     #[arg(long, value_name = "URL", requires = "subject")]
     pub(super) issuer: Option<String>,
-    /// The `sub` claim of the job's tokens, in which `*` matches any text (repeatable).
+    /// The `sub` claim of the job's tokens, in which `*` matches any text after the owner's name (repeatable).
     #[arg(long, value_name = "SUBJECT")]
     pub(super) subject: Vec<String>,
-    /// The `aud` claim of the job's tokens [default: a client ID of the provider, or `conclave` for a new provider].
-    #[arg(long, value_name = "AUDIENCE")]
-    pub(super) audience: Option<String>,
+    /// The `aud` claim of the job's tokens. An existing provider must have it as a client ID.
+    #[arg(long, value_name = "AUDIENCE", default_value = "conclave")]
+    pub(super) audience: String,
     #[command(flatten)]
     pub(super) keys: KeyArgs,
 }

@@ -7,6 +7,7 @@ mod grants;
 mod job;
 mod members;
 mod person;
+mod provider;
 mod reads;
 mod remove;
 mod service;
@@ -17,7 +18,7 @@ use types::ErrorCode;
 use self::args::AccessCommand;
 use super::{block_on, connect};
 use crate::connection::Connection;
-use crate::error::with_hint;
+use crate::error::{has_hint, with_hint};
 use crate::output::Output;
 
 pub fn run(command: AccessCommand, connection: &Connection, output: Output) -> anyhow::Result<()> {
@@ -43,7 +44,7 @@ fn add_advice(error: anyhow::Error) -> anyhow::Error {
         Some(ErrorCode::UnknownOperation) => {
             error.context("this command needs a node of release 0.6.0 or later. Pass an upgraded one to --endpoints")
         }
-        Some(ErrorCode::EntityAlreadyExists) => with_hint(
+        Some(ErrorCode::EntityAlreadyExists) if !has_hint(&error) => with_hint(
             error,
             "to replace a credential, use `conclave iam update-login-profile` or `create-access-key`. To join a group, \
              use `conclave iam add-user-to-group`"

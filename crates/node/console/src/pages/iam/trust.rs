@@ -50,8 +50,12 @@ fn web_identity(visit: &Visit<'_>) -> Result<Value, ApiError> {
     let issuer = issuer(&provider).trim_start_matches("https://");
     // Without a condition on the caller, everyone who has an account at the provider could assume the role.
     let value = form.non_empty("claim_value").ok_or_else(|| form_error("Enter the group or subject to trust."))?;
+    let is_wide = access::is_wide_subject(issuer, &value);
     let (operator, patterns) = access::claim_condition(&[value])
         .ok_or_else(|| form_error("The group or subject must identify the caller, and cannot be only a wildcard."))?;
+    if form.get("claim") == "sub" && is_wide {
+        return Err(form_error("The subject also matches other owners. Name the owner in full before any wildcard."));
+    }
     let mut condition = match form.get("claim") {
         "sub" => json!({ operator: { format!("{issuer}:sub"): patterns } }),
         _ => json!({ format!("ForAnyValue:{operator}"): { format!("{issuer}:groups"): patterns } }),
