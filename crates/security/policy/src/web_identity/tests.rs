@@ -176,7 +176,7 @@ fn wildcard_subject_must_name_its_owner() {
         (false, "k8s.example", "system:serviceaccount:team-*:app"),
         (false, "idp.example", "build-*"),
     ] {
-        assert_eq!(super::is_wide_subject(issuer, subject), is_wide, "{issuer} {subject}");
+        assert_eq!(is_wide_subject(issuer, subject), is_wide, "{issuer} {subject}");
         let condition = format!(r#"{{"StringLike":{{"@sub":"{subject}"}}}}"#);
         assert_eq!(has_finding(&allow(issuer, &condition), Kind::Trust, "ALLOWS_EVERY_SUBJECT"), is_wide, "{subject}");
     }
