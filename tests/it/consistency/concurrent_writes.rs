@@ -317,7 +317,7 @@ fn replay(created: &pb::CreateSecretResponse, root: &str, written: &[Acknowledge
                 assert_eq!(Some(&labels), shown.as_ref(), "{write:?} at {index}");
             }
             Write::Move { label, to, from } => {
-                let moved = model.update_stage(SECRET, label, Some(to), from.as_deref());
+                let moved = model.update_stage(SECRET, label, Some(to), from.as_deref(), 0);
                 assert_eq!(moved, Ok(()), "{write:?} at {index} is invalid at this point in the order");
             }
         }

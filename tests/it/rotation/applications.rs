@@ -247,3 +247,29 @@ async fn refused_rollback_keeps_the_password_working() {
         assert_eq!(fixture.server.accepts_login(&fixture.server.secret(APP, password)).await.unwrap(), is_valid);
     }
 }
+
+#[ignore = "needs `cargo xtask test`"]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rotation_never_applies_a_planted_password() {
+    let cluster = Cluster::start_with(1, &[RETRIES]).unwrap();
+    let dir = TempDir::new().unwrap();
+    let Fixture { client, server, .. } = start_fixture(&cluster, dir.path(), Strategy::SingleUser).await;
+    let run =
+        |line: &str| cluster.conclave(line.split(' ')).in_directory(cluster.dir()).run().unwrap().success().unwrap();
+    run("secret rotate app --rotator db --automatically-after-days 30 --wait");
+    run("access add-service writer --out writer");
+    run("access grant app --to writer --write");
+    let env = fs::read_to_string(cluster.dir().join("writer/env")).unwrap();
+    let writer = Program::new(cluster.provision().binary(), cluster.dir());
+    let writer = writer.envs(env.lines().filter_map(|line| line.split_once('=')));
+    let planted = server.secret(APP, "chosen by the writer");
+    let plant = writer.args("secret put app --version-stage AWSPENDING".split(' ')).stdin(planted.to_string());
+    plant.run().unwrap().success().unwrap();
+
+    run("access remove writer --yes");
+    run("secret rotate app --wait");
+
+    assert!(!server.accepts_login(&planted).await.unwrap());
+    let current = client.get_secret_value(APP).await.unwrap();
+    assert!(server.accepts_login(&serde_json::from_slice(current.value.expose_bytes()).unwrap()).await.unwrap());
+}

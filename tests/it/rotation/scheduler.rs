@@ -370,7 +370,7 @@ async fn failed_rotation_is_a_health_problem_until_retried() {
 
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn missed_window_is_a_health_problem_until_rotated() {
+async fn missed_window_and_ended_schedule_are_reported_until_rotated() {
     const DAY: u64 = 86_400;
     let cluster = Cluster::start_with_faults(1).unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -394,6 +394,16 @@ async fn missed_window_is_a_health_problem_until_rotated() {
     assert!(listed.contains("NextRotationDate"), "{listed}");
     overdue.printed("rotations", "conclave secret rotate NAME --region {}").with("NAME", "private").run();
     overdue.clears();
+
+    for verb in ["delete", "restore"] {
+        succeed(cluster.conclave(["secret", verb, "private"]));
+    }
+    let ended = Health::of(&cluster).expect("rotation", "turned off the rotation of 1 secret");
+    let lookup = ended.printed("rotations", "conclave audit lookup --event RestoreSecret --region {}").program();
+    let names_secret = || Ok(lookup.run()?.success()?.contains("private").then_some(()));
+    testkit::until("the audit record", testkit::WAIT_TIMEOUT, names_secret).unwrap();
+    ended.printed("rotations", "conclave secret rotate NAME --region {}").with("NAME", "private").run();
+    ended.clears();
 }
 
 #[ignore = "needs `cargo xtask test`"]

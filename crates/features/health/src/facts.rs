@@ -541,7 +541,7 @@ pub struct AlarmFacts {
     pub tenants: u64,
 }
 
-/// The numbers of secrets whose rotation is failing or overdue.
+/// The numbers of secrets whose rotation is failing, overdue or was ended by a deletion.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RotationFacts {
     /// Those without retries left in the account that administers the cluster, by region.
@@ -556,6 +556,10 @@ pub struct RotationFacts {
     pub overdue: BTreeMap<String, u64>,
     /// The same for all other accounts together.
     pub overdue_tenants: u64,
+    /// Restored secrets in the administering account whose schedule ended with their deletion, by region.
+    pub restored: BTreeMap<String, u64>,
+    /// The same for all other accounts together.
+    pub restored_tenants: u64,
 }
 
 /// A sealed node's own explanation. Only root learns the details and the providers.

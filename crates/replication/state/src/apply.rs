@@ -18,8 +18,10 @@ use crate::iam::{AccessKey, Binding, CertificateName, Cluster, Holder, Owner};
 use crate::kms::{EncryptionKey, KeyKind, KeyManager, KeyState, rewrap_labelled};
 use crate::outcome::{Applied, Outcome, Refusal};
 use crate::proposal_results::ProposalResult;
-use crate::refusals::{label_quota, name_exists, name_scheduled_for_deletion, tag_quota, token_in_use};
-use crate::rotation::config::{self, Rotation};
+use crate::refusals::{
+    label_quota, name_exists, name_scheduled_for_deletion, tag_quota, token_in_use, version_is_reserved,
+};
+use crate::rotation::config;
 use crate::secrets::labels::{self, Labels};
 use crate::secrets::secret::{Deletion, SealedValue, Secret, SecretDetails, SecretUid, Version, VersionEntry};
 use crate::secrets::update_stage;
@@ -300,8 +302,7 @@ impl State {
             DeleteMode::Window { days } => {
                 let deletion = Deletion { requested: self.time, due: self.time.plus_days(days) };
                 // Rotation stays disabled until a request enables it again.
-                let rotation =
-                    secret.rotation.as_deref().map(|rotation| Rotation { enabled: false, ..rotation.clone() });
+                let rotation = secret.rotation.as_deref().map(|rotation| rotation.after_deletion(self.level()));
                 let next = Secret { rotation: rotation.map(Arc::new), ..secret.as_ref().clone() };
                 self.change(next.with_details(|details| details.deletion = Some(deletion)));
                 self.time.plus_days(days)
@@ -348,7 +349,7 @@ impl State {
     pub(crate) fn change(&mut self, mut next: Secret) {
         next.last_changed = self.time.max(next.last_changed.next());
         if let Some(before) = self.secrets.get(&next.uid) {
-            config::update_rotation_times(before, &mut next, self.stamped);
+            config::update_rotation_times(before, self.rotation_to_resume(before), &mut next, self.stamped);
             // Most secrets have never been rotated, so avoid the reference count update for them.
             if before.rotation.is_some() {
                 let before = before.clone();
@@ -356,7 +357,7 @@ impl State {
             }
         }
         self.stamp_change(&mut next);
-        self.replace(next);
+        self.replace(self.with_label_history(next));
     }
 
     /// Like [`Self::change`], for a command that writes no secret value. A no-op does not count as a change.
@@ -372,7 +373,8 @@ impl State {
     /// is one, and otherwise in a new version.
     ///
     /// # Errors
-    /// Returns LimitExceeded if the label or version quota is exceeded.
+    /// Returns LimitExceeded if the label or version quota is exceeded, and InvalidRequest if the placeholder is for a
+    /// built-in rotator.
     fn with_value(
         &self,
         secret: &Secret,
@@ -387,9 +389,12 @@ impl State {
         self.check_label_quota(secret, &next.labels)?;
         let author = self.author(principal, secret.namespace.account);
         match secret.version(token) {
+            Some(_) if *principal != Principal::System && self.generates_own_versions(secret) => {
+                return Err(version_is_reserved(token));
+            }
             Some(placeholder) => next.versions.replace(fill_placeholder(placeholder, value, author)),
             None => {
-                self.evict_for_new_version(&mut next)?;
+                self.evict_for_new_version(secret, &mut next)?;
                 let entry = VersionEntry::unread(next.allocate_part(), token.clone(), self.time, value, author);
                 next.versions.push(entry);
             }

@@ -48,6 +48,14 @@ pub(crate) fn rotation_token_in_use(token: &VersionId, arn: &SecretArn) -> ApiEr
     token_in_use(token, arn).with_code(ErrorCode::InvalidParameter)
 }
 
+pub(crate) fn version_is_reserved(token: &VersionId) -> ApiError {
+    let message = format!(
+        "Version {token} is reserved for the value that the secret's built-in rotator generates. Use a different \
+         ClientRequestToken."
+    );
+    ApiError::new(ErrorCode::InvalidRequest, message)
+}
+
 pub(crate) fn label_quota() -> ApiError {
     ApiError::new(ErrorCode::LimitExceeded, "You exceeded the maximum number of staging labels allowed on a secret.")
 }

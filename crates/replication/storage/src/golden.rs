@@ -319,6 +319,7 @@ fn rotation_rules() -> RotationRules {
 fn rotated_secrets() -> [SecretRecord; 2] {
     let rotation = |enabled, rules, last_rotated| Rotation {
         enabled,
+        disabled_by_deletion: false,
         function: rotation_function(),
         rules,
         counted_from: at(1),
@@ -415,6 +416,7 @@ fn secret() -> SecretRecord {
         deletion: Some(Deletion { requested: at(3), due: at(3) }),
         key_changed_at: 0,
         facts_changed_at: 0,
+        label_history: None,
     };
     let secret = Secret {
         uid: SecretUid(9),

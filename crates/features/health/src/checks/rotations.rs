@@ -58,7 +58,30 @@ pub(super) fn overdue(facts: &ClusterFacts) -> Vec<Finding> {
         let message = format!("the rotation of {} in other accounts is overdue", counted(*overdue_tenants, "secret"));
         Finding::warning(Check::Rotation, message, "They rotate in their next window. If not, check the leader's log")
     });
-    own.chain(tenants).collect()
+    own.chain(tenants).chain(ended_by_deletion(&facts.rotations)).collect()
+}
+
+fn ended_by_deletion(facts: &RotationFacts) -> impl Iterator<Item = Finding> {
+    let own = facts.restored.iter().map(|(region, secrets)| {
+        let message =
+            format!("deleting and restoring turned off the rotation of {} in {region}", counted(*secrets, "secret"));
+        let region = quoted(region);
+        let action = format!(
+            "Find each secret with `conclave audit lookup --event RestoreSecret --region {region}`, and turn its \
+             rotation on again. To leave it off, cancel its rotation"
+        );
+        Finding::warning(Check::Rotation, message, action).run(format!("conclave secret rotate NAME --region {region}"))
+    });
+    let tenants = (facts.restored_tenants > 0).then(|| {
+        let secrets = counted(facts.restored_tenants, "secret");
+        let message = format!("deleting and restoring turned off the rotation of {secrets} in other accounts");
+        Finding::warning(
+            Check::Rotation,
+            message,
+            "Ask the accounts' administrators to rotate them or cancel their rotation",
+        )
+    });
+    own.chain(tenants)
 }
 
 #[cfg(test)]

@@ -47,7 +47,7 @@ impl Read for DescribeRotation {
             arn: secret.arn.clone(),
             name: secret.name.clone(),
             configured: super::rotate_secret::describe(secret),
-            pending: secret.pending_rotation().cloned(),
+            pending: ctx.state().rotation_to_resume(secret).cloned(),
             progress: ctx.state().rotation_job(secret.uid).map(|job| progress(job)),
         })
     }
@@ -102,7 +102,8 @@ impl Write for RollBackRotation {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
         ctx.state().check_effect(Effect::RotationRequest)?;
         let secret = ctx.live_primary(&request.secret)?;
-        let token = secret.pending_rotation().cloned().ok_or_else(|| no_unfinished_rotation(secret, ctx))?;
+        let token =
+            ctx.state().rotation_to_resume(secret).cloned().ok_or_else(|| no_unfinished_rotation(secret, ctx))?;
         let job = ctx.state().rotation_job(secret.uid).filter(|job| job.token == token);
         let function = function_of(secret, ctx);
         if job.is_none_or(|job| job.is_set) && !function.as_ref().is_some_and(|function| function.is_built_in) {
@@ -128,7 +129,7 @@ fn output(applied: Applied) -> Option<ResumedRotationOutput> {
 /// Returns the command that resumes an interrupted rotation, if there is one. A cancelled rotation needs no command
 /// unless it must be rolled back first, because the next RotateSecret resumes it.
 pub(super) fn resume_command(secret: &Secret, ctx: &RequestContext<'_>) -> Option<Command> {
-    let token = secret.pending_rotation()?;
+    let token = ctx.state().rotation_to_resume(secret)?;
     let rotation = secret.rotation.as_ref()?;
     let job = ctx.state().rotation_job(secret.uid);
     let is_in_progress = job.is_some_and(|job| job.is_in_progress());
@@ -158,8 +159,8 @@ fn change(secret: &Secret, token: VersionId, change: RotationChange) -> Command 
 /// Returns the version ID of the rotation that can be resumed.
 fn unfinished(secret: &Secret, ctx: &RequestContext<'_>) -> Result<VersionId, ApiError> {
     let in_flight = ctx.state().rotation_job(secret.uid).filter(|job| job.is_in_progress());
-    let token =
-        in_flight.map(|job| &job.token).or_else(|| secret.pending_rotation().filter(|_| secret.rotation.is_some()));
+    let left = ctx.state().rotation_to_resume(secret).filter(|_| secret.rotation.is_some());
+    let token = in_flight.map(|job| &job.token).or(left);
     token.cloned().ok_or_else(|| no_unfinished_rotation(secret, ctx))
 }
 

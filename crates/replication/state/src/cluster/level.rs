@@ -335,9 +335,11 @@ impl State {
             self.proposals.evict_all();
             self.downgrade_certificates(to);
             self.downgrade_credentials(to);
+            self.downgrade_label_histories(to);
             self.downgrade_last_restore(to);
             self.downgrade_password_resets(to);
             self.downgrade_quotas(to);
+            self.downgrade_rotations(to);
             self.downgrade_settings(to);
             self.downgrade_sink_cursors(to);
             self.downgrade_sso(to);

@@ -171,6 +171,11 @@ impl Present {
         if let Some(rotation) = secret.rotation.as_mut().map(Arc::make_mut) {
             self.cap(rotation.last_rotated.iter_mut().chain([&mut rotation.counted_from]));
         }
+        if secret.label_history.is_some()
+            && let Some(history) = Arc::make_mut(&mut secret.details).label_history.as_mut().map(Arc::make_mut)
+        {
+            self.cap(history.current.iter_mut().chain(&mut history.unlabelled).map(|event| &mut event.at));
+        }
         if let Some(Deletion { requested, due }) = secret.deletion.filter(|deletion| deletion.requested > self.0) {
             let restarted = Deletion { requested: self.0, due: self.0.plus(due.since(requested)) };
             Arc::make_mut(&mut secret.details).deletion = Some(restarted);

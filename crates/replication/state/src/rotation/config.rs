@@ -13,6 +13,7 @@ use std::sync::Arc;
 use types::{SecretArn, StagingLabel, Timestamp, VersionId};
 
 use crate::apply::written;
+use crate::cluster::level::Level;
 use crate::outcome::{Applied, Outcome};
 use crate::refusals::{no_rotation_function, rotation_is_incomplete, rotation_token_in_use};
 use crate::restore::passwords;
@@ -21,11 +22,16 @@ use crate::secrets::labels::{self, Labels};
 use crate::secrets::secret::Secret;
 use crate::state::State;
 
+/// The first level that stores [`Rotation::disabled_by_deletion`].
+const DELETION_NOTED_SINCE: Level = Level(7);
+
 /// A secret's rotation configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rotation {
-    /// False after CancelRotateSecret.
+    /// False after CancelRotateSecret or DeleteSecret.
     pub enabled: bool,
+    /// Whether DeleteSecret has ended the schedule, and nobody has enabled or cancelled rotation since.
+    pub disabled_by_deletion: bool,
     /// The ARN of the rotation function.
     pub function: Arc<str>,
     /// The schedule, or `None` if the secret rotates only on demand.
@@ -83,8 +89,16 @@ pub struct CancelRotateSecret {
 
 debug_as_name!(RotateSecret, CancelRotateSecret);
 
+impl Rotation {
+    /// As on AWS, a deletion disables rotation, and a restore does not enable it again.
+    pub(crate) fn after_deletion(&self, level: Level) -> Self {
+        let ends_schedule = self.enabled && self.rules.is_some() && level >= DELETION_NOTED_SINCE;
+        Self { enabled: false, disabled_by_deletion: self.disabled_by_deletion || ends_schedule, ..self.clone() }
+    }
+}
+
 impl Secret {
-    /// Returns the version created by an incomplete rotation, if any.
+    /// Returns the AWSPENDING version, unless it is current. See also [`State::rotation_to_resume`].
     pub fn pending_rotation(&self) -> Option<&VersionId> {
         self.version_with_label(&StagingLabel::Pending)
             .filter(|pending| self.version_with_label(&StagingLabel::Current) != Some(pending))
@@ -150,7 +164,8 @@ impl State {
             return Ok(written(secret, None));
         }
         let before = secret.rotation.as_ref();
-        let left = secret.pending_rotation().cloned();
+        let function = function.or_else(|| before.map(|rotation| rotation.function.clone()));
+        let left = self.rotation_to_resume_with(secret, function.as_deref()).cloned();
         // A new rotation reuses the pending version of a cancelled rotation.
         let was_cancelled = before.is_some_and(|rotation| !rotation.enabled);
         let job = self.rotations.jobs.get(&secret.uid);
@@ -159,7 +174,6 @@ impl State {
         if left.is_some() && (!was_cancelled || is_busy) {
             return Err(rotation_is_incomplete().into());
         }
-        let function = function.or_else(|| before.map(|rotation| rotation.function.clone()));
         let rules = rules.or_else(|| before.and_then(|rotation| rotation.rules.clone()));
         let unchanged = before.filter(|rotation| rotation.enabled && rotation.rules == rules);
         let function = function.ok_or_else(no_rotation_function)?;
@@ -170,6 +184,7 @@ impl State {
         };
         let rotation = Rotation {
             enabled: true,
+            disabled_by_deletion: false,
             function,
             function_since,
             reset_token,
@@ -178,8 +193,11 @@ impl State {
             rules,
         };
         let mut next = Secret { rotation: Some(Arc::new(rotation)), ..secret.as_ref().clone() };
+        if left.is_none() && secret.pending_rotation().is_some() {
+            labels::detach(&mut next.labels, &StagingLabel::Pending);
+        }
         if immediately && left.is_none() {
-            next = self.with_placeholder(&next, &token)?;
+            next = self.with_placeholder(secret, next, &token)?;
         }
         let applied = written(&next, immediately.then(|| left.clone().unwrap_or_else(|| token.clone())));
         let uid = next.uid;
@@ -203,26 +221,44 @@ impl State {
         let secret = self.live_secret(&command.target)?;
         let Some(rotation) = secret.rotation.as_deref() else { return Ok(written(secret, None)) };
         let applied: Applied = written(secret, secret.pending_rotation().cloned());
-        if rotation.enabled {
-            let cancelled = Rotation { enabled: false, ..rotation.clone() };
+        if rotation.enabled || rotation.disabled_by_deletion {
+            let cancelled = Rotation { enabled: false, disabled_by_deletion: false, ..rotation.clone() };
             let next = Secret { rotation: Some(Arc::new(cancelled)), ..secret.as_ref().clone() };
             self.change(next);
         }
         Ok(applied)
     }
+
+    /// Drops [`Rotation::disabled_by_deletion`] if `level` cannot store it.
+    pub(crate) fn downgrade_rotations(&mut self, level: Level) {
+        if level >= DELETION_NOTED_SINCE {
+            return;
+        }
+        for secret in self.secrets.clone().values() {
+            if let Some(rotation) = secret.rotation.as_deref().filter(|rotation| rotation.disabled_by_deletion) {
+                let rotation = Rotation { disabled_by_deletion: false, ..rotation.clone() };
+                self.replace(Secret { rotation: Some(Arc::new(rotation)), ..secret.as_ref().clone() });
+            }
+        }
+    }
 }
 
 /// Updates the rotation timestamps of `next` if the change moves AWSCURRENT.
 ///
-/// Any new current value restarts the schedule. If the value came from the rotation, the rotation is also recorded as
+/// Any new current value restarts the schedule. If it is that of the `unfinished` rotation, the rotation is also recorded as
 /// complete.
-pub(crate) fn update_rotation_times(before: &Secret, next: &mut Secret, now: Timestamp) {
+pub(crate) fn update_rotation_times(
+    before: &Secret,
+    unfinished: Option<&VersionId>,
+    next: &mut Secret,
+    now: Timestamp,
+) {
     let current = next.version_with_label(&StagingLabel::Current);
     let Some(rotation) = next.rotation.as_deref().filter(|rotation| rotation.enabled) else { return };
     if current == before.version_with_label(&StagingLabel::Current) {
         return;
     }
-    let has_ended = current.is_some() && current == before.pending_rotation();
+    let has_ended = current.is_some() && current == unfinished;
     let last_rotated = if has_ended { Some(now) } else { rotation.last_rotated };
     next.rotation = Some(Arc::new(Rotation { counted_from: now, last_rotated, ..rotation.clone() }));
 }

@@ -344,7 +344,7 @@ impl State {
         }
         let mut job = RotationJob::new(secret.uid, token.clone(), RotationTask::Rotate, self.stamped);
         job.until = Some(until);
-        if let Some(pending) = secret.pending_rotation() {
+        if let Some(pending) = self.rotation_to_resume(secret) {
             if *pending != token {
                 return Err(Refusal::Conflict);
             }
@@ -352,7 +352,7 @@ impl State {
             self.put_job(job);
             return Ok(written(secret, Some(token)));
         }
-        match self.with_placeholder(secret, &token) {
+        match self.with_placeholder(secret, Secret::clone(secret), &token) {
             Ok(next) => {
                 let applied = written(&next, Some(token));
                 self.change(next);
@@ -371,16 +371,20 @@ impl State {
         }
     }
 
-    /// Returns the secret with a new AWSPENDING version that has no value yet.
+    /// Returns `next`, a changed copy of `secret`, with a new AWSPENDING version that has no value yet.
     ///
     /// # Errors
     /// Conflict if the version ID is in use; LimitExceeded if the version quota is reached.
-    pub(crate) fn with_placeholder(&self, secret: &Secret, token: &VersionId) -> Result<Secret, Refusal> {
+    pub(crate) fn with_placeholder(
+        &self,
+        secret: &Secret,
+        mut next: Secret,
+        token: &VersionId,
+    ) -> Result<Secret, Refusal> {
         if secret.version(token).is_some() {
             return Err(Refusal::Conflict);
         }
-        let mut next = secret.clone();
-        self.evict_for_new_version(&mut next)?;
+        self.evict_for_new_version(secret, &mut next)?;
         labels::set_label(&mut next.labels, StagingLabel::Pending, token);
         let placeholder = Version {
             part: next.allocate_part(),
@@ -399,7 +403,7 @@ impl State {
         if job.task != RotationTask::Test || secret.pending_rotation().is_some() {
             return Err(Refusal::Conflict);
         }
-        let next = self.with_placeholder(secret, token)?;
+        let next = self.with_placeholder(secret, Secret::clone(secret), token)?;
         let applied = written(&next, Some(token.clone()));
         self.change(next);
         Ok(applied)
@@ -448,7 +452,7 @@ impl State {
         }
         let Some(rotation) = secret.rotation.as_deref() else { return Err(Refusal::Conflict) };
         if !rotation.enabled {
-            let enabled = Rotation { enabled: true, ..rotation.clone() };
+            let enabled = Rotation { enabled: true, disabled_by_deletion: false, ..rotation.clone() };
             self.change(Secret { rotation: Some(Arc::new(enabled)), ..secret.as_ref().clone() });
         }
         let request = before.filter(|job| job.token == token).and_then(|job| job.request.clone());

@@ -2,4 +2,5 @@
 
 pub(crate) mod config;
 pub(crate) mod job;
+pub(crate) mod pending;
 pub(crate) mod rotator;

@@ -13,6 +13,7 @@ use types::{KeyId, Namespace, SecretArn, SecretName, StagingLabel, Tag, Timestam
 use crate::kms::RegionWraps;
 use crate::rotation::config::Rotation;
 use crate::secrets::ciphertexts::Ciphertexts;
+use crate::secrets::label_history::LabelHistory;
 use crate::secrets::labels::{self, Labels};
 use crate::secrets::versions::Versions;
 
@@ -90,7 +91,7 @@ pub struct Secret {
     pub value_changed_at: u64,
 }
 
-/// The optional fields of a secret that rarely change. Copies of a secret share them.
+/// The fields that many secrets never set. Copies of a secret share them.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct SecretDetails {
     /// Never an empty string.
@@ -106,6 +107,8 @@ pub struct SecretDetails {
     pub key_changed_at: u64,
     /// Log index of the last change to the tags or the rotation function, which policy conditions may depend on.
     pub facts_changed_at: u64,
+    /// `None` until the labels first change.
+    pub label_history: Option<Arc<LabelHistory>>,
 }
 
 impl SecretDetails {

@@ -1,23 +1,26 @@
-//! The version quota. Once a secret reaches it, the oldest unlabelled versions are evicted, provided that they are old
-//! enough.
+//! The version quota. Once a secret reaches it, the oldest versions that have had no label for the minimum retention
+//! are evicted. A burst of writes therefore cannot destroy a value that was in use before it.
 
 use types::{ApiError, Timestamp, limits};
 
 use crate::cluster::quotas::Quota;
+use crate::secrets::label_history;
 use crate::secrets::secret::{Secret, Version};
 use crate::state::State;
 
 impl State {
-    /// Evicts enough versions to make space for a new one, or fails with LimitExceeded.
-    pub(crate) fn evict_for_new_version(&self, secret: &mut Secret) -> Result<(), ApiError> {
+    /// Evicts enough versions to make space for a new one, or fails with LimitExceeded. `secret` is a copy of
+    /// `before` that has the labels of the write.
+    pub(crate) fn evict_for_new_version(&self, before: &Secret, secret: &mut Secret) -> Result<(), ApiError> {
         let max = self.quota(Quota::VersionsPerSecret);
         let mut excess = (secret.versions.len() + 1).saturating_sub(max);
         if excess == 0 {
             return Ok(());
         }
-        let labels = &secret.labels;
+        // A version that loses its last label in this write is retained like any other.
+        let labels = if self.level() >= label_history::SINCE { &before.labels } else { &secret.labels };
         let removable = |version: &Version| {
-            self.time.since(version.created) > limits::MIN_VERSION_RETENTION
+            self.time.since(before.unused_since(version)) > limits::MIN_VERSION_RETENTION
                 && labels.iter().all(|(_, holder)| *holder != version.id)
         };
         secret.versions.retain(|entry| {
@@ -37,8 +40,10 @@ impl State {
         }
         // This state may be slightly older than the one that rejected the write.
         let excess = (secret.versions.len() + 1).saturating_sub(max).max(1);
-        let mut removable = secret.versions.iter().filter(|entry| !secret.is_labelled(&entry.version.id));
-        let last = removable.nth(excess - 1)?.version.created;
+        let removable = secret.versions.iter().filter(|entry| !secret.is_labelled(&entry.version.id));
+        let mut dates: Vec<_> = removable.map(|entry| secret.unused_since(&entry.version)).collect();
+        dates.sort_unstable();
+        let last = dates.get(excess - 1)?;
         let young_ms = u64::try_from(limits::MIN_VERSION_RETENTION.as_millis()).unwrap_or(u64::MAX);
         Some(Timestamp::from_millis(last.as_millis().saturating_add(young_ms).saturating_add(1)))
     }

@@ -22,6 +22,7 @@ use crate::store::record::{Record, RecordKind};
 
 /// The allowance for each record other than a version.
 const RECORD_OVERHEAD: usize = 640;
+/// Includes the version's entries in the label history.
 const VERSION_OVERHEAD: usize = 320;
 /// The allowance for each entry of a list, such as a tag or a label.
 const ENTRY_OVERHEAD: usize = 96;
@@ -256,8 +257,15 @@ fn secret_size(secret: &Secret) -> usize {
         changed_at: _,
         value_changed_at: _,
     } = secret;
-    let SecretDetails { description, kms_key_id, tags, deletion: _, key_changed_at: _, facts_changed_at: _ } =
-        &**details;
+    let SecretDetails {
+        description,
+        kms_key_id,
+        tags,
+        deletion: _,
+        key_changed_at: _,
+        facts_changed_at: _,
+        label_history: _,
+    } = &**details;
     let tags = tags.iter().flatten().map(|tag| tag.key.len() + tag.value.len());
     let entries = tags
         .chain(labels.iter().map(|(label, _)| label.as_str().len()))

@@ -23,14 +23,14 @@ use state::{
     CreateAlias, CreateKey, CreateSecret, DataId, DeleteAlias, DeleteMode, DeleteResourcePolicy, DeleteSecret,
     Deletion, DestroyedKey, EncryptionKey, EndedGrant, Envelope, Grant, GrantConstraints, GrantId, GrantOperation,
     GrantSettings, IdentityApplied, IdentityRefusal, KeyChange, KeyKind, KeyManager, KeyRefusal, KeyRotation, KeyState,
-    KeyVersion, Keyring, KmsKeyId, MarkReverted, MaterialRotation, NewGrant, NodeBoot, Outcome, Proposal,
-    ProposalResult, Purge, PurgeKeys, PutResourcePolicy, PutSecretValue, Record, RecordKey, RecordKind, Refusal,
-    RegionStatus, RegionWrap, RegionWraps, RegisterBoot, RemoveRegionsFromReplication, Replica, ReplicaRegion,
-    ReplicaStatus, ReplicaWrap, ReplicateSecretToRegions, Reseal, Resealed, ResourcePolicy, RestoreSecret, Rewrap,
-    RewrapDataKeys, RewrapJob, RotateKey, RotateSecret, Rotation, RotationKind, RotationRules, RotationSchedule,
-    SealedKey, SealedValue, Secret, SecretDetails, SecretRecord, SecretUid, SetKeyring, StopReplicationToReplica,
-    TagResource, Touch, UntagResource, UpdateAlias, UpdateSecret, UpdateSecretVersionStage, Version, VersionPart,
-    VersionWrap, VersionWraps, Versions, WrapForReplica,
+    KeyVersion, Keyring, KmsKeyId, LabelEvent, LabelHistory, MarkReverted, MaterialRotation, NewGrant, NodeBoot,
+    Outcome, Proposal, ProposalResult, Purge, PurgeKeys, PutResourcePolicy, PutSecretValue, Record, RecordKey,
+    RecordKind, Refusal, RegionStatus, RegionWrap, RegionWraps, RegisterBoot, RemoveRegionsFromReplication, Replica,
+    ReplicaRegion, ReplicaStatus, ReplicaWrap, ReplicateSecretToRegions, Reseal, Resealed, ResourcePolicy,
+    RestoreSecret, Rewrap, RewrapDataKeys, RewrapJob, RotateKey, RotateSecret, Rotation, RotationKind, RotationRules,
+    RotationSchedule, SealedKey, SealedValue, Secret, SecretDetails, SecretRecord, SecretUid, SetKeyring,
+    StopReplicationToReplica, TagResource, Touch, UntagResource, UpdateAlias, UpdateSecret, UpdateSecretVersionStage,
+    Version, VersionPart, VersionWrap, VersionWraps, Versions, WrapForReplica,
 };
 use state::{Quota, Quotas, SetDefaultQuota, SetQuota};
 use types::{
@@ -483,10 +483,25 @@ fn rotate_secret() -> impl Strategy<Value = RotateSecret> {
 fn rotation() -> impl Strategy<Value = Arc<Rotation>> {
     let dates = (timestamp(), option::of(timestamp()));
     let resets = (any::<Option<u64>>(), option::of(version_id()));
-    (any::<bool>(), "\\PC{0,100}", option::of(rotation_rules()), dates, resets).prop_map(
-        |(enabled, function, rules, (counted_from, last_rotated), (function_since, reset_token))| {
+    (any::<[bool; 2]>(), "\\PC{0,100}", option::of(rotation_rules()), dates, resets).prop_map(
+        |(
+            [enabled, disabled_by_deletion],
+            function,
+            rules,
+            (counted_from, last_rotated),
+            (function_since, reset_token),
+        )| {
             let function = function.into();
-            Arc::new(Rotation { enabled, function, rules, counted_from, last_rotated, function_since, reset_token })
+            Arc::new(Rotation {
+                enabled,
+                disabled_by_deletion,
+                function,
+                rules,
+                counted_from,
+                last_rotated,
+                function_since,
+                reset_token,
+            })
         },
     )
 }
@@ -582,6 +597,11 @@ pub(crate) fn outcome() -> impl Strategy<Value = Outcome> {
     ]
 }
 
+fn label_history() -> impl Strategy<Value = Arc<LabelHistory>> {
+    let events = || vec((any::<u64>(), timestamp()).prop_map(|(part, at)| LabelEvent { part, at }), 0..3);
+    (events(), events()).prop_map(|(current, unlabelled)| Arc::new(LabelHistory { current, unlabelled }))
+}
+
 fn secret_record() -> impl Strategy<Value = SecretRecord> {
     let numbers = any::<([u64; 4], [u64; 2])>();
     let names = (namespace(), name(), arn(), version_id(), text(), kms_key_id(), option::of(tags()));
@@ -589,15 +609,24 @@ fn secret_record() -> impl Strategy<Value = SecretRecord> {
     let times = (timestamp(), timestamp(), option::of(timestamp()), option::of(deletion), option::of(rotation()));
     let versions = vec((any::<u64>(), option::of(timestamp())), 0..5);
     let labels = vec((label(), version_id()), 0..4);
-    (numbers, names, times, versions, labels).prop_map(
+    (numbers, names, times, versions, labels, option::of(label_history())).prop_map(
         |(
             ([uid, next_part, key_changed_at, facts_changed_at], [changed_at, value_changed_at]),
             (namespace, name, arn, create_token, description, kms_key_id, tags),
             (created, last_changed, last_accessed, deletion, rotation),
             versions,
             labels,
+            label_history,
         )| {
-            let details = SecretDetails { description, kms_key_id, tags, deletion, key_changed_at, facts_changed_at };
+            let details = SecretDetails {
+                description,
+                kms_key_id,
+                tags,
+                deletion,
+                key_changed_at,
+                facts_changed_at,
+                label_history,
+            };
             let secret = Secret {
                 uid: SecretUid(uid),
                 namespace,

@@ -42,6 +42,7 @@ impl InSchema<pb::Secret> for SecretRecord {
             changed_at: secret.changed_at,
             value_changed_at: secret.value_changed_at,
             rotation: secret.rotation.to_schema(),
+            label_history: secret.label_history.to_schema(),
         }
     }
 
@@ -55,6 +56,7 @@ impl InSchema<pb::Secret> for SecretRecord {
             deletion: due.map(|due| Deletion { requested: requested.unwrap_or(due), due }),
             key_changed_at: form.key_changed_at,
             facts_changed_at: form.facts_changed_at,
+            label_history: InSchema::from_schema(form.label_history, "Secret.label_history")?,
         };
         let mut secret = Secret {
             uid: InSchema::from_schema(form.uid, "Secret.uid")?,

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use state::{
-    Bootstrap, ChangeRotation, Command, CreateKey, EncryptionKey, KeyKind, Level, Quota, Quotas, Record, RecordKey,
-    RecordKind, RepairTime, RotationChange, SetDefaultQuota, SetLevel, SetQuota, Upgrade,
+    Bootstrap, ChangeRotation, Command, CreateKey, EncryptionKey, KeyKind, LabelEvent, LabelHistory, Level, Quota,
+    Quotas, Record, RecordKey, RecordKind, RepairTime, RotationChange, SetDefaultQuota, SetLevel, SetQuota, Upgrade,
 };
 use types::{HmacSpec, SigningSpec, Timestamp};
 
@@ -88,6 +88,22 @@ fn level_6_matches_golden() {
     let envelope = envelope_of(Command::UpdateRotator(update));
     golden.check("update-rotator", &encode_envelope(&envelope));
     assert_eq!(decode_envelope(golden.bytes("update-rotator")), Ok(envelope));
+}
+
+#[test]
+fn level_7_matches_golden() {
+    let golden = Golden::parse(include_str!("../../../../../tests/golden/storage/level-7.txt"));
+    let event = |part, seconds| LabelEvent { part, at: super::at(seconds) };
+    let history = LabelHistory { current: vec![event(1, 1), event(2, 2)], unlabelled: vec![event(1, 3)] };
+    let [_, mut record] = super::rotated_secrets();
+    let secret = Arc::make_mut(&mut record.secret);
+    Arc::make_mut(&mut secret.details).label_history = Some(Arc::new(history));
+    Arc::make_mut(secret.rotation.as_mut().unwrap()).disabled_by_deletion = true;
+
+    let record = Record::Secret(record);
+    golden.check("restored-secret", &encode_record(&record));
+    let key = RecordKey { kind: RecordKind::Secret, id: 9, part: 0 };
+    assert_eq!(decode_record(key, golden.bytes("restored-secret")), Ok(record));
 }
 
 #[test]

@@ -1,7 +1,8 @@
-//! `conclave secret delete`.
+//! `conclave secret delete` and `restore`.
 
-use client::{Client, DeleteSecret, DeletedSecret, ErrorCode};
+use client::{Client, DeleteSecret, DeletedSecret, ErrorCode, RotationDescription};
 use serde_json::{Value, json};
+use types::shell::quoted;
 
 use crate::output::format::{date, format_seconds};
 use crate::output::{Output, stdio, warn};
@@ -12,6 +13,7 @@ pub(super) async fn schedule(
     days: Option<i64>,
     output: Output,
 ) -> anyhow::Result<()> {
+    let was_rotated = schedule_of(client, &secret_id).await.is_some_and(|rotation| rotation.enabled);
     let mut request = DeleteSecret::new(secret_id);
     if let Some(days) = days {
         request = request.recovery_window_in_days(days);
@@ -19,12 +21,33 @@ pub(super) async fn schedule(
     let deleted = client.delete_secret(request).await?;
     warn_about_dependents(&deleted.name, &deleted.dependents);
     let name = &deleted.name;
+    if was_rotated {
+        warn(&format!("the rotation of {name} is now off, and stays off after a restore. {}", how_to_rotate(name)));
+    }
     let date = format_seconds(deleted.deletion_date);
     let sentence = format!(
         "{name}: scheduled for deletion and unreadable from now on; to undo, run `conclave secret restore {name}` \
          before {date}"
     );
     output.print_done(&to_json(&deleted), &sentence, &line(&deleted))
+}
+
+pub(super) async fn restore(client: &Client, secret_id: String, output: Output) -> anyhow::Result<()> {
+    let restored = client.restore_secret(secret_id).await?;
+    let name = &restored.name;
+    if schedule_of(client, &restored.arn).await.is_some_and(|rotation| !rotation.enabled) {
+        warn(&format!("the rotation of {name} is off, and a restore does not turn it on. {}", how_to_rotate(name)));
+    }
+    super::print_changed(&restored, "restored", output)
+}
+
+/// Returns a secret's rotation if it has a schedule. This only serves a warning, so a failure must not stop the command.
+async fn schedule_of(client: &Client, secret_id: &str) -> Option<RotationDescription> {
+    client.describe_secret(secret_id).await.ok()?.rotation.filter(|rotation| rotation.rules.is_some())
+}
+
+fn how_to_rotate(name: &str) -> String {
+    format!("To turn it on again, an administrator runs `conclave secret rotate {}`", quoted(name))
 }
 
 /// Deletes a secret permanently.

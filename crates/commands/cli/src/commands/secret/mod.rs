@@ -260,9 +260,7 @@ fn execute(
                 }
                 Ok(())
             }
-            SecretCommand::Restore { secret_id } => {
-                print_changed(&connect(connection)?.restore_secret(secret_id).await?, "restored", output)
-            }
+            SecretCommand::Restore { secret_id } => delete::restore(&connect(connection)?, secret_id, output).await,
             SecretCommand::Recover { secret_id, at, new_name } => {
                 recover(&connect(connection)?, &secret_id, at.as_millis(), new_name, output).await
             }

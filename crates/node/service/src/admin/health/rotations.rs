@@ -1,4 +1,5 @@
-//! Counts the secrets whose latest rotation or connection test is failing, or whose rotation is overdue.
+//! Counts the secrets whose latest rotation or connection test is failing, whose rotation is overdue, or whose
+//! schedule has ended with a deletion that was undone.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +9,7 @@ use types::Timestamp;
 
 use crate::rotation::rotate_secret::is_overdue;
 
-/// Ignores secrets that will not be rotated again.
+/// Ignores secrets that are scheduled for deletion, or whose rotation was cancelled.
 pub(super) fn failing(state: &State, now: Timestamp) -> RotationFacts {
     let mut facts = RotationFacts::default();
     let rotations = state.rotations();
@@ -43,6 +44,18 @@ pub(super) fn failing(state: &State, now: Timestamp) -> RotationFacts {
             *facts.overdue.entry(secret.namespace.region.to_string()).or_default() += 1;
         } else {
             facts.overdue_tenants += 1;
+        }
+    }
+    // Enabling rotation always starts a job, so this need not visit every secret.
+    for secret in rotations.jobs().filter_map(|job| state.secret(job.secret)) {
+        let is_ended = secret.rotation.as_ref().is_some_and(|rotation| rotation.disabled_by_deletion);
+        if !is_ended || secret.is_scheduled_for_deletion() {
+            continue;
+        }
+        if state.cluster().is_some_and(|cluster| cluster.account == secret.namespace.account) {
+            *facts.restored.entry(secret.namespace.region.to_string()).or_default() += 1;
+        } else {
+            facts.restored_tenants += 1;
         }
     }
     facts

@@ -81,8 +81,9 @@ async fn version_quota_evicts_only_old_versions() {
     for number in 1..limits::VERSIONS_PER_SECRET {
         world.put("s", &token(&format!("v{number}")), "more", &[]).await.unwrap();
     }
+    // The third version took AWSPREVIOUS from the first.
     let first =
-        world.state().find(&crate::tests::support::world::home(), &secret_id()).unwrap().versions[0].version.created;
+        world.state().find(&crate::tests::support::world::home(), &secret_id()).unwrap().versions[2].version.created;
     let past = world.put("s", &token("past"), "past", &[]).await.unwrap_err();
     assert_eq!(past.code, ErrorCode::LimitExceeded);
     let accepted = i64::try_from(first.as_millis() / 1_000 + limits::MIN_VERSION_RETENTION.as_secs() + 1).unwrap();

@@ -1,8 +1,8 @@
 //! Rotation configuration, and the placeholder version that starts a rotation.
 
 use state::{
-    CancelRotateSecret, ChangeRotation, Command, DeleteMode, Outcome, RotateSecret, Rotation, RotationChange,
-    RotationRules, RotationSchedule,
+    CancelRotateSecret, ChangeRotation, Command, DeleteMode, Level, Outcome, RotateSecret, Rotation, RotationChange,
+    RotationRules, RotationSchedule, SetLevel,
 };
 use types::{ErrorCode, RotationStep, limits};
 
@@ -65,6 +65,7 @@ fn rotation_starts_with_placeholder() {
     assert!(secret.last_changed > before.last_changed);
     let expected = Rotation {
         enabled: true,
+        disabled_by_deletion: false,
         function: FUNCTION.into(),
         rules: days(30),
         counted_from: secret.last_changed,
@@ -274,6 +275,38 @@ fn rotation_stays_disabled_after_restore() {
     assert_eq!(rotation(&node), Rotation { enabled: false, ..configured });
     assert_eq!(node.stages("a", "2"), "AWSPENDING");
     assert_eq!(written(&rotate_again(&mut node, "3")).1, Some(token("2")));
+}
+
+#[test]
+fn schedule_ended_by_deletion_is_noted_until_somebody_decides() {
+    let decisions: [fn(&mut Node) -> Outcome; 3] = [
+        cancel,
+        |node| rotate_again(node, "3"),
+        |node| node.run(Command::SetLevel(SetLevel { from: Level(7), to: Level(6), held: true })),
+    ];
+    for decide in decisions {
+        let mut node = Node::at_level(Level(7));
+        node.create("a", "1", Some("v1")).unwrap();
+        rotate(&mut node, "2", days(30)).unwrap();
+        for _ in 0..2 {
+            node.delete("a", DeleteMode::Window { days: 7 }).unwrap();
+            node.restore("a").unwrap();
+            assert!(rotation(&node).disabled_by_deletion);
+        }
+
+        decide(&mut node).unwrap();
+        assert!(!rotation(&node).disabled_by_deletion);
+    }
+}
+
+#[test]
+fn deletion_is_not_noted_for_a_cancelled_rotation() {
+    let mut node = Node::at_newest_level();
+    node.create("a", "1", Some("v1")).unwrap();
+    rotate(&mut node, "2", days(30)).unwrap();
+    cancel(&mut node).unwrap();
+    node.delete("a", DeleteMode::Window { days: 7 }).unwrap();
+    assert!(!rotation(&node).disabled_by_deletion);
 }
 
 #[test]

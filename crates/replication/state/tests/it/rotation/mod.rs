@@ -2,4 +2,5 @@
 
 mod config;
 mod jobs;
+mod pending;
 mod resets;

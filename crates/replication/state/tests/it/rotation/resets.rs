@@ -9,10 +9,10 @@ use types::{ErrorCode, Principal, RotationStep};
 use crate::records::records_of;
 use crate::support::node::{Node, account, namespace, refused, token};
 
-const BUILT_IN: &str = "postgres";
-const FUNCTION: &str = "function";
+pub(super) const BUILT_IN: &str = "postgres";
+pub(super) const FUNCTION: &str = "function";
 
-fn node(level: u32) -> Node {
+pub(super) fn node(level: u32) -> Node {
     let mut node = Node::at_level(Level(level));
     node.create("a", "1", Some("guess")).unwrap();
     register(&mut node, BUILT_IN);
@@ -31,19 +31,19 @@ fn register(node: &mut Node, name: &str) {
     node.pass(1_000);
 }
 
-fn configure(node: &mut Node, rotator: &str, version: &str, immediately: bool) {
+pub(super) fn configure(node: &mut Node, rotator: &str, version: &str, immediately: bool) {
     let function = Some(format!("arn:aws:lambda:{}:{}:function:{rotator}", namespace().region, account()).into());
     let target = node.secret("a").arn.clone();
     let rotate = RotateSecret { target, token: token(version), function, rules: None, immediately };
     node.run(Command::RotateSecret(rotate)).unwrap();
 }
 
-fn change(node: &Node, version: &str, change: RotationChange) -> Command {
+pub(super) fn change(node: &Node, version: &str, change: RotationChange) -> Command {
     Command::ChangeRotation(ChangeRotation { target: node.secret("a").arn.clone(), token: token(version), change })
 }
 
 /// Completes a rotation whose value `author` writes.
-fn rotate(node: &mut Node, rotator: &str, author: Principal) {
+pub(super) fn rotate(node: &mut Node, rotator: &str, author: Principal) {
     configure(node, rotator, "2", true);
     let put = node.proposal(Command::PutSecretValue(node.put_command("a", "2", "new", "AWSPENDING")));
     node.apply(Proposal { principal: author, ..put }).unwrap();

@@ -5,6 +5,7 @@ mod create;
 mod date_order;
 mod delete;
 mod idempotency;
+mod label_history;
 mod last_accessed;
 mod purge;
 mod put;

@@ -368,8 +368,9 @@ impl HistoryRunner {
             move_to_version_id: to.and_then(text),
             remove_from_version_id: from.and_then(text),
         };
+        let now = self.now();
         let response = self.world.write::<UpdateSecretVersionStage>(input).await;
-        assert_same_outcome(response.map(drop), self.model.update_stage(id, label, to, from));
+        assert_same_outcome(response.map(drop), self.model.update_stage(id, label, to, from, now));
     }
 
     /// Asserts that all observable state matches the model.

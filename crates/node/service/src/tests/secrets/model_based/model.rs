@@ -50,6 +50,8 @@ pub(crate) struct Secret {
     pub(crate) arn: String,
     /// Token of the request that created the secret.
     created_with: String,
+    /// The last time at which each version was seen with a label.
+    labelled: BTreeMap<String, u64>,
     pub(crate) description: Option<String>,
     pub(crate) tags: Option<Vec<(String, String)>>,
     pub(crate) created: u64,
@@ -105,6 +107,7 @@ impl Model {
             name: name.to_owned(),
             arn: String::new(),
             created_with: token.to_owned(),
+            labelled: BTreeMap::new(),
             description: None,
             tags: None,
             created: now,
@@ -176,6 +179,7 @@ impl Model {
         label: &str,
         to: Option<&str>,
         from: Option<&str>,
+        now: u64,
     ) -> Result<(), Refusal> {
         let invalid = "InvalidParameterException";
         validate_name(id)?;
@@ -186,7 +190,7 @@ impl Model {
             return refused("ResourceNotFoundException", format!("{NO_VALUE} VersionId: {version}"));
         }
         let holder = secret.holder(label);
-        let mut next = secret.clone();
+        let mut next = secret.before_label_change(now);
         match (to, from) {
             (None, None) => return refused_with_any_message(invalid),
             (None, Some(from)) if holder.as_deref() != Some(from) => {
@@ -398,7 +402,7 @@ impl Secret {
                 false => token_in_use(token, &self.arn),
             };
         }
-        let mut next = self.clone();
+        let mut next = self.before_label_change(now);
         next.versions.push(Version {
             id: token.to_owned(),
             value: value.clone(),
@@ -421,7 +425,8 @@ impl Secret {
             return refused_with_any_message("LimitExceededException");
         }
         while next.versions.len() > VERSIONS_OF_A_SECRET {
-            let old = |version: &Version| version.labels.is_empty() && now - version.created > DAY_MS;
+            let unused_since = |version: &Version| next.labelled.get(&version.id).copied().unwrap_or(version.created);
+            let old = |version: &Version| version.labels.is_empty() && now - unused_since(version) > DAY_MS;
             // The new version is not old, so it is never the one evicted.
             let Some(at) = next.versions.iter().position(old) else {
                 return refused_with_any_message("LimitExceededException");
@@ -432,6 +437,15 @@ impl Secret {
         *self = next;
         let labels = self.versions.iter().find(|version| version.id == token).map(|version| version.labels.clone());
         Ok((token.to_owned(), labels.unwrap_or_default()))
+    }
+
+    /// Returns a copy that remembers which versions have had a label until `now`.
+    fn before_label_change(&self, now: u64) -> Self {
+        let mut copy = self.clone();
+        for version in self.versions.iter().filter(|version| !version.labels.is_empty()) {
+            copy.labelled.insert(version.id.clone(), now);
+        }
+        copy
     }
 
     fn move_current(&mut self, to: &str) {

@@ -1,0 +1,107 @@
+//! When a secret's versions were current, and when they lost their last label.
+//!
+//! A version's creation date says neither, because labels can move to any version. The history starts with the first
+//! change of labels at level 7. It does not block a downgrade, which drops it.
+
+use std::sync::Arc;
+
+use types::{StagingLabel, Timestamp, VersionId, limits};
+
+use crate::cluster::level::Level;
+use crate::secrets::secret::{Secret, Version};
+use crate::state::State;
+
+/// The first level that stores a [`LabelHistory`].
+pub(crate) const SINCE: Level = Level(7);
+/// How many more moves of AWSCURRENT are kept than the secret has versions.
+const EXTRA_MOVES: usize = 100;
+
+/// The times at which a secret's labels have changed.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LabelHistory {
+    /// The moves of AWSCURRENT, oldest first and without gaps. Each version was current until the next entry, and may
+    /// have been evicted since. Nothing is known about the time before the first entry.
+    pub current: Vec<LabelEvent>,
+    /// When versions last lost their only label, sorted by part. Entries older than the minimum retention are dropped.
+    pub unlabelled: Vec<LabelEvent>,
+}
+
+/// A change to the labels of one version.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LabelEvent {
+    /// The version's [part](Version::part).
+    pub part: u64,
+    pub at: Timestamp,
+}
+
+impl Secret {
+    /// Returns the time from which the minimum retention of an unlabelled version counts.
+    pub(crate) fn unused_since(&self, version: &Version) -> Timestamp {
+        let events = self.label_history.as_ref().map_or(&[][..], |history| &history.unlabelled);
+        events.binary_search_by_key(&version.part, |event| event.part).map_or(version.created, |at| events[at].at)
+    }
+
+    fn part_of(&self, id: &VersionId) -> Option<u64> {
+        self.version(id).map(|entry| entry.version.part)
+    }
+
+    fn current_part(&self) -> Option<u64> {
+        self.part_of(self.version_with_label(&StagingLabel::Current)?)
+    }
+}
+
+impl State {
+    /// Returns `next` with the differences between its labels and those of the stored secret added to its history.
+    pub(crate) fn with_label_history(&self, next: Secret) -> Secret {
+        let before = self.secrets.get(&next.uid).filter(|before| self.level() >= SINCE && before.labels != next.labels);
+        let Some(before) = before else { return next };
+        let mut history = before.label_history.as_deref().cloned().unwrap_or_else(|| LabelHistory::start(before));
+        history.record_current(&next, self.time);
+        history.record_unlabelled(before, &next, self.time);
+        next.with_details(|details| details.label_history = Some(Arc::new(history)))
+    }
+
+    /// Drops the histories if `level` cannot store them.
+    pub(crate) fn downgrade_label_histories(&mut self, level: Level) {
+        if level >= SINCE {
+            return;
+        }
+        for secret in self.secrets.clone().values().filter(|secret| secret.label_history.is_some()) {
+            self.replace(Secret::clone(secret).with_details(|details| details.label_history = None));
+        }
+    }
+}
+
+impl LabelHistory {
+    /// Starts with the earliest time at which the current version is known to have been current.
+    fn start(secret: &Secret) -> Self {
+        let only_version = secret.versions.last().filter(|_| secret.next_part == 1);
+        let at = only_version.map_or(secret.last_changed, |entry| entry.version.created);
+        let current = secret.current_part().map(|part| LabelEvent { part, at });
+        Self { current: current.into_iter().collect(), unlabelled: Vec::new() }
+    }
+
+    fn record_current(&mut self, secret: &Secret, now: Timestamp) {
+        let last = self.current.last().copied();
+        if let Some(part) = secret.current_part().filter(|part| last.is_none_or(|last| last.part != *part)) {
+            // `last_changed` can be slightly ahead of log time.
+            let at = last.map_or(now, |last| last.at.max(now));
+            self.current.push(LabelEvent { part, at });
+        }
+        let evicted =
+            self.current.iter().take_while(|event| secret.versions.find_by_part(event.part).is_none()).count();
+        let excess = self.current.len().saturating_sub(secret.versions.len() + EXTRA_MOVES);
+        self.current.drain(..evicted.max(excess));
+    }
+
+    fn record_unlabelled(&mut self, before: &Secret, next: &Secret, now: Timestamp) {
+        self.unlabelled.retain(|event| now.since(event.at) <= limits::MIN_VERSION_RETENTION);
+        let unlabelled = before.labels.iter().filter(|(_, id)| !next.is_labelled(id));
+        for part in unlabelled.filter_map(|(_, id)| next.part_of(id)) {
+            match self.unlabelled.binary_search_by_key(&part, |event| event.part) {
+                Ok(index) => self.unlabelled[index].at = now,
+                Err(index) => self.unlabelled.insert(index, LabelEvent { part, at: now }),
+            }
+        }
+    }
+}
