@@ -18,6 +18,25 @@ pub struct Condition {
     pub values: Vec<String>,
 }
 
+impl Condition {
+    /// Returns the whole seconds, since the Unix epoch, with which the condition compares the request's time.
+    pub(crate) fn request_times(&self) -> impl Iterator<Item = u64> {
+        let is_time = ["aws:CurrentTime", "aws:EpochTime"].iter().any(|key| key.eq_ignore_ascii_case(&self.key));
+        let values = if is_time { &self.values[..] } else { &[] };
+        values.iter().filter_map(|value| u64::try_from(parse_timestamp(value)?.as_second()).ok())
+    }
+
+    /// Returns the second from which the condition no longer holds, if it is a deadline.
+    pub(crate) fn deadline(&self) -> Option<u64> {
+        let (Family::Date(order) | Family::Numeric(order)) = self.operator.family else { return None };
+        match order {
+            Order::Less => self.request_times().max(),
+            Order::LessOrEqual => self.request_times().max().map(|last| last + 1),
+            Order::Equal | Order::Greater | Order::GreaterOrEqual => None,
+        }
+    }
+}
+
 /// The type of the values that an operator compares.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Family {

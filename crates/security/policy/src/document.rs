@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde::Serialize;
-use types::Steps;
+use types::{Steps, Timestamp};
 
 use crate::action::Action;
 use crate::analysis_limits::TooComplex;
@@ -126,6 +126,14 @@ impl Policy {
         self.uses_key_with_prefix(&["aws:ResourceTag/", "kms:ResourceAliases"])
     }
 
+    /// Returns the times at which a decision can change although the policy stays the same.
+    pub fn time_limits(&self) -> impl Iterator<Item = Timestamp> {
+        let conditions = self.statements.iter().flat_map(|statement| &statement.conditions);
+        // Depending on the operator, the result changes at the start or the end of the second.
+        let seconds = conditions.flat_map(Condition::request_times).flat_map(|second| [second, second + 1]);
+        seconds.map(|second| Timestamp::from_millis(second * 1_000))
+    }
+
     /// Returns whether any referenced condition key starts with one of these prefixes.
     fn uses_key_with_prefix(&self, prefixes: &[&str]) -> bool {
         let begins = |key: &str, with: &&str| {
@@ -163,6 +171,14 @@ pub struct Statement {
     pub conditions: Vec<Condition>,
     /// The statement's location in the document.
     pub span: Span,
+}
+
+impl Statement {
+    /// Returns the time from which a condition keeps the statement from applying.
+    pub fn expiration(&self) -> Option<Timestamp> {
+        let second = self.conditions.iter().filter_map(Condition::deadline).min()?;
+        Some(Timestamp::from_millis(second * 1_000))
+    }
 }
 
 impl Statement {

@@ -32,6 +32,7 @@ pub(crate) mod object;
 pub(crate) mod principals;
 mod second_factor;
 pub(crate) mod sessions;
+pub(crate) mod time_limits;
 mod topics;
 pub(crate) mod web_identity;
 

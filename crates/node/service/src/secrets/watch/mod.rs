@@ -17,6 +17,7 @@
 //! # Correctness
 //! * A secret is authorized and reported from the same state. Once a revocation has been acknowledged, no node reports
 //!   later changes.
+//! * A date condition changes access without a log entry, so a watcher rechecks everything when one is reached.
 //! * Messages arrive in index order, and everything up to a message's index has been reported. If several changes share
 //!   an index, only the last message carries that index, and the others carry the preceding one. A Reset restarts the
 //!   index sequence.
@@ -38,8 +39,8 @@ use std::time::Duration;
 use consensus::{Proposal, Published};
 use futures_util::stream::{BoxStream, StreamExt, unfold};
 use state::{BeginHistory, Command, History, Secret, SecretUid};
-use tokio::time::{Instant, sleep, sleep_until};
-use types::{ApiError, ErrorCode, Principal, ProposalId, SecretArn, StagingLabel};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+use types::{ApiError, ErrorCode, Principal, ProposalId, SecretArn, StagingLabel, Timestamp};
 
 use self::registry::{MarkedState, WatcherRegistration};
 use self::request::WatchRequest;
@@ -48,12 +49,14 @@ use self::visibility::{
     Access, PrefixScope, SecretVisibility, authorize_prefixes, describe_current_value, has_same_access, may_have_grant,
     may_resume, prefix_scope, view_of, visibility_of,
 };
+use super::encryption::key_of_current;
 use super::messages::{
     ChangedSecret, GetSecretValueInput, GetSecretValueOutput, UnseenSecret, WatchEvent, WatchMessage, WatchSecretsInput,
 };
 use super::{GetSecretValue, describe};
 use crate::pipeline::audit::OpenRecord;
 use crate::pipeline::authorize::Action;
+use crate::pipeline::authorize::time_limits::TimeLimits;
 use crate::pipeline::caller::Caller;
 use crate::pipeline::replicated::Replicated;
 use crate::pipeline::{Call, DynRead, DynUseCase, Pipeline, RequestContext};
@@ -103,6 +106,8 @@ pub(crate) struct Watch<R: Replicated + 'static> {
     known_through: Option<u64>,
     /// Log index of the state used the last time all secrets were authorized.
     decided_at: u64,
+    /// The next time at which a date condition can change the watcher's access.
+    recheck_at: Option<Timestamp>,
     /// Secrets that the watcher knows of, and its access to them.
     reported: BTreeMap<SecretUid, Access>,
     /// Secrets to report, in index order.
@@ -173,6 +178,7 @@ impl<R: Replicated + 'static> Watch<R> {
             stage,
             known_through,
             decided_at: 0,
+            recheck_at: None,
             reported: BTreeMap::new(),
             due: VecDeque::new(),
             has_progress: false,
@@ -226,11 +232,21 @@ impl<R: Replicated + 'static> Watch<R> {
                     return Ok(self.message(now, WatchEvent::Progress));
                 }
                 Stage::Waiting => {
-                    self.registration.notified().await;
+                    self.wait_for_marks().await;
                     sleep_until(self.last_look + SCAN_INTERVAL).await;
                     self.scan_marks().await?;
                 }
             }
+        }
+    }
+
+    /// Waits for marks, a read barrier or the next date condition. The periodic barrier bounds the delay if the clock
+    /// jumps.
+    async fn wait_for_marks(&self) {
+        let notified = self.registration.notified();
+        match self.recheck_at {
+            Some(at) => drop(timeout(at.since(self.pipeline.clock.latest()), notified).await),
+            None => notified.await,
         }
     }
 
@@ -251,7 +267,9 @@ impl<R: Replicated + 'static> Watch<R> {
             self.reset();
             return Ok(());
         }
-        let is_all = is_first || marks.all;
+        let is_all = is_first || marks.all || self.recheck_at.is_some_and(|at| at <= ctx.now);
+        let caller_limits = TimeLimits::of_caller(&ctx);
+        let mut recheck_at = earliest(self.recheck_at.filter(|_| !is_all), caller_limits.next);
         let secrets: BTreeSet<SecretUid> = match is_all {
             true => {
                 let candidates = authorize_prefixes(&self.request, &ctx).await?;
@@ -278,7 +296,10 @@ impl<R: Replicated + 'static> Watch<R> {
             let is_new = earlier.is_none_or(|earlier| changed > earlier);
             let is_readable = self.reported.get(&uid).is_some_and(|access| access.is_readable());
             let may_gain = !is_readable && may_have_grant(secret, &ctx);
-            let is_same = !is_new && earlier.is_some() && !may_gain && has_same_access(secret, &ctx, since);
+            let limits = caller_limits.with_secret(secret, key_of_current(secret, ctx.state()).map(Arc::as_ref), &ctx);
+            recheck_at = earliest(recheck_at, limits.next);
+            let may_differ = may_gain || limits.exist;
+            let is_same = !is_new && earlier.is_some() && !may_differ && has_same_access(secret, &ctx, since);
             if is_same && !is_first {
                 continue;
             }
@@ -296,6 +317,7 @@ impl<R: Replicated + 'static> Watch<R> {
             self.decided_at = now;
         }
         self.known_through = Some(now);
+        self.recheck_at = recheck_at;
         self.due = in_order(due);
         self.has_progress |= is_confirmed;
         self.last_look = Instant::now();
@@ -388,6 +410,10 @@ impl<R: Replicated + 'static> Watch<R> {
         self.reported.clear();
         self.due.clear();
     }
+}
+
+fn earliest(one: Option<Timestamp>, other: Option<Timestamp>) -> Option<Timestamp> {
+    one.into_iter().chain(other).min()
 }
 
 /// Authenticates the caller, registers the watcher and determines where the watch starts.

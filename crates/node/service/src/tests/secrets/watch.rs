@@ -546,3 +546,58 @@ async fn prefix_without_list_permission_reveals_no_other_names() {
     people.allow_all(GET);
     assert_eq!(watch.next().await.unwrap_err().code, ErrorCode::AccessDenied);
 }
+
+/// Returns `statement` with a condition that ends it in an hour.
+fn for_an_hour(people: &People, statement: &str) -> String {
+    let end = people.world.pipeline.clock.latest().as_millis() / 1_000 + 3_600;
+    let condition = format!(r#","Condition":{{"DateLessThan":{{"aws:CurrentTime":"{end}"}}}}}}"#);
+    format!("{}{condition}", statement.strip_suffix('}').unwrap())
+}
+
+/// Returns the next message that is not a progress report, or `None` if there is none for a minute.
+async fn next_event(watch: &mut Watched) -> Option<WatchEvent> {
+    let event = async {
+        loop {
+            match watch.next().await.unwrap().event {
+                WatchEvent::Progress => {}
+                event => return event,
+            }
+        }
+    };
+    timeout(Duration::from_mins(1), event).await.ok()
+}
+
+#[tokio::test(start_paused = true)]
+async fn watcher_loses_a_secret_when_a_date_condition_ends() {
+    for is_resource_policy in [false, true] {
+        let people = People::new();
+        people.world.create("a", Some("v")).await.unwrap();
+        let get = for_an_hour(&people, GET);
+        match is_resource_policy {
+            true => people.secret_policy("a", &get.replacen('{', r#"{"Principal":"*","#, 1)).await.unwrap(),
+            false => people.allow_all(&get),
+        }
+        let mut watch = watch(&people.world, ann(), named(&["a"])).await;
+        assert_eq!(synced(&mut watch).await.0, ["a", "synced"]);
+
+        people.world.pass_minutes(59);
+        assert!(next_event(&mut watch).await.is_none());
+
+        people.world.pass_minutes(1);
+        assert!(matches!(next_event(&mut watch).await, Some(WatchEvent::Gone(_))));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn resumed_watch_reports_access_that_has_expired_meanwhile() {
+    let people = People::new();
+    people.world.create("a", Some("v")).await.unwrap();
+    people.allow_all(&format!("{DESCRIBE},{}", for_an_hour(&people, GET)));
+    let (_, after) = synced(&mut watch(&people.world, ann(), named(&["a"])).await).await;
+
+    people.world.pass_hours(1);
+    let mut resumed =
+        watch(&people.world, ann(), WatchSecretsInput { secret_ids: vec!["a".to_owned()], ..after }).await;
+
+    assert!(matches!(next_event(&mut resumed).await, Some(WatchEvent::Changed(changed)) if changed.is_refused));
+}
