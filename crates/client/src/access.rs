@@ -3,9 +3,10 @@
 //! Requests and responses are the messages of `conclave.identity.v1`.
 
 pub use proto::identity::v1::{
-    GrantAccessRequest, GrantAccessResponse, GrantPolicy, ListAccessGrantsRequest, ListAccessGrantsResponse,
-    ListPathAccessRequest, ListPathAccessResponse, PathAccess, RemoveIdentityRequest, RemoveIdentityResponse,
-    RemovedItem, RevokeAccessRequest, RevokeAccessResponse,
+    GrantAccessRequest, GrantAccessResponse, GrantPolicy, GrantTemporaryAccessRequest, GrantTemporaryAccessResponse,
+    ListAccessGrantsRequest, ListAccessGrantsResponse, ListPathAccessRequest, ListPathAccessResponse, PathAccess,
+    RemoveIdentityRequest, RemoveIdentityResponse, RemovedItem, RevokeAccessRequest, RevokeAccessResponse,
+    TemporaryGrant,
 };
 
 use crate::messages::services;
@@ -15,6 +16,8 @@ services! {
     Access as access {
         /// Grants access. An attempt with an unknown outcome is not retried, because that could undo a revocation.
         Never grant_access(GrantAccessRequest) -> GrantAccessResponse;
+        /// Grants access for a limited time. Like a permanent grant, it is not retried.
+        Never grant_temporary_access(GrantTemporaryAccessRequest) -> GrantTemporaryAccessResponse;
         /// Revokes grants.
         Idempotent revoke_access(RevokeAccessRequest) -> RevokeAccessResponse;
         /// Returns one page of the account's grants.

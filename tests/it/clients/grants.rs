@@ -86,6 +86,140 @@ const ESCALATIONS: &[&str] = &[
     "access grant dev/ --to user/get-only --write",
 ];
 
+/// What a writer could try with allowed actions, in place of a permission that the grant withholds.
+struct SideEffect {
+    withheld: &'static str,
+    /// The writer's commands on the secret `{name}`, which has a built-in rotator and a resource policy, each with a
+    /// part of its output.
+    attempt: &'static [(&'static str, &'static str)],
+    /// Root's command afterwards, a text, and whether the output contains it.
+    check: (&'static str, &'static str, bool),
+}
+
+const PLANT: (&str, &str) = ("secret put {name} --version-stage AWSPENDING", "AWSPENDING");
+const DELETE: (&str, &str) = ("secret delete {name}", "stays off after a restore");
+const RESTORE: (&str, &str) = ("secret restore {name}", "a restore does not turn it on");
+const PUT: (&str, &str) = ("secret put {name}", "AWSCURRENT");
+
+const SIDE_EFFECTS: &[SideEffect] = &[
+    SideEffect {
+        withheld: "CancelRotateSecret",
+        attempt: &[DELETE, RESTORE],
+        check: ("cluster health", "turned off the rotation of 1 secret", true),
+    },
+    SideEffect {
+        withheld: "RotateSecret, to choose the next password",
+        attempt: &[PLANT],
+        check: ("secret rotation {name} --retry", "no rotation that is in progress or was left unfinished", true),
+    },
+    SideEffect {
+        withheld: "RotateSecret, to pass off a value as rotated",
+        // Version 2 was the copy for the rotator's test.
+        attempt: &[PLANT, ("secret stage {name} AWSCURRENT --to 3 --from 1", "arn:")],
+        check: ("secret describe {name} -o json", "LastRotatedDate", false),
+    },
+    // `label_history.rs` in the tests of `state` repeats this with old versions.
+    SideEffect {
+        withheld: "DeleteSecret without recovery",
+        attempt: &[PUT, PUT, PUT, PUT, PUT, PUT, PUT, PUT, PUT, ("secret put {name}", "LimitExceeded")],
+        check: ("secret get {name} --version 1", "first", true),
+    },
+    SideEffect {
+        withheld: "DeleteResourcePolicy",
+        attempt: &[DELETE, ("secret create {name}", "scheduled for deletion"), RESTORE],
+        check: ("secret policy get {name}", "Deny", true),
+    },
+    SideEffect {
+        withheld: "UntagResource",
+        attempt: &[("secret copy dev/0 {name} --overwrite", ""), ("secret update {name} --expires never", "")],
+        check: ("secret describe {name}", "team=blue", true),
+    },
+];
+
+#[ignore = "needs `cargo xtask test`"]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn side_effects_of_writing_replace_no_withheld_permission() {
+    let cluster = Cluster::start(1).unwrap();
+    let writer = Holder::create(&cluster, "writer", Access::Write);
+    write(&cluster, "rotator create db --builtin postgres --allow-cidr 127.0.0.1/32", "");
+    write(&cluster, "cluster set-quota versions-per-secret 10", "");
+    let deny = json!({ "Effect": "Deny", "Principal": "*", "Action": "secretsmanager:ReplicateSecretToRegions", "Resource": "*" });
+    fs::write(cluster.dir().join("deny.json"), json!({ "Version": "2012-10-17", "Statement": deny }).to_string())
+        .unwrap();
+
+    for (number, SideEffect { withheld, attempt, check }) in SIDE_EFFECTS.iter().enumerate() {
+        let name = format!("dev/{number}");
+        write(&cluster, &format!("secret create {name} --tag team=blue"), &value("first"));
+        write(&cluster, &format!("secret policy put {name} --from-file deny.json"), "");
+        // The value names no database, so the rotator's test fails at once.
+        let configure =
+            format!("secret rotate {name} --rotator db --automatically-after-days 30 --no-rotate-immediately --wait");
+        conclave(&cluster, &configure).run().unwrap();
+
+        for (line, expected) in *attempt {
+            let output = writer.command(&line.replace("{name}", &name)).run().unwrap();
+            assert!(format!("{}{}", output.stdout, output.stderr).contains(expected), "{withheld}: {line}: {output:?}");
+        }
+
+        let (line, text, is_expected) = *check;
+        let output = conclave(&cluster, &line.replace("{name}", &name)).run().unwrap();
+        assert_eq!(format!("{}{}", output.stdout, output.stderr).contains(text), is_expected, "{withheld}: {output:?}");
+    }
+}
+
+#[ignore = "needs `cargo xtask test`"]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn temporary_grant_ends_on_every_node_across_a_leader_change() {
+    /// Past the grant's end, and within the tolerance of signatures, because the clients' clock stays as it is.
+    const CLOCK_STEP: i64 = 280;
+    let cluster = Cluster::start_with_faults(3).unwrap();
+    let holder = Holder::create(&cluster, "anna", Access::Read);
+    for name in ["dev/db", "incident/db"] {
+        write(&cluster, &format!("secret create {name}"), "first");
+    }
+    write(&cluster, "access grant incident/db --to anna --for 270s", "");
+    let listed = conclave(&cluster, "access list").run().unwrap().success().unwrap();
+    assert!(listed.contains("incident/db\tuser/anna\tread until "), "{listed}");
+    let mut followers = Vec::new();
+    for (node, endpoint) in holder.variables["CONCLAVE_ENDPOINTS"].split(',').enumerate() {
+        let mut holder = holder.clone();
+        holder.variables.insert("CONCLAVE_ENDPOINTS".to_owned(), endpoint.to_owned());
+        let agent = Agent::start(holder.command(""), "poll_interval = '1h'");
+        agent.wait_for_value("incident/db", "first");
+        let watch = holder.start(&cluster, &format!("watch{node}"), "secret watch incident/db dev/db -o json");
+        followers.push((holder, agent, watch));
+    }
+    let wait_for = |watch: &Background, text: &str| {
+        let is_printed = || Ok(fs::read_to_string(&watch.log).is_ok_and(|log| log.contains(text)).then_some(()));
+        until(&format!("the watch to print {text}"), WAIT_TIMEOUT, is_printed).unwrap();
+    };
+    for (_, _, watch) in &followers {
+        wait_for(watch, "incident/db");
+    }
+
+    let leader = cluster.leader(None).await.unwrap();
+    cluster.kill_9(&[leader]).unwrap();
+    cluster.leader(Some(leader)).await.unwrap();
+    cluster.restart(leader).unwrap();
+    let version = uuid::Uuid::new_v4().to_string();
+    let put = PutSecretValue::new("incident/db", SecretValue::string("second")).client_request_token(&version);
+    cluster.client().unwrap().put_secret_value(put).await.unwrap();
+    for (_, agent, watch) in &followers {
+        agent.wait_for_value("incident/db", "second");
+        wait_for(watch, &version);
+    }
+
+    for id in cluster.ids().unwrap() {
+        cluster.machine(id).set_clock_offset(CLOCK_STEP).unwrap();
+    }
+    for (holder, agent, watch) in &followers {
+        wait_for(watch, "\"gone\"");
+        agent.wait_for_error("incident/db", "AccessDeniedException");
+        agent.wait_for_value("dev/db", "first");
+        holder.needs_grant("secret get incident/db", "incident/db", Access::Read);
+    }
+}
+
 #[ignore = "needs `cargo xtask test`"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn grant_allows_everyday_work_and_nothing_else() {

@@ -16,6 +16,7 @@ const FLASH_MESSAGES: &[(&str, &str)] = &[
     // Lists of secrets and keys
     ("scheduled", "Deletion scheduled. You can cancel it during the waiting period."),
     ("restored", "Deletion cancelled."),
+    ("restored-without-rotation", "Deletion cancelled. Rotation is off: turn it on again on the Rotation tab."),
     ("key-kept", "Deletion cancelled. The key is still disabled: enable it to use it again."),
     // A single secret
     ("version", "New version saved. It is now current."),

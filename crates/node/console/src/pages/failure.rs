@@ -6,6 +6,7 @@
 //! That response needs no session, and its fields may hold secret values. It is safe because `security` rejects a form
 //! from any other origin before its body is read, and forbids caching and framing. The page never submits itself.
 
+use access::hint::{self, Need};
 use askama::Template;
 use axum::body::Body;
 use axum::response::{IntoResponse, Redirect, Response};
@@ -159,7 +160,13 @@ pub(super) fn error_page(visit: &Visit<'_>, error: &ApiError) -> Response {
     if is_secret && SecretName::parse(visit.name()).is_ok() && visit.can_open("secrets") {
         exits.insert(0, ("Search by this prefix", visit.prefix_url(visit.name())));
     }
-    render_page(status, &ErrorPage { visit, title, message: &cause.message, exits, is_secret })
+    let message = with_grant_hint(&cause.message, &cause.message, Need::DeniedAction);
+    render_page(status, &ErrorPage { visit, title, message: &message, exits, is_secret })
+}
+
+/// Appends to `text` the grant that would lift `denial`, if there is one.
+pub(super) fn with_grant_hint(text: &str, denial: &str, need: Need) -> String {
+    hint::for_message(denial, need).map_or_else(|| text.to_owned(), |hint| format!("{text}\nHint: {hint}"))
 }
 
 /// Returns the pages to continue with.

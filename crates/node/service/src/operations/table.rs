@@ -2,7 +2,7 @@
 
 use std::future::ready;
 
-use api::access::{GrantAccessInput, RemoveIdentityInput, RevokeAccessInput};
+use api::access::{GrantAccessInput, GrantTemporaryAccessInput, RemoveIdentityInput, RevokeAccessInput};
 use api::backups::RecoverSecretInput;
 use api::cluster::{SealStatusInput, ShredStatusInput, UnsealInput};
 use api::login_profiles::{ChangePasswordInput, CreateLoginProfileInput, UpdateLoginProfileInput};
@@ -145,6 +145,9 @@ const CUSTOM: &[Entry] = &[
     // Each makes several IAM calls, which are authorized one by one.
     Entry::new(GrantAccessInput::OPERATION, Action::CreatePolicyVersion, || {
         custom(|service, caller, input| Box::pin(service.pipeline.grant_access(caller, input)))
+    }),
+    Entry::new(GrantTemporaryAccessInput::OPERATION, Action::CreatePolicyVersion, || {
+        custom(|service, caller, input| Box::pin(service.pipeline.grant_temporary_access(caller, input)))
     }),
     Entry::new(RevokeAccessInput::OPERATION, Action::CreatePolicyVersion, || {
         custom(|service, caller, input| Box::pin(service.pipeline.revoke_access(caller, input)))

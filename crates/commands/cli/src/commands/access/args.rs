@@ -1,12 +1,13 @@
 //! The arguments of `conclave access`.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args, Subcommand};
 
 use crate::commands::iam::sessions::args::KeyArgs;
-use crate::values::parse_provider_arn;
+use crate::values::{parse_duration, parse_provider_arn};
 
 #[derive(Debug, Subcommand)]
 pub enum AccessCommand {
@@ -28,6 +29,9 @@ pub enum AccessCommand {
         /// Also allow creating, changing, rolling back, recoverable deletion, restoring and setting the expiry date.
         #[arg(long)]
         write: bool,
+        /// End the grant after this time, such as 2h or 7d. Repeat the command to extend it. It never shortens a grant.
+        #[arg(long = "for", value_name = "DURATION", value_parser = parse_duration)]
+        duration: Option<Duration>,
     },
     /// Revoke grants, and warn if access remains through other policies.
     Revoke {

@@ -1,14 +1,19 @@
 //! `conclave access grant`, `revoke` and `list`.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
+use access::granted::Granted;
 use client::Client;
 use client::access::{
-    GrantAccessRequest, ListAccessGrantsRequest, ListPathAccessRequest, PathAccess, RevokeAccessRequest,
+    GrantAccessRequest, GrantTemporaryAccessRequest, ListAccessGrantsRequest, ListPathAccessRequest, PathAccess,
+    RevokeAccessRequest,
 };
-use serde_json::json;
-use types::ErrorCode;
+use proto::from_wire_time;
+use serde_json::{Value, json};
+use types::{ErrorCode, Timestamp};
 
+use crate::output::format::format_timestamp;
 use crate::output::{Output, Table, note, stdio, warn};
 
 pub(super) async fn grant(
@@ -20,23 +25,76 @@ pub(super) async fn grant(
 ) -> anyhow::Result<()> {
     let request = GrantAccessRequest { identity_name, secret_paths: paths.clone(), write };
     let response = client.access().grant_access(request).await?;
-    let identity = &response.identity_name;
-    let access = if write { "write" } else { "read" };
-    let (unchanged, granted): (Vec<_>, Vec<_>) = paths.iter().partition(|path| response.unchanged_paths.contains(path));
-    let json = json!({
-        "identity": identity,
-        "access": access,
-        "granted": granted,
-        "unchanged": unchanged,
-        "warnings": response.warnings,
-    });
-    output.print(&json, |out| {
-        let access = if write { "read and write" } else { "read" };
-        granted.iter().try_for_each(|path| writeln!(out, "Granted {identity} {access} access to {path}"))?;
-        unchanged.iter().try_for_each(|path| writeln!(out, "{identity} already has {access} access to {path}"))
-    })?;
-    response.warnings.iter().for_each(|warning| warn(warning));
-    Ok(())
+    let outcome = Outcome {
+        identity: response.identity_name,
+        unchanged: response.unchanged_paths,
+        warnings: response.warnings,
+        expiration: None,
+    };
+    outcome.print(&paths, write, output)
+}
+
+pub(super) async fn grant_for(
+    client: &Client,
+    paths: Vec<String>,
+    identity_name: String,
+    write: bool,
+    duration: Duration,
+    output: Output,
+) -> anyhow::Result<()> {
+    let duration_seconds = duration.as_secs().try_into()?;
+    let request = GrantTemporaryAccessRequest { identity_name, secret_paths: paths.clone(), write, duration_seconds };
+    let response = match client.access().grant_temporary_access(request).await {
+        Err(error) if error.code() == Some(ErrorCode::UnknownOperation) => {
+            anyhow::bail!(
+                "nothing was granted: --for needs a node of release 0.7.0 or later. Pass an upgraded one to --endpoints"
+            )
+        }
+        response => response?,
+    };
+    let expiration = response.expiration.as_ref().and_then(from_wire_time);
+    let outcome = Outcome {
+        identity: response.identity_name,
+        unchanged: response.unchanged_paths,
+        warnings: response.warnings,
+        expiration,
+    };
+    outcome.print(&paths, write, output)
+}
+
+/// The response to a permanent or temporary grant.
+struct Outcome {
+    identity: String,
+    unchanged: Vec<String>,
+    warnings: Vec<String>,
+    expiration: Option<Timestamp>,
+}
+
+impl Outcome {
+    fn print(&self, paths: &[String], write: bool, output: Output) -> anyhow::Result<()> {
+        let identity = &self.identity;
+        let (unchanged, granted): (Vec<_>, Vec<_>) = paths.iter().partition(|path| self.unchanged.contains(path));
+        let json = json!({
+            "identity": identity,
+            "access": level_name(write),
+            "granted": granted,
+            "unchanged": unchanged,
+            "warnings": self.warnings,
+        });
+        output.print(&with_expiration(json, self.expiration), |out| {
+            let access = if write { "read and write" } else { "read" };
+            let until = until(self.expiration);
+            let as_long = if self.expiration.is_some() { " for at least that long" } else { "" };
+            for path in &granted {
+                writeln!(out, "Granted {identity} {access} access to {path}{until}")?;
+            }
+            unchanged
+                .iter()
+                .try_for_each(|path| writeln!(out, "{identity} already has {access} access to {path}{as_long}"))
+        })?;
+        self.warnings.iter().for_each(|warning| warn(warning));
+        Ok(())
+    }
 }
 
 pub(super) async fn revoke(
@@ -61,17 +119,19 @@ pub(super) async fn revoke(
 }
 
 pub(super) async fn list(client: &Client, output: Output) -> anyhow::Result<()> {
-    let mut grants = BTreeMap::new();
+    let mut grants = BTreeMap::<_, Granted>::new();
     let mut marker = None;
     loop {
         let page = client.access().list_access_grants(ListAccessGrantsRequest { marker }).await?;
         for policy in &page.policies {
-            for identity in &policy.identity_names {
-                for path in &policy.read_paths {
-                    grants.entry((path.clone(), identity.clone())).or_insert("read");
-                }
-                for path in &policy.write_paths {
-                    grants.insert((path.clone(), identity.clone()), "write");
+            let read = policy.read_paths.iter().map(|path| (path, false, None));
+            let write = policy.write_paths.iter().map(|path| (path, true, None));
+            let temporary = policy.temporary_grants.iter().map(|grant| {
+                (&grant.secret_path, grant.access == "write", grant.expiration.as_ref().and_then(from_wire_time))
+            });
+            for (path, write, expiration) in read.chain(write).chain(temporary) {
+                for identity in &policy.identity_names {
+                    grants.entry((path.clone(), identity.clone())).or_default().add(write, expiration);
                 }
             }
         }
@@ -80,12 +140,17 @@ pub(super) async fn list(client: &Client, output: Output) -> anyhow::Result<()> 
             break;
         }
     }
-    let rows: Vec<_> =
-        grants.into_iter().map(|((path, identity), access)| [path, identity, access.to_owned()]).collect();
-    let json =
-        rows.iter().map(|[path, identity, access]| json!({ "path": path, "identity": identity, "access": access }));
+    let mut rows = Vec::new();
+    let mut json = Vec::new();
+    for ((path, identity), granted) in grants {
+        for (write, expiration) in granted.levels() {
+            let access = level_name(write);
+            json.push(with_expiration(json!({ "path": path, "identity": identity, "access": access }), expiration));
+            rows.push([path.clone(), identity.clone(), format!("{access}{}", until(expiration))]);
+        }
+    }
     output.print_table(
-        &json!({ "grants": json.collect::<Vec<_>>() }),
+        &json!({ "grants": json }),
         || Table::new(["PATH", "WHO", "ACCESS"]).with(&rows),
         |out| rows.iter().try_for_each(|row| stdio::write_fields(out, row)),
     )?;
@@ -102,13 +167,14 @@ pub(super) async fn list_path(client: &Client, path: String, output: Output) -> 
         warn(&format!("no secret is named {path} in this region. For a folder, add a trailing slash"));
     }
     let json = entries.iter().map(|entry| {
-        json!({
+        let json = json!({
             "identity": entry.identity_name,
             "access": entry.access,
             "partial": entry.partial,
             "conditions": entry.conditions,
             "reason": entry.reason,
-        })
+        });
+        with_expiration(json, entry.expiration.as_ref().and_then(from_wire_time))
     });
     let is_same_row = |one: &PathAccess, next: &PathAccess| {
         one.identity_name == next.identity_name && one.reason == next.reason && limits(one) == limits(next)
@@ -127,5 +193,21 @@ pub(super) async fn list_path(client: &Client, path: String, output: Output) -> 
 
 fn limits(entry: &PathAccess) -> String {
     let extent = if entry.partial { " (some secrets)" } else { "" };
-    if entry.conditions.is_empty() { extent.to_owned() } else { format!("{extent} if {}", entry.conditions.join(", ")) }
+    let extent = format!("{extent}{}", until(entry.expiration.as_ref().and_then(from_wire_time)));
+    if entry.conditions.is_empty() { extent } else { format!("{extent} if {}", entry.conditions.join(", ")) }
+}
+
+const fn level_name(write: bool) -> &'static str {
+    if write { "write" } else { "read" }
+}
+
+fn until(expiration: Option<Timestamp>) -> String {
+    expiration.map(|end| format!(" until {}", format_timestamp(end))).unwrap_or_default()
+}
+
+fn with_expiration(mut json: Value, expiration: Option<Timestamp>) -> Value {
+    if let Some(end) = expiration {
+        json["expiration"] = format_timestamp(end).into();
+    }
+    json
 }

@@ -29,7 +29,10 @@ async fn execute(command: AccessCommand, connection: &Connection, output: Output
     match command {
         AccessCommand::AddPerson(args) => Box::pin(person::add(&args, connection, output)).await,
         AccessCommand::AddService(args) => Box::pin(service::add(&args, connection, output)).await,
-        AccessCommand::Grant { paths, to, write } => {
+        AccessCommand::Grant { paths, to, write, duration: Some(duration) } => {
+            grants::grant_for(&connect(connection)?, paths, to, write, duration, output).await
+        }
+        AccessCommand::Grant { paths, to, write, duration: None } => {
             grants::grant(&connect(connection)?, paths, to, write, output).await
         }
         AccessCommand::Revoke { paths, from } => grants::revoke(&connect(connection)?, paths, from, output).await,

@@ -1,6 +1,6 @@
 //! The form that grants access to secrets and folders, as `conclave access grant` does.
 
-use api::access::GrantAccessInput;
+use api::access::{GrantAccessInput, GrantTemporaryAccessInput};
 use api::console::SearchSecretsInput;
 use api::identity::{CreateGroupInput, CreateUserInput};
 use askama::Template;
@@ -11,10 +11,20 @@ use types::{ApiError, ErrorCode};
 use super::grants;
 use super::kind::{Kind, Link};
 use super::picker::Picker;
-use crate::request::{Visit, call, form_error, input, partial_failure, unknown_action};
+use crate::request::{Visit, call, form_error, partial_failure, unknown_action};
+use crate::response_tree::Doc;
 
 /// The limit of GrantAccess.
 const MAX_PATHS: usize = 100;
+/// The choices of the Duration field, in seconds.
+const DURATIONS: [(&str, &str); 6] = [
+    ("", "Permanent"),
+    ("3600", "1 hour"),
+    ("7200", "2 hours"),
+    ("28800", "8 hours"),
+    ("86400", "1 day"),
+    ("604800", "7 days"),
+];
 
 #[derive(Template)]
 #[template(path = "grant.html")]
@@ -26,6 +36,12 @@ struct Page<'a> {
     /// Whether to offer creating the identity, which does not exist.
     offers_creation: bool,
     back: String,
+}
+
+impl Page<'_> {
+    fn durations(&self) -> [(&'static str, &'static str, bool); DURATIONS.len()] {
+        DURATIONS.map(|(seconds, label)| (seconds, label, self.visit.form.get("for") == seconds))
+    }
 }
 
 pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
@@ -62,13 +78,10 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     }
     reject_folders_without_slash(visit).await?;
     let (kind, name) = grantee(visit);
-    let grant = || {
-        visit.call(input!(GrantAccessInput {
-            identity_name: format!("{}/{name}", kind.name()),
-            secret_paths: visit.form.get("secrets").split_whitespace().map(str::to_owned).collect::<Vec<_>>(),
-            write: visit.form.has("write"),
-        }))
-    };
+    let seconds = visit.form.non_empty("for").map(|seconds| seconds.parse::<i64>()).transpose();
+    let seconds = seconds.map_err(|_| form_error("Choose a duration from the list."))?;
+    let identity = format!("{}/{name}", kind.name());
+    let grant = || send(visit, &identity, seconds);
     let granted = match grant().await {
         // The form's first attempt is "grant-existing", so that a typo creates nobody.
         Err(error) if error.code == ErrorCode::NoSuchEntity && visit.action() == "grant" => {
@@ -82,6 +95,23 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
         granted => granted,
     }?;
     Ok(grants::report(visit, &granted, "Access granted, with warnings", &origin_url(visit), "granted"))
+}
+
+async fn send(visit: &Visit<'_>, identity: &str, seconds: Option<i64>) -> Result<Doc, ApiError> {
+    let paths: Vec<_> = visit.form.get("secrets").split_whitespace().map(str::to_owned).collect();
+    let write = visit.form.has("write");
+    match seconds {
+        Some(seconds) => call!(
+            visit,
+            GrantTemporaryAccessInput {
+                identity_name: identity,
+                secret_paths: paths,
+                write: write,
+                duration_seconds: seconds
+            }
+        ),
+        None => call!(visit, GrantAccessInput { identity_name: identity, secret_paths: paths, write: write }),
+    }
 }
 
 async fn reject_folders_without_slash(visit: &Visit<'_>) -> Result<(), ApiError> {

@@ -2,14 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use access::granted::Granted;
 use api::access::{ListAccessGrantsInput, RevokeAccessInput};
 use axum::response::Response;
 use http::StatusCode;
-use types::ApiError;
+use types::{ApiError, Timestamp};
 
 use crate::confirmation::Confirmation;
 use crate::request::{Visit, call, call_optional, form_error, redirect_to};
-use crate::response_tree::Doc;
+use crate::response_tree::{Doc, format_timestamp};
 use crate::validation::check_secret_name;
 
 const MAX_ROWS: usize = 300;
@@ -19,8 +20,8 @@ const MAX_IDENTITY_BYTES: usize = 134;
 
 #[derive(Default)]
 pub(super) struct Grants {
-    /// The access level of each path and identity.
-    pub(super) rows: BTreeMap<(String, String), &'static str>,
+    /// What each identity has been granted on each path.
+    pub(super) rows: BTreeMap<(String, String), Granted>,
     /// Why the table is incomplete.
     pub(super) gap: Option<String>,
 }
@@ -57,15 +58,29 @@ impl Grants {
     }
 
     fn add(&mut self, policy: &Doc, wanted: &impl Fn(&str, &str) -> bool) {
-        for (paths, level) in [(&policy["ReadPaths"], "Read"), (&policy["WritePaths"], "Read and write")] {
-            for path in paths.list() {
-                let holders = policy["IdentityNames"].list().iter().filter(|name| wanted(path.text(), name.text()));
-                for identity in holders.take(MAX_ROWS - self.rows.len()) {
-                    let known = self.rows.entry((path.to_string(), identity.to_string())).or_default();
-                    *known = level.max(*known);
-                }
+        let permanent = |field, write| policy[field].list().iter().map(move |path| (path, write, None));
+        let temporary = policy["TemporaryGrants"].list().iter();
+        let temporary = temporary
+            .map(|grant| (&grant["SecretPath"], grant["Access"].text() == "write", grant["Expiration"].timestamp()));
+        for (path, write, expiration) in
+            permanent("ReadPaths", false).chain(permanent("WritePaths", true)).chain(temporary)
+        {
+            let holders = policy["IdentityNames"].list().iter().filter(|name| wanted(path.text(), name.text()));
+            for identity in holders.take(MAX_ROWS - self.rows.len()) {
+                self.rows.entry((path.to_string(), identity.to_string())).or_default().add(write, expiration);
             }
         }
+    }
+
+    /// Returns the badges of a row.
+    #[allow(clippy::unused_self, reason = "templates reach it through the table")]
+    pub(super) fn badges(&self, granted: &Granted) -> Vec<String> {
+        let until = |end: Timestamp| format_timestamp(end, " until %Y-%m-%d %H:%M UTC");
+        let badge = |(write, expiration): (bool, Option<Timestamp>)| {
+            let level = if write { "Read and write" } else { "Read" };
+            format!("{level}{}", expiration.map(until).unwrap_or_default())
+        };
+        granted.levels().map(badge).collect()
     }
 }
 

@@ -201,7 +201,12 @@ async fn delete(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let name = head.secret["Name"].text();
     if !visit.has_typed(name) {
         let effect = "Reads fail immediately, not at the end of the waiting period.";
-        return Confirmation::new("Delete this secret?", effect, "Schedule deletion")
+        let mut confirmation = Confirmation::new("Delete this secret?", effect, "Schedule deletion");
+        if head.secret["RotationEnabled"].is_present() {
+            confirmation =
+                confirmation.warning("Rotation is turned off, and stays off if you restore the secret.".to_owned());
+        }
+        return confirmation
             .note(format!("You can restore it for {days} days. After that, it is permanently deleted."))
             .secrets([head.affected()])
             .dependents_of(&head.secret)

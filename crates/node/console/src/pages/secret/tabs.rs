@@ -1,5 +1,6 @@
 //! The header that all tabs of a secret share, and routing to the tabs.
 
+use access::hint::Need;
 use api::console::DescribeSecretHistoryInput;
 use api::secrets::{DescribeSecretInput, RestoreSecretInput};
 use axum::response::Response;
@@ -9,6 +10,7 @@ use types::{ApiError, ErrorCode};
 use super::{editor, settings, upload, value, versions};
 use crate::confirmation::AffectedSecret;
 use crate::form::query;
+use crate::pages::failure::with_grant_hint;
 use crate::pages::iam::secret_access;
 use crate::pages::setup::rotation;
 use crate::request::{Visit, call, call_optional, caller};
@@ -180,7 +182,12 @@ async fn describe(visit: &Visit<'_>, tab: &str) -> Result<Doc, ApiError> {
         // DescribeSecret alone would open the page, but not allow the task that the user came for.
         Err(error) if error.code == ErrorCode::AccessDenied && !others.is_empty() && !can_use(visit, &others) => {
             let action = if visit.query.get("tab") == "upload" { Action::PutSecretValue } else { others[0] };
-            Err(ApiError::new(error.code, denial(visit, action)))
+            let need = match action {
+                Action::GetSecretValue | Action::ListSecretVersionIds => Need::DeniedAction,
+                Action::PutSecretValue => Need::Write,
+                _ => Need::MoreThanGrant,
+            };
+            Err(ApiError::new(error.code, with_grant_hint(&denial(visit, action), &error.message, need)))
         }
         result => Ok(result?["Secret"].clone()),
     }
@@ -199,11 +206,20 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     }
 }
 
+/// Cancels a secret's deletion, and returns the name of the flash message.
+pub(crate) async fn restore(visit: &Visit<'_>, name: &str) -> Result<&'static str, ApiError> {
+    call!(visit, RestoreSecretInput { secret_id: name })?;
+    let described = match visit.can_on_secret(Action::DescribeSecret, name) {
+        true => call!(visit, DescribeSecretInput { secret_id: name }).ok(),
+        false => None,
+    };
+    let is_off = |secret: &Doc| secret["RotationRules"].is_present() && !secret["RotationEnabled"].is_present();
+    Ok(if described.is_some_and(|it| is_off(&it["Secret"])) { "restored-without-rotation" } else { "restored" })
+}
+
 pub(crate) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     match (visit.query.get("tab"), visit.action()) {
-        (_, "restore") => {
-            call!(visit, RestoreSecretInput { secret_id: visit.name() }).map(|_| visit.redirect_back("restored"))
-        }
+        (_, "restore") => Ok(visit.redirect_back(restore(visit, visit.name()).await?)),
         ("rotation", _) => rotation::submit(visit).await,
         ("access", _) => secret_access::submit(visit).await,
         ("more", _) => settings::submit(visit).await,

@@ -27,7 +27,7 @@ const NOT_ATTEMPTED: &str = "Not attempted, because an earlier request failed.";
 pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let list_url = format!("/{}/secrets{}", visit.region, Filters::parse(&visit.query).url());
     if let Some(name) = visit.form.non_empty("restore") {
-        return call!(visit, RestoreSecretInput { secret_id: name }).map(|_| redirect_to(&list_url, "restored"));
+        return Ok(redirect_to(&list_url, crate::pages::secret::tabs::restore(visit, &name).await?));
     }
     let plan = Plan::load(visit).await?;
     if let Some(confirmation) = plan.confirmation(visit) {
@@ -208,10 +208,12 @@ impl Step {
             format!("This is a replica. Change it in {}.", self.secret["PrimaryRegion"])
         } else if action.changes_tag() {
             format!("{} → {}", tag(&self.old_tag), tag(&self.new_tag))
-        } else if visit.can_on_secret(Action::DeleteSecret, &self.name) {
-            String::new()
-        } else {
+        } else if !visit.can_on_secret(Action::DeleteSecret, &self.name) {
             "You do not have permission to delete this secret.".to_owned()
+        } else if self.secret["NextRotationDate"].is_present() {
+            "Its rotation is turned off, and stays off if you restore it.".to_owned()
+        } else {
+            String::new()
         };
         AffectedSecret::described(&self.secret).remark(remark)
     }

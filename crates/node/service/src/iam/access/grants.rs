@@ -1,4 +1,4 @@
-//! The GrantAccess and RevokeAccess operations.
+//! The GrantAccess, GrantTemporaryAccess and RevokeAccess operations.
 //!
 //! # Correctness
 //! A path is added or removed only by a new policy version, which is conditional on the text that it was derived from.
@@ -7,13 +7,14 @@
 //! lose a concurrent grant.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::time::Duration;
 
-use api::access::{GrantAccessInput, RevokeAccessInput};
+use api::access::{GrantAccessInput, GrantTemporaryAccessInput, RevokeAccessInput};
 use api::responses;
 use state::{ManagedPolicy, PolicyRef};
-use types::{ApiError, ErrorCode, PolicyName, limits};
+use types::{ApiError, ErrorCode, PolicyName, Timestamp, limits};
 
-use super::document::{AccessLevel, GrantDocument, stored_text};
+use super::document::{AccessLevel, GrantDocument, Terms, stored_text};
 use super::identity::{Identity, IdentityName, Kind, authorize_on};
 use super::path::SecretPath;
 use super::review;
@@ -32,6 +33,7 @@ use crate::pipeline::{Pipeline, RequestContext};
 const DESCRIPTION: &str = "Grants made with conclave access";
 /// Cost of editing one document.
 const STEPS_PER_EDIT: u64 = 1 << 16;
+const MAX_DURATION_DAYS: u64 = 365;
 
 impl<R: Replicated> Pipeline<R> {
     pub(crate) async fn grant_access(
@@ -40,6 +42,14 @@ impl<R: Replicated> Pipeline<R> {
         input: GrantAccessInput,
     ) -> Result<ServiceResponse<ChangedAccess>, ApiError> {
         steps::run::<Grant, R>(self, Action::CreatePolicyVersion, caller, input).await
+    }
+
+    pub(crate) async fn grant_temporary_access(
+        &self,
+        caller: &Caller,
+        input: GrantTemporaryAccessInput,
+    ) -> Result<ServiceResponse<TemporaryAccess>, ApiError> {
+        steps::run::<TemporaryGrant, R>(self, Action::CreatePolicyVersion, caller, input).await
     }
 
     pub(crate) async fn revoke_access(
@@ -57,7 +67,18 @@ pub(crate) struct ChangedAccess {
     pub(crate) warnings: Vec<String>,
 }
 
+pub(crate) struct TemporaryAccess {
+    pub(crate) changed: ChangedAccess,
+    pub(crate) expiration: Option<Timestamp>,
+}
+
 responses! {
+    TemporaryAccess: |access| {
+        "IdentityName": access.changed.identity_name,
+        "UnchangedPaths": access.changed.unchanged_paths,
+        "Warnings": access.changed.warnings,
+        "Expiration": access.expiration,
+    }
     ChangedAccess: |changed| {
         "IdentityName": changed.identity_name,
         "UnchangedPaths": changed.unchanged_paths,
@@ -67,7 +88,7 @@ responses! {
 
 struct Grant {
     edit: Edit,
-    level: AccessLevel,
+    terms: Terms,
 }
 
 impl Procedure for Grant {
@@ -76,20 +97,24 @@ impl Procedure for Grant {
 
     fn start(input: GrantAccessInput, ctx: &RequestContext<'_>) -> Result<Self, ApiError> {
         let level = if input.write == Some(true) { AccessLevel::Write } else { AccessLevel::Read };
-        Ok(Self { edit: Edit::start(input.identity_name, input.secret_paths, ctx)?, level })
+        Ok(Self {
+            edit: Edit::start(input.identity_name, input.secret_paths, ctx)?,
+            terms: Terms { level, expiration: None },
+        })
     }
 
     async fn plan(&mut self, ctx: &RequestContext<'_>) -> Result<Steps, ApiError> {
         let Edit { identity, paths, written, .. } = &self.edit;
         let mut drafts = Draft::load_all(identity, ctx)?;
-        let granted = |level| drafts.iter().flat_map(move |draft| draft.document.paths(level));
-        let held: BTreeSet<_> = granted(self.level).chain(granted(AccessLevel::Write)).collect();
+        let grants = drafts.iter().flat_map(|draft| draft.document.grants());
+        let held: BTreeSet<_> = grants.filter(|(_, terms)| terms.covers(self.terms)).map(|(path, _)| path).collect();
+        let now = ctx.clock.settled();
         // A path that has been written is not granted again, because it may have been revoked since.
         let missing: Vec<_> = paths.difference(written).filter(|path| !held.contains(path)).collect();
         for path in missing {
-            if !drafts.iter_mut().any(|draft| draft.grant(path, self.level)) {
+            if !drafts.iter_mut().any(|draft| draft.grant(path, self.terms, now)) {
                 let mut draft = Draft::new(identity, &drafts, ctx);
-                if !draft.grant(path, self.level) {
+                if !draft.grant(path, self.terms, now) {
                     return Err(ErrorCode::InternalService.into());
                 }
                 drafts.push(draft);
@@ -111,11 +136,55 @@ impl Procedure for Grant {
 
     async fn finish(self, ctx: Option<&RequestContext<'_>>) -> ChangedAccess {
         let warnings = match ctx {
-            Some(ctx) => review::after_grant(ctx, &self.edit.identity, &self.edit.paths, self.level).await.ok(),
+            Some(ctx) => review::after_grant(ctx, &self.edit.identity, &self.edit.paths, self.terms).await.ok(),
             None => None,
         };
         self.edit.into_output(warnings)
     }
+}
+
+/// An operation of its own, because an older node would ignore a new field and grant permanent access.
+struct TemporaryGrant(Grant);
+
+impl Procedure for TemporaryGrant {
+    type Input = GrantTemporaryAccessInput;
+    type Output = TemporaryAccess;
+
+    fn start(input: GrantTemporaryAccessInput, ctx: &RequestContext<'_>) -> Result<Self, ApiError> {
+        let GrantTemporaryAccessInput { identity_name, secret_paths, write, duration_seconds } = input;
+        let duration = parse_duration(duration_seconds)?;
+        let mut grant = Grant::start(GrantAccessInput { identity_name, secret_paths, write }, ctx)?;
+        // Date conditions see the time in whole seconds.
+        let start = Timestamp::from_millis(ctx.now.as_millis() / 1_000 * 1_000);
+        grant.terms.expiration = Some(start.plus(duration));
+        Ok(Self(grant))
+    }
+
+    async fn plan(&mut self, ctx: &RequestContext<'_>) -> Result<Steps, ApiError> {
+        self.0.plan(ctx).await
+    }
+
+    fn advance(&mut self, action: Action) {
+        self.0.advance(action);
+    }
+
+    fn has_progressed(&self) -> bool {
+        self.0.has_progressed()
+    }
+
+    async fn finish(self, ctx: Option<&RequestContext<'_>>) -> TemporaryAccess {
+        let expiration = self.0.terms.expiration;
+        TemporaryAccess { changed: self.0.finish(ctx).await, expiration }
+    }
+}
+
+fn parse_duration(seconds: Option<i64>) -> Result<Duration, ApiError> {
+    let duration = seconds.and_then(|seconds| u64::try_from(seconds).ok()).map(Duration::from_secs);
+    let allowed = Duration::from_secs(1)..=Duration::from_hours(24 * MAX_DURATION_DAYS);
+    duration.filter(|duration| allowed.contains(duration)).ok_or_else(|| {
+        let message = format!("A temporary grant must last from 1 second to {MAX_DURATION_DAYS} days.");
+        ApiError::new(ErrorCode::InvalidInput, message)
+    })
 }
 
 struct Revoke(Edit);
@@ -272,8 +341,8 @@ impl<'v> Draft<'v> {
     }
 
     /// Returns whether the grant could be added to this policy.
-    fn grant(&mut self, path: &SecretPath, level: AccessLevel) -> bool {
-        let Some(next) = self.document.with_grant(path, level).filter(|_| !self.is_shared) else { return false };
+    fn grant(&mut self, path: &SecretPath, terms: Terms, now: Timestamp) -> bool {
+        let Some(next) = self.document.with_grant(path, terms, now).filter(|_| !self.is_shared) else { return false };
         self.document = next;
         self.changed.push(path.clone());
         true

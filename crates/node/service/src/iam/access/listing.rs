@@ -8,7 +8,7 @@ use policy::Policy;
 use state::{ManagedPolicy, PolicyRef};
 use types::{ApiError, ErrorCode, Namespace, Principal};
 
-use super::document::{AccessLevel, GrantDocument, stored_text};
+use super::document::{AccessLevel, GrantDocument, Terms, stored_text};
 use super::identity::{GRANT_POLICIES, Identity, authorize_on};
 use super::path::SecretPath;
 use super::reach::{Holder, Reach, STEPS_PER_ANALYSIS, Scope, actions, existing};
@@ -64,13 +64,18 @@ fn describe(policy: &ManagedPolicy, ctx: &RequestContext<'_>) -> Result<GrantPol
         authorize_on(ctx, action, Entity::Policy(arn.clone()))?;
     }
     let document = GrantDocument::of(policy)?;
-    let paths = |level| document.paths(level).map(|path| path.to_string()).collect();
+    let paths = |level| {
+        let permanent = document.grants().filter(|(_, terms)| *terms == Terms { level, expiration: None });
+        permanent.map(|(path, _)| path.to_string()).collect()
+    };
+    let temporary = document.grants().filter(|(_, terms)| terms.expiration.is_some_and(|end| end > ctx.now));
     let holders = ctx.state().attached_to(PolicyRef::Customer(policy.id), policy.account, None);
     Ok(GrantPolicy {
         arn,
         identity_names: holders.filter_map(|id| Some(Identity::with_id(ctx.state(), id)?.to_string())).collect(),
         read_paths: paths(AccessLevel::Read),
         write_paths: paths(AccessLevel::Write),
+        temporary_grants: temporary.map(|(path, terms)| TemporaryGrant { path: path.to_string(), terms }).collect(),
     })
 }
 
@@ -85,15 +90,27 @@ impl Read for ListPathAccess {
         let foreign = other_accounts(path, &scopes, ctx).await?;
         let mut entries = Vec::new();
         for (arn, identity) in own_account(ctx) {
-            let (name, holder) = match identity {
-                Some(identity) => (identity.to_string(), Holder::of(&identity, ctx)?),
-                None => ("root".to_owned(), Holder::of_principal(Principal::Root(ctx.namespace.account), ctx)),
+            let name = identity.as_ref().map_or_else(|| "root".to_owned(), Identity::to_string);
+            let load = || match &identity {
+                Some(identity) => Holder::of(identity, ctx),
+                None => Ok(Holder::of_principal(Principal::Root(ctx.namespace.account), ctx)),
             };
+            let holder = load()?;
             for level in AccessLevel::ALL {
-                if let Some(reach) = holder.reach(ctx, &mut scopes, level).await? {
-                    may_simulate(ctx, &arn)?;
-                    entries.push(Entry { name: name.clone(), level, reach });
+                let Some(mut reach) = holder.reach(ctx, &mut scopes, level).await? else { continue };
+                may_simulate(ctx, &arn)?;
+                // The end of one statement is the end of the access only if no other takes its place.
+                let mut time = ctx.now;
+                while let Some(end) = reach.access.expiration.filter(|end| *end > time)
+                    && let Some(later) = load()?.at(end).reach(ctx, &mut scopes, level).await?
+                {
+                    if !later.is_as_wide_as(&reach) {
+                        entries.push(Entry { name: name.clone(), level, reach });
+                    }
+                    reach = later;
+                    time = end;
                 }
+                entries.push(Entry { name: name.clone(), level, reach });
             }
         }
         entries.extend(foreign);
@@ -167,6 +184,12 @@ pub(crate) struct GrantPolicy {
     pub(crate) identity_names: Vec<String>,
     pub(crate) read_paths: Vec<String>,
     pub(crate) write_paths: Vec<String>,
+    temporary_grants: Vec<TemporaryGrant>,
+}
+
+struct TemporaryGrant {
+    path: String,
+    terms: Terms,
 }
 
 pub(crate) struct PathAccess(Vec<Entry>);
@@ -196,6 +219,12 @@ responses! {
         "IdentityNames": policy.identity_names,
         "ReadPaths": policy.read_paths,
         "WritePaths": policy.write_paths,
+        "TemporaryGrants": policy.temporary_grants,
+    }
+    TemporaryGrant: |grant| {
+        "SecretPath": grant.path,
+        "Access": grant.terms.level.name(),
+        "Expiration": grant.terms.expiration,
     }
     PathAccess: |access| {
         "Entries": access.0,
@@ -206,5 +235,6 @@ responses! {
         "Partial": entry.reach.is_partial,
         "Conditions": entry.reach.access.conditions,
         "Reason": entry.reach.access.reason,
+        "Expiration": entry.reach.access.expiration,
     }
 }

@@ -9,7 +9,8 @@ use std::sync::Arc;
 use policy::Context;
 use state::{LoadedPolicy, PrincipalPolicies, Secret};
 use types::{
-    ApiError, ErrorCode, IamPath, Namespace, Principal, SecretName, SessionName, UserName, UserPrincipal, limits,
+    ApiError, ErrorCode, IamPath, Namespace, Principal, SecretName, SessionName, Timestamp, UserName, UserPrincipal,
+    limits,
 };
 
 use super::classes::{Classes, Representative};
@@ -79,11 +80,21 @@ pub(super) struct Reach {
     pub(super) example: Option<SecretName>,
 }
 
+impl Reach {
+    /// Returns whether this access is known to include all of `other`.
+    pub(super) fn is_as_wide_as(&self, other: &Self) -> bool {
+        let is_same_part = other.is_partial && self.example.is_some() && self.example == other.example;
+        (!self.is_partial || is_same_part) && self.access.conditions == other.access.conditions
+    }
+}
+
 /// An identity with its policies loaded.
 pub(super) struct Holder<'v> {
     pub(super) principal: Principal,
     policies: PrincipalPolicies<'v>,
     callers: Callers,
+    /// The time for date conditions, if it is not the present.
+    time: Option<Timestamp>,
 }
 
 impl<'v> Holder<'v> {
@@ -92,7 +103,13 @@ impl<'v> Holder<'v> {
             policies: ctx.state().principal_policies(&principal).unwrap_or_default(),
             callers: Callers::behind(&principal),
             principal,
+            time: None,
         }
+    }
+
+    /// Returns the identity as it will be at `time`, if no policy changes.
+    pub(super) fn at(self, time: Timestamp) -> Self {
+        Self { time: Some(time), ..self }
     }
 
     /// A group is analyzed as a member who has no other policies.
@@ -112,7 +129,7 @@ impl<'v> Holder<'v> {
         let name = UserName::parse(id.as_str()).map_err(|_| ErrorCode::InternalService)?;
         let member = UserPrincipal { account: ctx.namespace.account, id, path: IamPath::root(), name };
         let policies = PrincipalPolicies { identity, boundary: None };
-        Ok(Self { principal: Principal::User(member.into()), policies, callers: Callers::AnyMember })
+        Ok(Self { principal: Principal::User(member.into()), policies, callers: Callers::AnyMember, time: None })
     }
 
     /// `ctx` must be the context of the identity's principal.
@@ -188,7 +205,7 @@ impl<'v> Holder<'v> {
 
     /// Returns the roles of the account that the identity may assume directly.
     pub(super) async fn assumable_roles(&self, caller: &RequestContext<'_>) -> Result<Vec<Identity>, ApiError> {
-        let ctx = caller.as_principal(self.principal.clone(), &caller.namespace);
+        let ctx = self.context(caller, &caller.namespace);
         let analysis = self.analysis(&ctx);
         let mut assumable = Vec::new();
         for role in Vec::from_iter(ctx.state().roles(ctx.namespace.account, None)) {
@@ -202,6 +219,12 @@ impl<'v> Holder<'v> {
         Ok(assumable)
     }
 
+    fn context<'c>(&self, caller: &'c RequestContext<'_>, namespace: &Namespace) -> RequestContext<'c> {
+        let mut ctx = caller.as_principal(self.principal.clone(), namespace);
+        ctx.now = self.time.unwrap_or(caller.now);
+        ctx
+    }
+
     async fn analyze(
         &self,
         caller: &RequestContext<'_>,
@@ -211,7 +234,7 @@ impl<'v> Holder<'v> {
     ) -> Result<Option<AccessConditions>, ApiError> {
         caller.work.steps.take(STEPS_PER_ANALYSIS);
         caller.work.yield_if_needed().await?;
-        let ctx = caller.as_principal(self.principal.clone(), &scope.namespace);
+        let ctx = self.context(caller, &scope.namespace);
         Ok(self.analysis(&ctx).with_keys(caller, action, object))
     }
 
@@ -236,7 +259,7 @@ impl<'v> Holder<'v> {
         caller: &RequestContext<'_>,
         scope: &mut Scope<'s>,
     ) -> Result<Vec<Representative<'s>>, ApiError> {
-        let ctx = caller.as_principal(self.principal.clone(), &scope.namespace);
+        let ctx = self.context(caller, &scope.namespace);
         let distinctions = self.analysis(&ctx).distinctions().map_err(|_| budget_exceeded())?;
         let classes = match &mut scope.classes {
             Some(classes) => classes,

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use types::ApiError;
 
-use super::document::AccessLevel;
+use super::document::{AccessLevel, Terms};
 use super::identity::{Identity, Kind};
 use super::path::SecretPath;
 use super::reach::{Holder, Reach, STEPS_PER_ANALYSIS, Scope, existing};
@@ -15,14 +15,15 @@ use crate::pipeline::authorize::{Action, KeyObject, Object, must_be_allowed};
 /// The number of keys that the warnings about one path name.
 const KEYS_PER_PATH: usize = 10;
 
-/// Returns warnings about paths that match nothing, and about policies and keys that block the grant.
+/// Returns warnings about paths that match nothing, policies and keys that block the grant, and access that exceeds it.
 pub(super) async fn after_grant(
     ctx: &RequestContext<'_>,
     identity: &Identity,
     paths: &BTreeSet<SecretPath>,
-    level: AccessLevel,
+    Terms { level, expiration }: Terms,
 ) -> Result<Vec<String>, ApiError> {
     let holder = Holder::of(identity, ctx)?;
+    let afterwards = expiration.map(|end| Holder::of(identity, ctx).map(|holder| holder.at(end))).transpose()?;
     let mut warnings = Vec::new();
     for path in paths {
         let mut scopes = Scope::in_all_regions(path, ctx);
@@ -37,6 +38,12 @@ pub(super) async fn after_grant(
         {
             let also = describe(&reach, AccessLevel::Write, path, ctx);
             warnings.push(format!("A grant never reduces access, and {identity} also has {also}."));
+        }
+        if let Some(afterwards) = &afterwards
+            && let Some(reach) = afterwards.reach(ctx, &mut scopes, level).await?
+        {
+            let remaining = describe(&reach, level, path, ctx);
+            warnings.push(format!("After that time, {identity} still has {remaining}."));
         }
     }
     Ok(warnings)

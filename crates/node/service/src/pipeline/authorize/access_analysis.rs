@@ -13,7 +13,7 @@ use policy::{
     Subject, TooComplex,
 };
 use state::{BuiltInPolicy, KeyManager, PrincipalPolicies};
-use types::{Principal, SessionPrincipal};
+use types::{Principal, SessionPrincipal, Timestamp};
 
 use super::explain::{may_quote_policy, required_key_uses, shared_keys};
 use super::{
@@ -44,6 +44,8 @@ pub(crate) struct AccessConditions {
     pub(crate) conditions: Vec<String>,
     /// A description of the statement that allows access.
     pub(crate) reason: String,
+    /// When that statement stops applying. Another one may allow access for longer.
+    pub(crate) expiration: Option<Timestamp>,
 }
 
 /// The callers for which the analyzed principal stands.
@@ -143,7 +145,7 @@ impl<'v> Analysis<'v> {
     fn on_any_request(&self, action: Action, object: &Object<'_>) -> Option<AccessConditions> {
         let ctx = self.ctx;
         if bypasses_policies(ctx, action, object) {
-            return Some(AccessConditions { conditions: Vec::new(), reason: AS_ROOT.to_owned() });
+            return Some(AccessConditions { conditions: Vec::new(), reason: AS_ROOT.to_owned(), expiration: None });
         }
         let evaluate = |arn: &str, granted| self.evaluate(action, object, (arn, granted), Requests::All);
         let arn = ctx.principal.arn();
@@ -241,7 +243,7 @@ impl<'v> Analysis<'v> {
 impl AccessConditions {
     /// Stands in for an analysis that exceeds the work limit. A review must not overlook anyone.
     pub(crate) fn not_analyzed() -> Self {
-        Self { conditions: vec![NOT_ANALYZED.to_owned()], reason: "not analyzed".to_owned() }
+        Self { conditions: vec![NOT_ANALYZED.to_owned()], reason: "not analyzed".to_owned(), expiration: None }
     }
 
     fn and(mut self, condition: &str) -> Self {
@@ -290,7 +292,7 @@ pub(crate) fn cross_account_conditions(
     let layers = Layers { identity: &everything, resource, ..Layers::default() };
     let keys = Keys { context: &context, is_open: &|_| true };
     let access = analyze(ctx, &Subject::from_arn(arn)?, (action.name(), object.arn()), keys, &layers)?;
-    let mut access = AccessConditions { reason: "resource policy".to_owned(), ..access };
+    let mut access = AccessConditions { reason: "resource policy".to_owned(), expiration: None, ..access };
 
     // Another account can never use a default key. Any other key's policy or grants may name some of its principals.
     let can_be_shared = |uses: &Vec<KeyUse<'_>>| uses.iter().all(|used| used.key.manager == KeyManager::Customer);
@@ -364,12 +366,17 @@ fn analyze(
     layers: &Layers<'_>,
 ) -> Option<AccessConditions> {
     match policy::access(&ctx.work.steps, subject, request, keys, layers) {
-        Ok(access) => access.map(describe_access),
+        Ok(access) => access.map(|access| describe_access(access, layers)),
         Err(TooComplex) => Some(AccessConditions::not_analyzed()),
     }
 }
 
-fn describe_access(access: Access<'_>) -> AccessConditions {
+fn describe_access(access: Access<'_>, layers: &Layers<'_>) -> AccessConditions {
+    let expiration = access.by.as_ref().and_then(|by| {
+        let of_resource = layers.resource.iter().flat_map(|resource| &resource.policy);
+        let named = layers.identity.iter().chain(of_resource).find(|named| named.name == by.statement.policy)?;
+        named.policy.statements().get(by.statement.statement)?.expiration()
+    });
     let reason = access.by.map_or_else(
         || AS_ROOT.to_owned(),
         |by| {
@@ -379,5 +386,5 @@ fn describe_access(access: Access<'_>) -> AccessConditions {
             format!("{policy}, statement {}, line {}", by.statement.statement + 1, by.position.line)
         },
     );
-    AccessConditions { conditions: access.conditions, reason }
+    AccessConditions { conditions: access.conditions, reason, expiration }
 }

@@ -29,7 +29,7 @@ macro_rules! call {
 
 pub(super) use {call, input};
 
-pub(super) fn to_json(output: &dyn Output) -> Value {
+pub(crate) fn to_json(output: &dyn Output) -> Value {
     let mut fields = Fields(Map::new());
     output.members(&mut fields);
     Value::Object(fields.0)

@@ -5,12 +5,13 @@
 //! or the audit trail, and then requires that:
 //!
 //! * whoever has read a secret is in its access list at that moment;
+//! * nobody can read a secret after the end that the list gives for their access;
 //! * every value that a person has seen is in the lists of their removal, unless that is incomplete;
 //! * after a complete removal, none of the person's credentials works.
 //!
 //! A new kind of permission therefore needs only a way to create it: a statement in `policies`, or a [`Step`].
 
-mod api;
+pub(super) mod api;
 mod coverage;
 mod credentials;
 mod departure;
@@ -41,6 +42,7 @@ enum Step {
     PutIdentityPolicy,
     PutResourcePolicy,
     GrantPath,
+    GrantPathTemporarily,
     GrantKey,
     Rename,
     Wait,
@@ -48,7 +50,7 @@ enum Step {
 }
 
 /// Each step and its relative frequency.
-const WEIGHTS: [(Step, usize); 14] = [
+const WEIGHTS: [(Step, usize); 15] = [
     (Step::Obtain, 60),
     (Step::Read, 90),
     (Step::Write, 16),
@@ -59,6 +61,7 @@ const WEIGHTS: [(Step, usize); 14] = [
     (Step::PutIdentityPolicy, 8),
     (Step::PutResourcePolicy, 8),
     (Step::GrantPath, 3),
+    (Step::GrantPathTemporarily, 8),
     (Step::GrantKey, 3),
     (Step::Rename, 1),
     (Step::Wait, 1),
@@ -124,6 +127,7 @@ impl Site {
             Step::PutIdentityPolicy => self.put_any_identity_policy().await,
             Step::PutResourcePolicy => self.put_any_resource_policy().await,
             Step::GrantPath => self.grant_any_path().await,
+            Step::GrantPathTemporarily => self.grant_any_path_temporarily().await,
             Step::GrantKey => self.grant_any_key().await,
             Step::Rename => self.rename(person).await,
             Step::Wait => {

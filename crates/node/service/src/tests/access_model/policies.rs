@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::access::GrantAccessInput;
+use api::access::{GrantAccessInput, GrantTemporaryAccessInput};
 use serde_json::{Value, json};
 
 use super::api::{call, input};
@@ -103,6 +103,19 @@ impl Site {
         });
         let root = self.roots[identity.account].with_fresh_deadline();
         Box::pin(self.world.pipeline.grant_access(&root, grant)).await.unwrap();
+    }
+
+    pub(super) async fn grant_any_path_temporarily(&mut self) {
+        let identity = self.pick_identity();
+        let paths = vec![self.pick(&FOLDERS).to_owned()];
+        let grant = input!(GrantTemporaryAccessInput {
+            identity_name: identity.qualified_name(),
+            secret_paths: paths,
+            write: self.rng.bool(),
+            duration_seconds: self.rng.i64(10..600),
+        });
+        let root = self.roots[identity.account].with_fresh_deadline();
+        Box::pin(self.world.pipeline.grant_temporary_access(&root, grant)).await.unwrap();
     }
 
     pub(super) async fn grant_any_key(&mut self) {

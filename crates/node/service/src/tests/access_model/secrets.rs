@@ -1,7 +1,7 @@
 //! Reading, writing, moving and deleting secrets, and the check of the access list after each read.
 
 use serde_json::Value;
-use types::ApiError;
+use types::{ApiError, Timestamp};
 
 use super::api::{call, field, secret};
 use super::credentials::Held;
@@ -103,6 +103,7 @@ impl Site {
         let reader = field(&call!(self.world, held.caller(), read GetCallerIdentity {}).unwrap(), "/Arn");
         let names = listed_names(&reader, ACCOUNTS[account]);
         let is_reader = |entry: &Value| entry["Access"] == "read" && names.contains(&field(entry, "/IdentityName"));
+        let mut listed_end = None;
         for path in [&*name, &name[..=name.find('/').unwrap()]] {
             let list = call!(self.world, self.roots[account], read ListPathAccess { secret_path: path }).unwrap();
             if !list["Entries"].as_array().unwrap().iter().any(is_reader) {
@@ -111,6 +112,20 @@ impl Site {
                 self.violations
                     .push(format!("unlisted reader: {reader} by {ways:?} has read {name} of {owner}, path {path}"));
             }
+            let ends = list["Entries"].as_array().unwrap().iter().filter(|entry| is_reader(entry));
+            let ends: Option<Vec<u64>> = ends.map(|entry| entry["Expiration"].as_u64()).collect();
+            listed_end = listed_end.into_iter().chain(ends.and_then(|ends| ends.into_iter().max())).min();
+        }
+        if let Some(end) = listed_end.filter(|_| self.one_in(3)) {
+            self.check_ends(held, secret, Timestamp::from_millis(end)).await;
+        }
+    }
+
+    async fn check_ends(&mut self, held: &Held, secret: usize, end: Timestamp) {
+        self.world.pass_seconds(end.since(self.now()).as_millis().div_ceil(1_000).try_into().unwrap());
+        let Secret { arn, name, .. } = self.secrets[secret].clone();
+        if call!(self.world, held.caller(), read secrets::GetSecretValue { secret_id: arn }).is_ok() {
+            self.violations.push(format!("late reader: {:?} has read {name} after the listed end", held.ways));
         }
     }
 

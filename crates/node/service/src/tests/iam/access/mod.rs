@@ -3,6 +3,7 @@
 mod grants;
 mod listing;
 mod removal;
+mod temporary;
 
 use api::access::{GrantAccessInput, ListAccessGrantsInput, RevokeAccessInput};
 use state::{IdentityChange, NewGroup};
