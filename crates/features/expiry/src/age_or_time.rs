@@ -58,8 +58,7 @@ impl AgeOrTime {
     /// because events are displayed to the second.
     pub const fn end(self, now: Timestamp) -> Timestamp {
         let Self::Time(time) = self else { return self.start(now) };
-        let length = if time.has_time { 1 } else { DAY };
-        Timestamp::from_millis((time.timestamp.as_millis() / 1_000 + length) * 1_000 - 1)
+        Timestamp::from_millis((time.timestamp.as_millis() / 1_000 + time.seconds as u64) * 1_000 - 1)
     }
 
     /// Returns the length of the period from here to `now`, rounded up to a second.
@@ -178,6 +177,19 @@ mod tests {
     fn period_includes_its_last_day_or_second() {
         assert_eq!(parse("2027-01-01").end(NOW).next(), NOW.start_of_day());
         assert_eq!(parse("2027-01-02T13:59:59").future_end(NOW).next(), NOW);
+    }
+
+    #[test]
+    fn day_with_a_clock_change_has_its_true_length() {
+        for (day, next_midnight) in [
+            ("2026-10-25 Europe/Berlin", "2026-10-25T23:00Z"),
+            ("2026-03-29 Europe/Berlin", "2026-03-29T22:00Z"),
+            // Clocks in Santiago skip from 00:00 to 01:00 on the second of these days.
+            ("2026-09-05 America/Santiago", "2026-09-06T04:00Z"),
+            ("2026-09-06 America/Santiago", "2026-09-07T03:00Z"),
+        ] {
+            assert_eq!(parse(day).end(NOW).next(), parse(next_midnight).start(NOW), "{day}");
+        }
     }
 
     #[test]

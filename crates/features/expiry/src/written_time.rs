@@ -10,6 +10,7 @@ use types::Timestamp;
 
 use crate::date::{EPOCH, ExpiryDate, InvalidDate};
 
+const DAY_SECONDS: u32 = 86_400;
 const MAX_TEXT_BYTES: usize = 96;
 const DATE_FORMATS: [&str; 7] = ["%Y-%m-%d", "%Y/%m/%d", "%d %b %Y", "%d %B %Y", "%b %d %Y", "%B %d %Y", "%d-%b-%Y"];
 const TIME_FORMATS: [&str; 4] = ["%H:%M", "%H:%M:%S%.f", "%I:%M%p", "%I:%M:%S%p"];
@@ -22,6 +23,8 @@ pub struct WrittenTime {
     pub has_time: bool,
     /// If false, the text was read as UTC.
     pub has_zone: bool,
+    /// The length of the second or day that was written. A day on which clocks change does not have 24 hours.
+    pub(crate) seconds: u32,
 }
 
 impl FromStr for WrittenTime {
@@ -99,7 +102,15 @@ impl Parts {
         let millis = civil.duration_since(EPOCH).as_millis() - i128::from(offset.seconds()) * 1_000;
         let timestamp = Timestamp::from_millis(millis.try_into().map_err(|_| InvalidDate::OutOfRange)?);
         ExpiryDate::try_from(timestamp)?;
-        Ok(WrittenTime { timestamp, has_time: self.time.is_some(), has_zone: self.zone.is_some() })
+        let seconds = if self.time.is_some() { 1 } else { self.day_length(offset) };
+        Ok(WrittenTime { timestamp, has_time: self.time.is_some(), has_zone: self.zone.is_some(), seconds })
+    }
+
+    /// Returns the number of seconds until the next midnight, given the offset at the start of the day.
+    fn day_length(&self, offset: Offset) -> u32 {
+        let next_day = self.zone.as_ref().zip(self.date.tomorrow().ok());
+        let next_offset = next_day.map_or(offset, |(zone, date)| offset_at(zone, date.into()));
+        DAY_SECONDS.saturating_add_signed(offset.seconds() - next_offset.seconds())
     }
 }
 
