@@ -41,6 +41,28 @@ impl<'t> Field<'t> {
         }
     }
 
+    /// Names the value's type, such as "a number".
+    pub fn type_name(self) -> &'static str {
+        match self.0.as_bytes().first() {
+            Some(b'"') => "a string",
+            Some(b'n') => "null",
+            Some(b'[') => "a list",
+            Some(b'{') => "an object",
+            Some(b't' | b'f') => "a boolean",
+            _ => "a number",
+        }
+    }
+
+    /// Returns the JSON for untyped text that replaces this value, or `None` if the text does not have the value's type.
+    /// Any text can replace a string or null.
+    pub fn replacement(self, text: &str) -> Option<Zeroizing<String>> {
+        if self.0.starts_with(['"', 'n']) {
+            return Some(quote(text));
+        }
+        let raw: &RawValue = serde_json::from_str(text.trim_start_matches('\u{feff}')).ok()?;
+        (Field(raw.get()).type_name() == self.type_name()).then(|| Zeroizing::new(raw.get().to_owned()))
+    }
+
     /// Returns the elements if the value is an array.
     pub fn elements(self) -> Option<Vec<Self>> {
         let elements: Vec<&RawValue> = serde_json::from_str(self.0).ok()?;

@@ -30,36 +30,20 @@ pub(super) fn apply(document: &str, key: &str, change: Change<'_>) -> anyhow::Re
         let changed = apply(field.raw(), inner, change)?;
         return Ok(Changed { document: object.with(outer, &changed.document), ..changed });
     }
-    let old_type = object.get(key).map(|old| type_of(old.raw()));
     let (raw, lost_type) = match change {
         Change::Remove => return Ok(Changed { document: remove(document, &object, key)?, lost_type: None }),
         Change::Json(text) => (Zeroizing::new(parse(text)?.to_owned()), None),
-        Change::Text(text) => match (old_type, parse(text)) {
-            (None | Some(STRING | NULL), _) => (json::quote(text), None),
-            (Some(old), Ok(raw)) if type_of(raw) == old => (Zeroizing::new(raw.to_owned()), None),
-            (Some(old @ (LIST | OBJECT)), _) => {
-                bail!("{key:?} is {old}, but the new value is not: to change its type, pass --json and a JSON value")
-            }
-            (old, _) => (json::quote(text), old),
+        Change::Text(text) => match object.get(key).map(|old| (old, old.replacement(text))) {
+            None => (json::quote(text), None),
+            Some((_, Some(raw))) => (raw, None),
+            Some((old, None)) if old.raw().starts_with(['[', '{']) => bail!(
+                "{key:?} is {}, but the new value is not: to change its type, pass --json and a JSON value",
+                old.type_name()
+            ),
+            Some((old, None)) => (json::quote(text), Some(old.type_name())),
         },
     };
     Ok(Changed { document: object.with(key, &raw), lost_type })
-}
-
-const STRING: &str = "a string";
-const NULL: &str = "null";
-const LIST: &str = "a list";
-const OBJECT: &str = "an object";
-
-fn type_of(raw: &str) -> &'static str {
-    match raw.as_bytes().first() {
-        Some(b'"') => STRING,
-        Some(b'n') => NULL,
-        Some(b'[') => LIST,
-        Some(b'{') => OBJECT,
-        Some(b't' | b'f') => "a boolean",
-        _ => "a number",
-    }
 }
 
 /// The parser's message is discarded, because it could quote the value.
