@@ -1,6 +1,6 @@
 //! Human-readable diffs of secret values: field by field for JSON objects, otherwise line by line.
 //!
-//! [`KeyChanges`], [`Outline`] and [`folder`] name what differs without holding any value.
+//! [`KeyChanges`], [`Outline`], [`stale_copies`] and [`folder`] name what differs without holding any value.
 //!
 //! Fields keep their order. Numbers and nested values keep their original formatting.
 //!
@@ -10,6 +10,7 @@
 pub mod folder;
 mod keys;
 mod outline;
+mod stale;
 
 use std::fmt;
 use std::ops::Range;
@@ -23,6 +24,7 @@ use zeroize::Zeroizing;
 
 pub use crate::keys::KeyChanges;
 pub use crate::outline::Outline;
+pub use crate::stale::{may_have_stale_copies, stale_copies};
 
 /// Time after which the line diff stops searching for the minimal edit script and accepts a longer one.
 const TIMEOUT: Duration = Duration::from_millis(50);
