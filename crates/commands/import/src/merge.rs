@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use anyhow::{Context, bail, ensure};
-use inject::json::{JsonObject, quote};
+use inject::json::{Field, JsonObject, quote};
 use uuid::Uuid;
 use zeroize::Zeroizing;
 
@@ -15,17 +15,19 @@ use crate::value::are_equivalent_texts;
 /// Maximum number of nested objects that both values have in common.
 const MAX_DEPTH: usize = 32;
 
-/// Makes the merged value the secret's only version, unless the cluster has no keys to contribute. Returns a warning if
-/// that omits other versions.
-pub(crate) fn merge(secret: &mut Secret, existing: &mut Existing) -> anyhow::Result<Option<String>> {
+/// Makes the merged value the secret's only version, unless the cluster has no keys to contribute. Returns warnings about
+/// the versions and types that are lost.
+pub(crate) fn merge(secret: &mut Secret, existing: &mut Existing) -> anyhow::Result<Vec<String>> {
+    let mut warnings = Vec::new();
     let has_other_value = !existing.is_current && !existing.is_deleted && existing.versions.current().is_some();
-    let Some(new) = secret.current().filter(|_| has_other_value) else { return Ok(None) };
+    let Some(new) = secret.current().filter(|_| has_other_value) else { return Ok(warnings) };
     let old = existing.value.as_ref().context("the value in the cluster cannot be read")?;
     let old = old.expose_str().unwrap_or_default();
     let new = new.value.expose_str().unwrap_or_default();
-    let Some(merged) = merge_values(old, new)? else { return Ok(None) };
+    let typed = if secret.is_untyped { with_types_of(old, new, &mut warnings) } else { None };
+    let Some(merged) = merge_values(old, typed.as_ref().map_or(new, |typed| typed))? else { return Ok(warnings) };
     if are_equivalent_texts(&merged, new) {
-        return Ok(None);
+        return Ok(warnings);
     }
     // Under the source's ID, the next import would take the version for its own, and replace it without a conflict.
     let version = Version::text(Uuid::new_v4().to_string(), &merged);
@@ -38,7 +40,32 @@ pub(crate) fn merge(secret: &mut Secret, existing: &mut Existing) -> anyhow::Res
     secret.history = vec![version];
     secret.staged.clear();
     secret.lineage = Lineage::Unknown;
-    Ok(omits_more.then(|| "only the current value is merged: other versions and labels are not imported".to_owned()))
+    if omits_more {
+        warnings.push("only the current value is merged: other versions and labels are not imported".to_owned());
+    }
+    Ok(warnings)
+}
+
+/// Gives each string in `new` the type that its key has in `old`, where its text allows that. Returns `None` unless both
+/// are objects.
+fn with_types_of(old: &str, new: &str, warnings: &mut Vec<String>) -> Option<Zeroizing<String>> {
+    let old = JsonObject::parse(old).ok()?;
+    let old: HashMap<&str, Field<'_>> = old.fields().collect();
+    let mut fields = Zeroizing::new(Vec::new());
+    for (key, field) in JsonObject::parse(new).ok()?.fields() {
+        let text = field.text().ok()?;
+        let typed = match old.get(key) {
+            Some(old) if old.text().is_ok_and(|old| old == text) => Some(Zeroizing::new(old.raw().to_owned())),
+            Some(old) => old.replacement(&text),
+            None => None,
+        };
+        if let Some(old) = old.get(key).filter(|_| typed.is_none()) {
+            warnings.push(format!("{key} was {}, and is now a string", old.type_name()));
+        }
+        fields.push([quote(key).as_str(), ":", typed.as_ref().map_or(field.raw(), |raw| raw.as_str())].concat());
+    }
+    let fields = Zeroizing::new(fields.join(","));
+    Some(Zeroizing::new(["{", &fields, "}"].concat()))
 }
 
 /// Returns `None` if neither value has keys, so that the new one simply wins.
@@ -100,6 +127,26 @@ mod tests {
             merge(&mut secret, &mut existing).unwrap();
             assert_eq!(secret.history[0].value.expose_str(), Some(expected));
             assert_eq!(existing.is_current, old == expected);
+        }
+    }
+
+    #[test]
+    fn untyped_values_keep_the_types_in_the_cluster() {
+        for (old, text, expected, warns) in [
+            ("5432", "5432", "5432", false),
+            ("5432", "1.10", "1.10", false),
+            ("false", "true", "true", false),
+            ("null", "null", "null", false),
+            ("[1]", "[2]", "[2]", false),
+            (r#"{"a":1}"#, r#"{"b":2}"#, r#"{"a":1,"b":2}"#, false),
+            (r#""1""#, "2", r#""2""#, false),
+            ("5432", "007", r#""007""#, true),
+        ] {
+            let new = format!(r#"{{"k":{}}}"#, *quote(text));
+            let mut secret = Secret { is_untyped: true, ..Secret::from_text(&new) };
+            let warnings = merge(&mut secret, &mut existing(Some(&format!(r#"{{"k":{old}}}"#)))).unwrap();
+            assert_eq!(secret.history[0].value.expose_str().unwrap(), format!(r#"{{"k":{expected}}}"#));
+            assert_eq!(!warnings.is_empty(), warns, "{old} to {text}");
         }
     }
 

@@ -230,9 +230,9 @@ impl Item {
 
 fn decide_merge(secret: &mut Secret, existing: &mut Existing) -> Decision {
     match merge(secret, existing) {
-        Ok(warning) => {
+        Ok(warnings) => {
             let mut decision = decide(secret, Some(existing), OnConflict::Merge);
-            decision.warnings.extend(warning);
+            decision.warnings.extend(warnings);
             decision
         }
         Err(error) => {
@@ -256,6 +256,7 @@ fn key_changes(secret: &Secret, existing: Option<&Existing>, warnings: &mut Vec<
     if JsonObject::parse(old).is_err() && (JsonObject::parse(new).is_ok() || env_file::looks_like_dotenv(old)) {
         warnings.push("the value in the cluster is not a JSON object, and is replaced as a whole".to_owned());
     }
+    warnings.extend(diff::stale_copies(old, new));
     KeyChanges::between(old, new)
 }
 

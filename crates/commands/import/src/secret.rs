@@ -67,6 +67,8 @@ pub(crate) struct Secret {
     pub(crate) policy: Option<String>,
     /// The ARN in the source.
     pub(crate) arn: Option<String>,
+    /// Whether the keys are strings only because the source has no other type, as in a dotenv file.
+    pub(crate) is_untyped: bool,
 }
 
 impl Secret {

@@ -14,7 +14,9 @@ use crate::listing::{Filter, Listed, Listing, ensure_access, predict_denial};
 use crate::{Source, Version};
 
 /// Maximum number of concurrent reads.
-pub(crate) const MAX_IN_FLIGHT: usize = 16;
+pub(crate) const MAX_IN_FLIGHT: usize = 64;
+/// Maximum number of paths that are read concurrently.
+const MAX_PATHS_IN_FLIGHT: usize = 8;
 
 /// Reads a secret. Only a version number needs a permission other than `GetSecretValue`.
 pub async fn read(client: &Client, source: &Source) -> anyhow::Result<Secret> {
@@ -108,6 +110,11 @@ pub async fn read_path(client: &Client, path: &str) -> anyhow::Result<PathConten
         }
     }
     Ok(contents)
+}
+
+/// Reads paths concurrently, and returns their contents in the same order.
+pub async fn read_paths(client: &Client, paths: &[String]) -> anyhow::Result<Vec<PathContents>> {
+    stream::iter(paths).map(|path| read_path(client, path)).buffered(MAX_PATHS_IN_FLIGHT).try_collect().await
 }
 
 /// Returns the secrets in a path, and whether the listing is limited.

@@ -121,10 +121,12 @@ const EXAMPLES: &[(&str, &[&str])] = &[
     (
         "run",
         &[
+            "conclave run -- npm start",
+            "conclave run --environment staging -- npm start",
             "conclave run --secret prod/app -- ./server",
             "conclave run --secret prod/db --env 'API_KEY=prod/api#key' -- ./server --port 80",
             "conclave run --env-file .env -- npm start",
-            "conclave run --secret prod/app --on-change restart -- ./server",
+            "conclave run --secret prod/app --isolate --on-change restart -- ./server",
         ],
     ),
     (

@@ -117,9 +117,7 @@ pub(crate) enum Command {
     /// Read and write secrets.
     Secret(Box<Group<SecretCommand>>),
     /// Run a command with secrets in its environment.
-    ///
-    /// The command replaces this process, so it receives signals directly and its exit code is its own. Exits 125 if
-    /// the secrets cannot be read, 126 if the command is not executable, and 127 if it is not found.
+    #[command(long_about = cli::commands::run::LONG_ABOUT)]
     Run(Box<RunArgs>),
     /// Import secrets from Vault, AWS Secrets Manager or a file.
     ///

@@ -9,8 +9,11 @@ mod foreign;
 mod format;
 pub mod name;
 mod parse;
+mod storing;
 
 pub use crate::detect::looks_like_dotenv;
+pub use crate::expand::{Binding, Expansion, MAX_EXPANDED_BYTES, urlencode};
 pub use crate::foreign::foreign_value;
 pub use crate::format::{Format, FormatError, shell_quote};
-pub use crate::parse::{Entry, ParseError, Problem, Warning, assignments, parse};
+pub use crate::parse::{Entry, ParseError, Problem, Warning, assignments, deferred, parse};
+pub use crate::storing::{reference_warning, storage_warnings};

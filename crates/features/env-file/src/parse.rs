@@ -5,7 +5,7 @@ use std::fmt;
 
 use zeroize::Zeroizing;
 
-use crate::expand::Variables;
+use crate::expand::{Expansion, Variables};
 use crate::foreign::foreign_value;
 
 pub(crate) const REFERENCE: &str = "conclave://";
@@ -25,6 +25,15 @@ pub struct Entry {
     /// The line on which the assignment starts, counting from 1.
     pub line: usize,
     pub warning: Option<Warning>,
+    /// The `${...}` in the value, in order.
+    pub expansions: Vec<Expansion>,
+}
+
+impl Entry {
+    /// Returns whether the value names a secret instead of being one.
+    pub fn is_reference(&self) -> bool {
+        self.value.starts_with(REFERENCE)
+    }
 }
 
 /// Why the file's previous reader may have produced another value. Follows the variable's name in a sentence.
@@ -54,6 +63,8 @@ pub enum Warning {
     LeadingSpace,
     #[error("looks like the end of a base64 value from the line before: quote a value that spans several lines")]
     Wrapped,
+    #[error("has |urlencode after an operator, where it is only text: apply the default on an earlier line")]
+    IgnoredFilter,
 }
 
 /// What the text before the `=` reveals about a line's intended reader.
@@ -115,7 +126,11 @@ pub enum Problem {
         "has a ${{...}} that is not a variable from an earlier line: set it there, or use single quotes for literal text"
     )]
     Interpolation,
-    #[error("expands a variable that refers to a secret: repeat the reference, or use `conclave render`")]
+    #[error(
+        "has a ${{...}} that is not ${{NAME}}, ${{NAME|urlencode}} or ${{NAME:-default}}: use single quotes for literal text"
+    )]
+    InvalidExpansion,
+    #[error("expands a variable that refers to a secret: keep that line in a file for `conclave run --env-file`")]
     ExpandedReference,
     #[error("expands variables to more than 1 MiB")]
     ExpansionTooLarge,
@@ -134,7 +149,8 @@ pub enum Problem {
 /// * In an unquoted value, `#` starts a comment only after a space.
 /// * Single quotes preserve everything. Double quotes recognize `\n`, `\r`, `\t`, `\"`, `\\`, `\$` and an escaped
 ///   backtick. Both can span lines.
-/// * `${NAME}` outside single quotes expands a variable from an earlier line. Nothing is executed.
+/// * `${NAME}` outside single quotes expands a variable from an earlier line, and `${NAME|urlencode}` percent-encodes
+///   it. Nothing is executed.
 ///
 /// # Errors
 /// Reports the first assignment that is invalid or ambiguous.
@@ -156,21 +172,35 @@ pub fn parse(text: &str) -> Result<Vec<Entry>, ParseError> {
 /// # Errors
 /// Reports the first assignment that is invalid or ambiguous.
 pub fn assignments(text: &str) -> Result<Vec<Entry>, ParseError> {
+    read(text, Variables::default())
+}
+
+/// Like [`assignments`], but leaves the variables that come from secrets or from outside the file to the caller.
+///
+/// # Errors
+/// Reports the first assignment that is invalid or ambiguous.
+pub fn deferred(text: &str) -> Result<Vec<Entry>, ParseError> {
+    read(text, Variables::deferring())
+}
+
+fn read(text: &str, mut variables: Variables) -> Result<Vec<Entry>, ParseError> {
     let text = Zeroizing::new(text.replace(if text.contains('\n') { "\r\n" } else { "\r" }, "\n"));
     let mut rest = text.as_str();
     let mut line = 1;
     let mut entries = Vec::new();
-    let mut variables = Variables::default();
     while !rest.is_empty() {
         let start = rest;
         let parsed = statement(&mut rest, &mut variables);
         let consumed = &start[..start.len() - rest.len()];
         let parsed = if consumed.contains('\0') { Err(Problem::Nul) } else { parsed };
         if let Some((name, (value, warning))) = parsed.map_err(|problem| ParseError { line, problem })? {
-            variables.set(name, &value);
+            let expansions = variables.set(name, &value);
             let warning = foreign_value(&value).map(Warning::Foreign).or(warning);
-            let warning = warning.or(is_padded_base64(name, &value).then_some(Warning::Wrapped));
-            entries.push(Entry { name: name.to_owned(), value, line, warning });
+            let is_wrapped = expansions.is_empty() && is_padded_base64(name, &value);
+            let warning = warning.or(is_wrapped.then_some(Warning::Wrapped));
+            let has_ignored_filter = expansions.iter().any(Expansion::has_ignored_filter);
+            let warning = warning.or(has_ignored_filter.then_some(Warning::IgnoredFilter));
+            entries.push(Entry { name: name.to_owned(), value, line, warning, expansions });
         }
         line += consumed.matches('\n').count();
     }
@@ -460,6 +490,7 @@ mod tests {
             ("${APP_NAME}/${EMPTY}/${RAW}", "Corner Shop//${X}"),
             ("${EMPTY:-a}${EMPTY-b}${UNSET-c}${APP_NAME:+d}${UNSET+e}", "acd"),
             ("${APP_NAME:?required}", "Corner Shop"),
+            ("${APP_NAME|urlencode}/${RAW | urlencode}", "Corner%20Shop/%24%7BX%7D"),
             (r"'it\'s'", "it's"),
             (r"'C:\' # it's a drive", r"C:\"),
         ] {
@@ -471,6 +502,7 @@ mod tests {
             ("A=conclave://db\nB=pg://${A}", Problem::ExpandedReference),
             ("A=${PATH}\nPATH=later", Problem::Interpolation),
             ("A=a\nB=$${A}", Problem::Interpolation),
+            ("A=a\nB=${A|base64}", Problem::InvalidExpansion),
         ] {
             assert_eq!(parse(text).unwrap_err().problem, problem);
         }
@@ -484,6 +516,7 @@ mod tests {
             (r#""pw\!1""#, r"pw\!1", Some(Warning::Backslash)),
             (r"one\ntwo", r"one\ntwo", Some(Warning::Backslash)),
             ("a#b", "a#b", Some(Warning::Hash)),
+            ("${B:-b|urlencode}", "b|urlencode", Some(Warning::IgnoredFilter)),
             ("`a b`", "a b", Some(Warning::Backticks)),
             ("'op://shop/db/pw'", "op://shop/db/pw", Some(Warning::Foreign("a 1Password reference"))),
             ("'$PASS#'", "$PASS#", None),
@@ -573,7 +606,7 @@ mod tests {
     proptest! {
         #[test]
         fn no_input_panics(text in "(A=|export |[ \t\r\n#='\"\\\\${}aü\u{feff}]){0,30}") {
-            let _any = parse(&text);
+            let _any = (parse(&text), deferred(&text));
         }
     }
 

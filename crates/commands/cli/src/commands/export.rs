@@ -142,6 +142,9 @@ fn to_variables(args: &ExportArgs, secrets: &[Secret]) -> anyhow::Result<Vec<Var
     for message in variables::traffic_warnings(&variables).iter() {
         warn(message);
     }
+    for message in variables::reference_warnings(&variables) {
+        warn(&message);
+    }
     Ok(variables)
 }
 

@@ -142,6 +142,7 @@ impl SecretsManager {
             tags: tags.into_iter().flatten().map(|tag| (tag.key, tag.value.unwrap_or_default())).collect(),
             policy: if selection.includes_policies { self.read_policy(&arn).await? } else { None },
             arn: Some(arn),
+            is_untyped: false,
         };
         Ok(Entry::new(name, secret, warnings))
     }

@@ -4,7 +4,6 @@ use std::collections::{HashMap, HashSet};
 use std::fmt;
 
 use anyhow::{Context, bail, ensure};
-use inject::SCHEME;
 use inject::json::{Field, JsonError, JsonObject, quote};
 use serde_json::value::RawValue;
 use zeroize::Zeroizing;
@@ -19,7 +18,10 @@ const ENCRYPTED: &str = "it is encrypted with sops: import the output of `sops -
 
 /// The keys and values in a file.
 #[derive(Debug)]
-pub struct Document(Vec<Pair>);
+pub struct Document {
+    pairs: Vec<Pair>,
+    is_untyped: bool,
+}
 
 struct Pair {
     key: String,
@@ -44,11 +46,14 @@ impl Document {
     pub fn from_dotenv(text: &str) -> anyhow::Result<Self> {
         let mut pairs: Vec<Pair> = Vec::new();
         let mut positions = HashMap::new();
-        for env_file::Entry { name, value, line, warning } in env_file::assignments(text)? {
+        for entry in env_file::assignments(text)? {
+            let warnings = env_file::storage_warnings(&entry);
+            let is_reference = entry.is_reference();
+            let env_file::Entry { name, value, line, .. } = entry;
             ensure!(name != "sops_mac", ENCRYPTED);
             let position = *positions.entry(name.clone()).or_insert(pairs.len());
-            let warning = warning.map(|warning| format!("{name} {warning}"));
-            let pair = Pair { key: name, json: quote(&value), is_reference: value.starts_with(SCHEME), warning };
+            let warning = (!warnings.is_empty()).then(|| format!("{name} {}", warnings.join("; it ")));
+            let pair = Pair { key: name, json: quote(&value), is_reference, warning };
             match pairs.get_mut(position) {
                 Some(earlier) if earlier.json == pair.json => {}
                 Some(earlier) => {
@@ -59,7 +64,7 @@ impl Document {
                 None => pairs.push(pair),
             }
         }
-        Self::new(pairs)
+        Ok(Self { is_untyped: true, ..Self::new(pairs)? })
     }
 
     /// Parses a JSON object, or a list of objects with `key` and `value` fields.
@@ -90,14 +95,14 @@ impl Document {
     fn new(pairs: Vec<Pair>) -> anyhow::Result<Self> {
         ensure!(!pairs.is_empty(), "it contains no values");
         check_count(pairs.len())?;
-        Ok(Self(pairs))
+        Ok(Self { pairs, is_untyped: false })
     }
 
     /// Returns one secret, a JSON object with all keys.
     pub fn into_secret(self, name: &str) -> Entry {
         let mut fields = Zeroizing::new(Vec::new());
         let mut warnings = Vec::new();
-        for Pair { key, json, is_reference, warning } in self.0 {
+        for Pair { key, json, is_reference, warning } in self.pairs {
             warnings.extend(warning);
             if is_reference {
                 warnings.push(format!("{key} is not imported: it is a reference to a secret"));
@@ -109,7 +114,8 @@ impl Document {
             return Entry::skipped(name, "the file contains only references to secrets");
         }
         let fields = Zeroizing::new(fields.join(","));
-        Entry::new(name, Secret::from_text(&Zeroizing::new(format!("{{{}}}", *fields))), warnings)
+        let secret = Secret::from_text(&Zeroizing::new(format!("{{{}}}", *fields)));
+        Entry::new(name, Secret { is_untyped: self.is_untyped, ..secret }, warnings)
     }
 
     /// Returns one secret per key. A string is stored as it is, and any other value as JSON.
@@ -125,7 +131,7 @@ impl Document {
             };
             Entry { warnings: warning.into_iter().collect(), ..entry }
         };
-        self.0.into_iter().map(entry).collect()
+        self.pairs.into_iter().map(entry).collect()
     }
 }
 
@@ -135,6 +141,7 @@ impl Pair {
         // Every string in a nested value starts after a quote.
         let foreign = field.raw().split('"').find_map(env_file::foreign_value);
         let warning = foreign.map(|what| format!("{key} {}", env_file::Warning::Foreign(what)));
+        let warning = warning.or_else(|| Some(format!("{key} {}", env_file::reference_warning(field.raw())?)));
         Ok(Self { key: key.to_owned(), json: compact(field.raw()), is_reference: false, warning })
     }
 

@@ -90,6 +90,13 @@ impl Session {
         self.expires_at().is_some_and(|end| end <= SystemTime::now())
     }
 
+    /// Returns whether the session has expired, and a login without options restores the same identity. A password
+    /// login does not remember its role.
+    pub(crate) fn needs_plain_login(&self) -> bool {
+        let is_role = self.arn.as_ref().is_some_and(|arn| arn.contains(":assumed-role/"));
+        self.is_expired() && (self.sso.is_some() || !is_role)
+    }
+
     pub(super) fn credentials(&self) -> ProvidedCredentials {
         ProvidedCredentials::new(&self.access_key_id, &self.secret_access_key, Some(&self.session_token))
             .expires_at(self.expires_at())

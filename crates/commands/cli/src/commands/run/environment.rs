@@ -1,9 +1,8 @@
-//! Builds the program's variables from the command-line options.
+//! Builds the program's variables from their sources.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
 
-use anyhow::{Context, anyhow, ensure};
+use anyhow::{Context, anyhow};
 use client::{Client, ErrorCode, Refusal};
 use env_file::name;
 use inject::fetch::Unreadable;
@@ -12,29 +11,49 @@ use inject::{Changes, Reference, SCHEME, Source, fetch};
 use types::SecretName;
 use zeroize::Zeroizing;
 
-use super::RunArgs;
+use super::assignments::{Assignments, Derived, Named};
+use super::isolation;
+use super::selection::{self, Selection};
+use super::sources::Sources;
 use crate::error::with_hint;
 
-/// The variables to set, before any secret is read. Later fields take precedence over earlier ones.
+/// The variables to set, before any secret is read.
 pub(super) struct Plan {
     paths: Vec<String>,
     secrets: Vec<Source>,
-    /// Variables that the user named, from env files and then from `--env`.
-    assignments: Vec<Assignment>,
+    pub(super) assignments: Assignments,
     /// The variable of each `--env` whose secret name may be a value, by that name.
     possible_values: BTreeMap<String, String>,
     naming: Naming,
+    inheritance: Inheritance,
+    selection: Option<Selection>,
 }
 
-enum Assignment {
-    Literal(Variable),
-    Secret(String, Reference),
+/// The environment of this process, and what the program gets of it.
+#[derive(Default)]
+pub(super) struct Inheritance {
+    pub(super) variables: BTreeMap<String, String>,
+    /// Conclave's own connection settings and credentials among the variables.
+    pub(super) own: BTreeSet<String>,
+    pub(super) passed: Passed,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Passed {
+    #[default]
+    All,
+    AllButOwn,
+    Nothing,
 }
 
 /// The resolved variables.
 #[derive(Clone, Default)]
 pub(super) struct Environment {
     pub(super) variables: BTreeMap<String, Zeroizing<String>>,
+    /// The inherited variables that the program does not get.
+    pub(super) withheld: BTreeSet<String>,
+    /// Every value that comes from a secret, even if a later source overrides its variable.
+    pub(super) secret_values: Vec<Zeroizing<String>>,
     pub(super) warnings: Vec<String>,
     /// Whether a path may also hold secrets that the caller cannot find.
     pub(super) is_limited: bool,
@@ -43,31 +62,27 @@ pub(super) struct Environment {
 }
 
 impl Plan {
-    pub(super) fn new(args: &RunArgs) -> anyhow::Result<Self> {
-        ensure!(
-            args.secrets.iter().all(|reference| reference.key.is_none()),
-            "--secret reads a whole secret: use --env VAR=NAME#KEY for one key"
-        );
-        let mut assignments = Vec::new();
-        for path in &args.env_files {
-            assignments.extend(read_env_file(path)?);
-        }
+    /// `is_project` says whether the sources come from a project file.
+    pub(super) fn new(
+        sources: Sources,
+        selection: Option<Selection>,
+        is_project: bool,
+        naming: Naming,
+        inheritance: Inheritance,
+    ) -> anyhow::Result<Self> {
+        let mut options = Vec::new();
         let mut possible_values = BTreeMap::new();
-        for text in &args.assignments {
+        for text in &sources.assignments {
             let (name, reference) = parse_assignment(text)?;
             if may_be_value(text, &reference) {
                 possible_values.insert(reference.source.secret_id.clone(), name.clone());
             }
-            assignments.push(Assignment::Secret(name, reference));
+            options.push((name, reference));
         }
-        let secrets = args.secrets.iter().map(|reference| reference.source.clone()).collect();
-        Ok(Self {
-            paths: args.paths.clone(),
-            secrets,
-            assignments,
-            possible_values,
-            naming: Naming::from(&args.naming),
-        })
+        let overrides_defaults = is_project || selection.as_ref().is_some_and(|it| it.origin != selection::VARIABLE);
+        let assignments = Assignments::new(sources.env_files, options, selection.clone(), overrides_defaults)?;
+        let Sources { paths, secrets, .. } = sources;
+        Ok(Self { paths, secrets, assignments, possible_values, naming, inheritance, selection })
     }
 
     /// Starts following the secrets that the variables depend on.
@@ -83,8 +98,7 @@ impl Plan {
         let mut warnings = Vec::new();
         let mut secrets = BTreeMap::new();
         let mut is_limited = false;
-        for path in &self.paths {
-            let contents = fetch::read_path(client, path).await?;
+        for (path, contents) in self.paths.iter().zip(fetch::read_paths(client, &self.paths).await?) {
             if previous.is_none() {
                 contents.ensure_not_empty(path)?;
             }
@@ -112,16 +126,72 @@ impl Plan {
         for (group, old) in derived.iter_mut().zip(previous.iter().flat_map(|previous| &previous.derived)) {
             warnings.extend(keep_missing(group, old));
         }
-        let named = self.assignments.iter().map(|assignment| match assignment {
-            Assignment::Literal(variable) => Ok(variable.clone()),
-            Assignment::Secret(name, Reference { source, key }) => {
-                Variable::named(name, &source.secret_id, &secrets[source].value, key.as_deref())
-            }
-        });
-        let mut environment = merge(&self.naming, derived, named.collect::<anyhow::Result<_>>()?)?;
+        let read = |name: &str, Reference { source, key }: &Reference| {
+            Variable::named(name, &source.secret_id, &secrets[source].value, key.as_deref())
+        };
+        let mut environment = self.combine(derived, &read)?;
         environment.warnings.extend(warnings);
         environment.is_limited = is_limited;
         Ok(environment)
+    }
+
+    /// Combines groups of variables with derived names and the variables that the user named. Later ones win.
+    fn combine(
+        &self,
+        mut groups: Vec<Vec<Variable>>,
+        read: &dyn Fn(&str, &Reference) -> anyhow::Result<Variable>,
+    ) -> anyhow::Result<Environment> {
+        for group in &mut groups {
+            // A dangerous key is harmless if the user's own assignment replaces it.
+            group.retain(|variable| !(name::is_dangerous(&variable.name) && self.assignments.contains(&variable.name)));
+            self.naming.check(group)?;
+        }
+        let derived = || groups.iter().flatten();
+        let by_name: Derived<'_> = derived().map(|it| (it.name.as_str(), it.value.as_str())).collect();
+        let mut warnings = variables::traffic_warnings(derived().filter(|it| !self.assignments.contains(&it.name)));
+        warnings.extend(self.assignments.ignored_values(&by_name, &self.inheritance.variables));
+        let named = self.assignments.evaluate(&by_name, read, &mut warnings)?;
+
+        let mut secret_values = Vec::new();
+        for reference in self.assignments.references() {
+            secret_values.push(read("", reference)?.value);
+        }
+        let mut winners: BTreeMap<String, Named> = BTreeMap::new();
+        let unnamed = derived().map(|variable| Named { variable: variable.clone(), is_local: false, is_secret: true });
+        for later in unnamed.chain(named) {
+            let Variable { name, value, origin } = &later.variable;
+            let earlier = winners.get(name).map(|earlier| &earlier.variable.origin);
+            if let Some(earlier) = earlier.filter(|earlier| *earlier != origin && !later.is_local) {
+                warnings.push(format!("{name} from {origin} overrides the value from {earlier}"));
+            }
+            if later.is_secret {
+                secret_values.push(value.clone());
+            }
+            winners.insert(name.clone(), later);
+        }
+        warnings.extend(variables::reference_warnings(winners.values().map(|winner| &winner.variable)));
+        if self.inheritance.passed == Passed::All {
+            let inherited_own = self.inheritance.own.iter().filter(|name| !winners.contains_key(*name));
+            let from_secrets = winners.iter().filter(|(_, winner)| winner.is_secret).map(|(name, _)| name);
+            warnings.extend(isolation::redirection_warning(inherited_own, from_secrets));
+        }
+        let variables = winners.into_iter().map(|(name, winner)| (name, winner.variable.value)).collect();
+        let mut environment =
+            Environment { variables, secret_values, warnings, derived: groups, ..Environment::default() };
+        self.adjust_inherited(&mut environment);
+        Ok(environment)
+    }
+
+    fn adjust_inherited(&self, environment: &mut Environment) {
+        let Inheritance { variables, own, passed } = &self.inheritance;
+        if *passed == Passed::AllButOwn {
+            environment.withheld.clone_from(own);
+        }
+        // The program must not see the name of an environment that --environment has overridden.
+        let is_inherited = *passed != Passed::Nothing && variables.contains_key(selection::VARIABLE);
+        if let Some(selected) = self.selection.as_ref().filter(|_| is_inherited) {
+            environment.variables.entry(selection::VARIABLE.to_owned()).or_insert_with(|| selected.name.clone().into());
+        }
     }
 
     /// Describes a failed read by its variable, if the secret's name may be a value.
@@ -143,11 +213,7 @@ impl Plan {
     }
 
     fn named_sources(&self) -> impl Iterator<Item = &Source> {
-        let assigned = self.assignments.iter().filter_map(|assignment| match assignment {
-            Assignment::Literal(_) => None,
-            Assignment::Secret(_, reference) => Some(&reference.source),
-        });
-        self.secrets.iter().chain(assigned)
+        self.secrets.iter().chain(self.assignments.references().map(|reference| &reference.source))
     }
 }
 
@@ -162,50 +228,6 @@ fn keep_missing(group: &mut Vec<Variable>, old: &[Variable]) -> Vec<String> {
     let warnings = missing.iter().map(warning).collect();
     group.extend(missing);
     warnings
-}
-
-/// Combines groups of variables with derived names and the variables that the user named. Later ones win.
-fn merge(naming: &Naming, mut derived: Vec<Vec<Variable>>, named: Vec<Variable>) -> anyhow::Result<Environment> {
-    let explicit: BTreeSet<&String> = named.iter().map(|variable| &variable.name).collect();
-    for group in &mut derived {
-        // A dangerous key is harmless if the user's own assignment replaces it.
-        group.retain(|variable| !(name::is_dangerous(&variable.name) && explicit.contains(&variable.name)));
-        naming.check(group)?;
-    }
-    let warnings = variables::traffic_warnings(derived.iter().flatten().filter(|it| !explicit.contains(&it.name)));
-    let mut environment = Environment { warnings, derived: derived.clone(), ..Environment::default() };
-    let mut origins = BTreeMap::new();
-    for Variable { name, value, origin } in derived.into_iter().flatten().chain(named) {
-        if let Some(earlier) = origins.insert(name.clone(), origin.clone()).filter(|earlier| *earlier != origin) {
-            environment.warnings.push(format!("{name} from {origin} overrides the value from {earlier}"));
-        }
-        environment.variables.insert(name, value);
-    }
-    Ok(environment)
-}
-
-fn read_env_file(path: &Path) -> anyhow::Result<Vec<Assignment>> {
-    let text = Zeroizing::new(files::read_text(path)?);
-    let entries = env_file::parse(&text).with_context(|| format!("cannot read {}", path.display()))?;
-    let assignment = |env_file::Entry { name, value, line, warning }| {
-        let origin = format!("{}:{line}", path.display());
-        if let Some(warning) = warning {
-            crate::output::warn(&format!("{origin}: {name} {warning}"));
-        }
-        if !value.starts_with(SCHEME) {
-            ensure!(!resembles_reference(&value), "{origin}: a reference must start with exactly {SCHEME}");
-            return Ok(Assignment::Literal(Variable { name, value, origin }));
-        }
-        let reference = value.parse().map_err(|error| anyhow!("{origin}: invalid reference: {error}"))?;
-        Ok(Assignment::Secret(name, reference))
-    };
-    entries.into_iter().map(assignment).collect()
-}
-
-/// Returns whether a literal value is probably a mistyped reference, such as `Conclave://db` or `conclave:/db`.
-fn resembles_reference(value: &str) -> bool {
-    const START: &str = "conclave:/";
-    value.trim_start().get(..START.len()).is_some_and(|start| start.eq_ignore_ascii_case(START))
 }
 
 /// Parses `VAR=NAME#KEY`. Errors do not quote the argument, in case the user passed a value instead of a reference.
@@ -245,17 +267,48 @@ fn plain_variable_advice(name: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::commands::run::assignments::EnvFile;
 
     fn variable(name: &str, origin: &str) -> Variable {
         Variable { name: name.to_owned(), value: Zeroizing::new(origin.to_owned()), origin: origin.to_owned() }
     }
 
+    /// Combines the groups with an env file, in a shell that has the cluster's endpoint.
+    fn combine(groups: Vec<Vec<Variable>>, text: &str, is_local: bool, passed: Passed) -> anyhow::Result<Environment> {
+        let file = EnvFile { name: "file".to_owned(), entries: env_file::deferred(text)?, is_local };
+        let sources = Sources { env_files: vec![file], ..Sources::default() };
+        let inheritance = Inheritance { own: ["AWS_ENDPOINT_URL".to_owned()].into(), passed, ..Inheritance::default() };
+        let plan = Plan::new(sources, None, false, Naming::default(), inheritance)?;
+        plan.combine(groups, &|name, _| Ok(variable(name, "referenced")))
+    }
+
+    #[test]
+    fn own_aws_key_is_reported_unless_isolated() {
+        for (name, passed, warnings) in [
+            ("AWS_ACCESS_KEY_ID", Passed::All, 1),
+            ("AWS_ACCESS_KEY_ID", Passed::AllButOwn, 0),
+            ("AWS_ACCESS_KEY_ID", Passed::Nothing, 0),
+            ("PASSWORD", Passed::All, 0),
+        ] {
+            let environment = combine(vec![vec![variable(name, "secret")]], "", false, passed).unwrap();
+            assert_eq!(environment.warnings.len(), warnings, "{name}");
+        }
+    }
+
+    #[test]
+    fn reference_that_arrives_as_text_is_reported() {
+        let groups = vec![vec![variable("STORED", "conclave://db")]];
+        let environment = combine(groups, "URL=pg://conclave://db@host\nA=conclave://db", false, Passed::All).unwrap();
+        assert_eq!(environment.warnings.len(), 2, "{:?}", environment.warnings);
+    }
+
     #[test]
     fn later_sources_override_earlier_ones_with_a_warning() {
         let derived = vec![vec![variable("A", "first")], vec![variable("A", "second")]];
-        let environment = merge(&Naming::default(), derived, vec![variable("A", "named")]).unwrap();
+        let environment = combine(derived.clone(), "A=named", false, Passed::All).unwrap();
         assert_eq!(*environment.variables["A"], "named");
         assert_eq!(environment.warnings.len(), 2);
+        assert_eq!(combine(derived, "A=named", true, Passed::All).unwrap().warnings.len(), 1);
     }
 
     #[test]
@@ -274,10 +327,8 @@ mod tests {
     #[test]
     fn only_the_user_can_set_a_dangerous_variable() {
         let derived = || vec![vec![variable("PATH", "secret")]];
-        assert!(merge(&Naming::default(), derived(), vec![variable("A", "named")]).is_err());
-        assert_eq!(
-            *merge(&Naming::default(), derived(), vec![variable("PATH", "named")]).unwrap().variables["PATH"],
-            "named"
-        );
+        assert!(combine(derived(), "A=named", false, Passed::All).is_err());
+        assert!(combine(derived(), "PATH=${PATH}", false, Passed::All).is_err());
+        assert_eq!(*combine(derived(), "PATH=named", false, Passed::All).unwrap().variables["PATH"], "named");
     }
 }

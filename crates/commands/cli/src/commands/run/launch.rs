@@ -3,6 +3,7 @@
 //! A supervisor starts `conclave run --supervised-by PID MODE COMMAND...`, which asks the kernel to kill it when the
 //! supervisor dies and then executes the program. Requesting that between `fork` and `exec` would need unsafe code.
 
+use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::process::CommandExt;
@@ -27,7 +28,7 @@ const VARIABLE_PREFIX: &str = "CONCLAVE_RUN_SET_";
 /// Replaces this process with the program. Returns only on failure.
 pub(super) fn exec(args: &RunArgs, environment: &Environment, output: Output) -> ExitCode {
     let variables = environment.variables.iter().map(|(name, value)| (name.as_ref(), value.as_str().as_ref()));
-    exec_with(&args.command, &variables.collect::<Vec<_>>(), args.only, output)
+    exec_with(&args.command, &variables.collect::<Vec<_>>(), &environment.withheld, args.only, output)
 }
 
 /// Returns the command that starts the program as a child that dies with the calling thread.
@@ -35,6 +36,9 @@ pub(super) fn supervised(args: &RunArgs, environment: &Environment) -> Command {
     let mut command = Command::new(platform::process::executable());
     let mode = if args.only { ONLY } else { INHERIT };
     command.args(["run", SUPERVISED_BY, &std::process::id().to_string(), mode]).args(&args.command);
+    for name in &environment.withheld {
+        command.env_remove(name);
+    }
     command
         .envs(environment.variables.iter().map(|(name, value)| (format!("{VARIABLE_PREFIX}{name}"), value.as_str())));
     command
@@ -54,20 +58,29 @@ pub fn exec_if_supervised() -> Option<ExitCode> {
     }
     let own: Vec<(OsString, OsString)> = env::vars_os().collect();
     let variables = own.iter().filter_map(|(name, value)| Some((without_prefix(name)?, value.as_os_str())));
-    Some(exec_with(command, &variables.collect::<Vec<_>>(), mode == ONLY, Output::default()))
+    Some(exec_with(command, &variables.collect::<Vec<_>>(), &BTreeSet::new(), mode == ONLY, Output::default()))
 }
 
 fn without_prefix(name: &OsStr) -> Option<&OsStr> {
     name.as_bytes().strip_prefix(VARIABLE_PREFIX.as_bytes()).map(OsStr::from_bytes)
 }
 
-fn exec_with(words: &[OsString], variables: &[(&OsStr, &OsStr)], only: bool, output: Output) -> ExitCode {
+fn exec_with(
+    words: &[OsString],
+    variables: &[(&OsStr, &OsStr)],
+    withheld: &BTreeSet<String>,
+    only: bool,
+    output: Output,
+) -> ExitCode {
     let Some((program, arguments)) = words.split_first() else { return ExitCode::from(NOT_STARTED) };
     // Without a `PATH`, the lookup would use the system's default, and Python would not find its virtual environment.
     let has_path = !only || variables.iter().any(|(name, _)| *name == "PATH");
     let found = if has_path { None } else { find_on_path(program) };
     let mut command = Command::new(found.as_deref().map_or(program.as_os_str(), Path::as_os_str));
     for (name, _) in env::vars_os().filter(|(name, _)| only || without_prefix(name).is_some()) {
+        command.env_remove(name);
+    }
+    for name in withheld {
         command.env_remove(name);
     }
     let error = command.args(arguments).envs(variables.iter().copied()).exec();

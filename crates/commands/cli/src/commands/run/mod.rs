@@ -1,54 +1,96 @@
 //! `conclave run`: starts a program with secrets in its environment.
 
+mod assignments;
 mod children;
+mod cluster;
 mod environment;
+mod isolation;
 mod launch;
+mod mask;
+mod project;
+mod selection;
 mod signals;
+mod sources;
 mod supervisor;
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::Context;
-use clap::{ArgGroup, Args, ValueEnum};
+use clap::{Args, ValueEnum};
 use inject::variables::Naming;
 use inject::{Reference, listing};
+use types::report::Usage;
 
-use self::environment::Plan;
+use self::environment::{Inheritance, Passed, Plan};
 pub use self::launch::exec_if_supervised;
+use self::project::Project;
+use self::selection::Selection;
+use self::sources::Sources;
 use super::{block_on, connect};
-use crate::connection::Connection;
+use crate::connection::{ConnectionOptions, Environment};
 use crate::error;
-use crate::output::{Output, note, warn};
+use crate::output::{Output, note, stdio, warn};
 use crate::values::parse_duration;
+
+/// The description in `--help`. A doc comment would lose the examples' line breaks.
+pub const LONG_ABOUT: &str = r#"Run a command with secrets in its environment.
+
+Without --secret, --path, --env or --env-file, it reads the nearest .conclave.toml:
+
+  cluster = "acme"      # optional: the NAME from `conclave login --cluster NAME`
+  environment = "dev"   # the default for --environment
+  secrets = ["${CONCLAVE_ENVIRONMENT}/shop"]   # there is also `paths`
+  env_files = ["shop.env", ".env.local"]
+
+An env file can refer to secrets, and build values from them and from the keys of `secrets`:
+
+  DB_PASSWORD=conclave://${CONCLAVE_ENVIRONMENT}/db#password
+  DATABASE_URL=postgres://shop:${DB_PASSWORD|urlencode}@${DB_HOST}/shop
+
+Env files override secrets, later files override earlier ones, and all override your shell's variables. To override a variable for yourself, put NAME=value in a listed file whose name ends in .local. That file is optional; do not commit it.
+
+The command replaces this process, so it receives signals directly and its exit code is its own. Exits 125 if the secrets cannot be read, 126 if the command is not executable, and 127 if it is not found."#;
 
 /// Exit codes for failures before the program starts, as used by `env` and `docker run`.
 const NOT_STARTED: u8 = 125;
 const NOT_EXECUTABLE: u8 = 126;
 const NOT_FOUND: u8 = 127;
+const NO_SOURCE: &str = "there is no usable .conclave.toml in or above this directory: create one as `conclave run --help` \
+                         shows, or pass --secret, --path, --env or --env-file";
 
 #[derive(Debug, Args)]
-#[command(group = ArgGroup::new("sources").multiple(true).required(true))]
 pub struct RunArgs {
     /// Set one variable for each key of a JSON secret (repeatable).
-    #[arg(long = "secret", value_name = "NAME", group = "sources")]
+    #[arg(long = "secret", value_name = "NAME")]
     secrets: Vec<Reference>,
     /// Set variables for all secrets in a path, named after the secrets (repeatable).
-    #[arg(long = "path", value_name = "PREFIX/", group = "sources")]
+    #[arg(long = "path", value_name = "PREFIX/")]
     paths: Vec<String>,
     /// Set a variable to a secret or to one of its keys (repeatable). Append `?version=VERSION` to select a version.
-    #[arg(long = "env", value_name = "VAR=NAME#KEY", group = "sources")]
+    #[arg(long = "env", value_name = "VAR=NAME#KEY")]
     assignments: Vec<String>,
-    /// Read variables from a dotenv file, and resolve values of the form `conclave://NAME#KEY` (repeatable).
-    #[arg(long = "env-file", value_name = "FILE", group = "sources")]
+    /// Read variables from a dotenv file, and resolve `conclave://NAME#KEY` and `${VAR}` in it (repeatable).
+    #[arg(long = "env-file", value_name = "FILE")]
     env_files: Vec<PathBuf>,
+    /// Use this name, such as staging, for `${CONCLAVE_ENVIRONMENT}` in names and env files [env: CONCLAVE_ENVIRONMENT]
+    /// [default: `environment` in .conclave.toml].
+    #[arg(long, value_name = "NAME")]
+    environment: Option<String>,
     #[command(flatten)]
     naming: NamingArgs,
-    /// Do not pass on the current environment.
+    /// Do not pass on Conclave's own connection settings and credentials [default with .conclave.toml].
+    #[arg(long)]
+    isolate: bool,
+    /// Do not pass on any of the current variables.
     #[arg(long)]
     only: bool,
+    /// Have the CI runner hide the secrets' values in the job's log. This prints them, so do not redirect the output.
+    #[arg(long, value_enum, value_name = "RUNNER")]
+    mask: Option<mask::Runner>,
     /// Keep running as the program's parent, and act when a variable changes.
     #[arg(long, value_enum, value_name = "ACTION", ignore_case = true)]
     on_change: Option<OnChange>,
@@ -62,7 +104,13 @@ pub struct RunArgs {
     #[arg(last = true, required = true, value_name = "COMMAND")]
     command: Vec<OsString>,
     #[command(flatten)]
-    connection: Connection,
+    connection: ConnectionOptions,
+}
+
+impl RunArgs {
+    fn has_source(&self) -> bool {
+        !(self.secrets.is_empty() && self.paths.is_empty() && self.assignments.is_empty() && self.env_files.is_empty())
+    }
 }
 
 /// Options for variable names that are derived from secrets.
@@ -105,15 +153,36 @@ pub fn is_run_command() -> bool {
 }
 
 pub fn run(args: &RunArgs, output: Output) -> ExitCode {
-    start(args, output).unwrap_or_else(|error| fail(&error, output, NOT_STARTED))
+    let project = match (!args.has_source()).then(find_project).transpose() {
+        Ok(Some(None)) => return error::report(&Usage(NO_SOURCE.to_owned()).into(), output),
+        Ok(project) => project.flatten(),
+        Err(error) => return fail(&error, output, NOT_STARTED),
+    };
+    start(args, project.as_ref(), output).unwrap_or_else(|error| fail(&error, output, NOT_STARTED))
 }
 
-fn start(args: &RunArgs, output: Output) -> anyhow::Result<ExitCode> {
+fn find_project() -> anyhow::Result<Option<Project>> {
+    Project::find(&std::env::current_dir().context("cannot find the working directory")?)
+}
+
+fn start(args: &RunArgs, project: Option<&Project>, output: Output) -> anyhow::Result<ExitCode> {
     platform::hardening::protect_memory_until_exec().context("cannot disable core dumps")?;
-    let plan = Plan::new(args)?;
+    let process = Environment::from_process();
+    let cluster = project.and_then(|project| project.settings.cluster.as_ref());
+    let connection = cluster::find(args.connection.clone(), cluster.map(|name| name.0.as_str()), process);
+    let variables = inherited_variables();
+    if args.mask.is_some() {
+        mask::ensure_runner(&variables)?;
+    }
+    let own = isolation::own_variables(&variables, &isolation::Facts::collect(&connection, process));
+    let plan = plan(args, project, Inheritance { variables, own, passed: passed(args, project) })?;
+    cluster::log_in_if_expired(&connection, process)?;
     block_on(async {
-        let client = connect(&args.connection)?;
+        let client = connect(&connection)?;
         let environment = plan.resolve(&client, None).await?;
+        if args.mask.is_some() {
+            mask::register(&environment.secret_values)?;
+        }
         if environment.is_limited {
             note(listing::LIMITED);
         }
@@ -123,6 +192,45 @@ fn start(args: &RunArgs, output: Output) -> anyhow::Result<ExitCode> {
         };
         Box::pin(supervisor::supervise(args, action, &client, &plan, environment)).await
     })
+}
+
+/// Selects the environment and reads the env files.
+fn plan(args: &RunArgs, project: Option<&Project>, inheritance: Inheritance) -> anyhow::Result<Plan> {
+    let exported = inheritance.variables.get(selection::VARIABLE).filter(|name| !name.is_empty());
+    let default = project.and_then(|project| project.settings.environment.as_deref());
+    let selection = Selection::first(args.environment.as_deref(), exported.map(String::as_str), default)?;
+    let sources = match project {
+        Some(project) => Sources::from_project(project, selection.as_ref())?,
+        None => Sources::from_options(args, selection.as_ref())?,
+    };
+    match &selection {
+        Some(Selection { name, origin }) if sources.uses_selection && stdio::stderr_is_terminal() => {
+            note(&format!("conclave: using the environment {name}, from {origin}"));
+        }
+        Some(_) if args.environment.is_some() && !sources.uses_selection => {
+            warn("--environment has no effect, because no name or env file contains ${CONCLAVE_ENVIRONMENT}");
+        }
+        _ => {}
+    }
+    let plan = Plan::new(sources, selection, project.is_some(), Naming::from(&args.naming), inheritance)?;
+    plan.assignments.syntax_warnings().iter().for_each(|message| warn(message));
+    Ok(plan)
+}
+
+fn passed(args: &RunArgs, project: Option<&Project>) -> Passed {
+    if args.only {
+        Passed::Nothing
+    } else if args.isolate || project.is_some_and(|project| project.settings.isolate.unwrap_or(true)) {
+        Passed::AllButOwn
+    } else {
+        Passed::All
+    }
+}
+
+/// Returns a copy for making decisions. The program inherits the originals, which need not be Unicode.
+fn inherited_variables() -> BTreeMap<String, String> {
+    let text = |text: OsString| text.to_string_lossy().into_owned();
+    std::env::vars_os().map(|(name, value)| (text(name), text(value))).collect()
 }
 
 /// Reports an error with an exit code that cannot be mistaken for an ordinary one of the program.

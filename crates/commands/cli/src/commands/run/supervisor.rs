@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::children::{Children, send};
 use super::environment::{Environment, Plan};
 use super::signals::Signals;
-use super::{OnChange, RunArgs};
+use super::{OnChange, RunArgs, mask};
 use crate::error::suggest_grant;
 use crate::output::{note, stdio, warn};
 
@@ -42,7 +42,7 @@ pub(super) async fn supervise(
     // Both run concurrently, so that signals are forwarded even while a read waits for the cluster.
     tokio::select! {
         code = supervisor.run(args, action) => code.map(ExitCode::from),
-        never = follow(client, plan, environment, args.restart_delay, sender) => match never {},
+        never = follow(client, plan, environment, args, sender) => match never {},
     }
 }
 
@@ -51,7 +51,7 @@ async fn follow(
     client: &Client,
     plan: &Plan,
     mut current: Environment,
-    max_delay: Option<Duration>,
+    args: &RunArgs,
     sender: watch::Sender<Environment>,
 ) -> Infallible {
     let mut changes = plan.changes(client);
@@ -60,11 +60,17 @@ async fn follow(
         changes.wait().await;
         let mut result = plan.resolve(client, Some(&current)).await;
         if let Some(max_delay) =
-            max_delay.filter(|_| result.as_ref().is_ok_and(|new| new.variables != current.variables))
+            args.restart_delay.filter(|_| result.as_ref().is_ok_and(|new| new.variables != current.variables))
         {
             sleep(max_delay.mul_f64(fastrand::f64())).await;
             // The program should start with the newest values.
             result = plan.resolve(client, Some(&current)).await;
+        }
+        if let Ok(new) = &result
+            && args.mask.is_some()
+            && new.secret_values != current.secret_values
+        {
+            result = mask::register(&new.secret_values).and(result);
         }
         match result {
             Ok(new) => {

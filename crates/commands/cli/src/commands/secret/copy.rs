@@ -157,6 +157,7 @@ async fn warn_about_lost_keys(client: &Client, existing: &SecretDescription, ver
     let message = match read_version(client, &existing.arn, version_id).await {
         Ok(old) => {
             let old = old.expose_str().unwrap_or_default();
+            super::stale::warn_about_copies(old, new.expose_str().unwrap_or_default());
             let removed = KeyChanges::between(old, new.expose_str().unwrap_or_default()).removed;
             match removed.len() {
                 0 if Outline::of_text(old).is_none() => {

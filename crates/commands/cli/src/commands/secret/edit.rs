@@ -14,7 +14,7 @@ use zeroize::Zeroizing;
 
 use super::editor::Draft;
 use super::set::{Base, check_rotation};
-use super::{expires, finish_put};
+use super::{expires, finish_put, stale};
 use crate::commands::connect;
 use crate::connection::Connection;
 use crate::output::{Output, note, stdio, warn};
@@ -123,6 +123,7 @@ impl Session {
     /// Saves the text. After a conflict, the other client's version becomes the base for the next attempt.
     async fn save(&mut self, text: &str) -> anyhow::Result<SecretVersion> {
         if let Some(version) = self.base.replace(&self.client, text).await? {
+            stale::warn_about_copies(self.base_text(), text);
             return Ok(version);
         }
         let newer = Base::read(&self.client, &self.base.arn).await?;

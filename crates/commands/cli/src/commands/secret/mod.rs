@@ -17,6 +17,7 @@ pub(crate) mod policy;
 mod replication;
 mod rotation;
 mod set;
+mod stale;
 mod unused;
 mod watch;
 
@@ -138,14 +139,20 @@ fn execute(
                 }
                 let value = read_whole_value(&secret_id, &value, expires)?;
                 let change = expires.resolve(Some(&value))?;
-                let mut request = PutSecretValue::new(secret_id, value);
+                let checked = stale::text_to_check(&value).filter(|_| is_current);
+                let mut request = PutSecretValue::new(&secret_id, value);
                 for label in version_stages {
                     request = request.version_stage(label);
                 }
                 if let Some(token) = client_request_token {
                     request = request.client_request_token(token);
                 }
-                put(&connect(connection)?, request, change, output).await
+                let client = connect(connection)?;
+                put(&client, request, change, output).await?;
+                if let Some(text) = checked {
+                    Box::pin(stale::compare_with_previous(&client, &secret_id, &text)).await;
+                }
+                Ok(())
             }
             SecretCommand::Set(args) => Box::pin(set::set(args, connection, output)).await,
             SecretCommand::Edit(args) => Box::pin(edit::edit(args, connection, output)).await,
@@ -225,20 +232,25 @@ fn execute(
                 if !needs_update {
                     return update_expiry(&client, &secret_id, change, output).await;
                 }
-                let mut request = UpdateSecret::new(secret_id);
+                let mut request = UpdateSecret::new(&secret_id);
                 if let Some(description) = description {
                     request = request.description(description);
                 }
                 if let Some(kms_key_id) = kms_key_id {
                     request = request.kms_key_id(kms_key_id);
                 }
+                let checked = value.as_ref().and_then(stale::text_to_check);
                 if let Some(value) = value {
                     request = request.value(value);
                 }
                 if let Some(token) = client_request_token {
                     request = request.client_request_token(token);
                 }
-                update(&client, request, change, output).await
+                update(&client, request, change, output).await?;
+                if let Some(text) = checked {
+                    Box::pin(stale::compare_with_previous(&client, &secret_id, &text)).await;
+                }
+                Ok(())
             }
             SecretCommand::Versions { secret_id, include_deprecated, freshness } => {
                 versions(&connect_for(connection, freshness)?, &secret_id, include_deprecated, output).await
@@ -316,8 +328,12 @@ fn read_value(args: &ValueArgs) -> anyhow::Result<SecretValue> {
     if args.binary {
         return Ok(SecretValue::binary(bytes.expose_secret()));
     }
-    SecretValue::string_from_utf8(bytes.expose_secret())
-        .map_err(|_| Usage("the value is not UTF-8 text; use --binary".to_owned()).into())
+    let value = SecretValue::string_from_utf8(bytes.expose_secret())
+        .map_err(|_| Usage("the value is not UTF-8 text; use --binary".to_owned()))?;
+    if let Some(warning) = value.expose_str().and_then(env_file::reference_warning) {
+        warn(&format!("the value {warning}"));
+    }
+    Ok(value)
 }
 
 async fn create(client: &Client, request: CreateSecret, output: Output) -> anyhow::Result<()> {

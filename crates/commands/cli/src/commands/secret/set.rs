@@ -11,7 +11,7 @@ use types::report::Usage;
 use types::shell::quoted;
 
 use super::keys::{self, Change, Changed};
-use super::{expires, finish_put, read_value};
+use super::{expires, finish_put, read_value, stale};
 use crate::commands::connect;
 use crate::connection::Connection;
 use crate::error::with_hint;
@@ -74,6 +74,7 @@ pub(super) async fn set(args: SetArgs, connection: &Connection, output: Output) 
             if let Some(old) = lost_type {
                 warn(&format!("{:?} was {old}, and is now a string", args.field));
             }
+            stale::warn_about_copies(before, &document);
             return finish_put(&client, &version, expires::Change::Keep, output).await;
         }
     }

@@ -238,7 +238,7 @@ pub(super) fn endpoint_from_env(environment: Environment<'_>) -> Option<String> 
 
 /// Returns the `host:port` of an HTTPS URL. Returns `None` for a URL without TLS, which points to an emulator rather
 /// than a cluster.
-fn address(url: &str) -> Option<String> {
+pub(crate) fn address(url: &str) -> Option<String> {
     let uri: Uri = url.parse().ok()?;
     let host = uri.host().filter(|_| uri.scheme_str() == Some("https"))?;
     Some(format!("{host}:{}", uri.port_u16().unwrap_or(HTTPS_PORT)))

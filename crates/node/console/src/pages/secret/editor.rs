@@ -169,7 +169,9 @@ impl<'a> Review<'a> {
         let changes = current.changes(&draft.text);
         let is_blind = current.text.is_none();
         let is_no_longer_json = current.is_json() && diff::json_fields(&draft.text).is_none();
-        Self { visit, head, draft, changes, is_blind, is_no_longer_json, is_verbatim: false, warnings: Vec::new() }
+        let mut warnings = diff::stale_copies(current.text.as_ref().map_or("", |old| old), &draft.text);
+        warnings.extend(env_file::reference_warning(&draft.text).map(|warning| format!("The value {warning}.")));
+        Self { visit, head, draft, changes, is_blind, is_no_longer_json, is_verbatim: false, warnings }
     }
 
     /// Shows the review of a value that came from a file. `text` is `None` if it is binary.
@@ -187,7 +189,9 @@ impl<'a> Review<'a> {
         let text = text.unwrap_or_default();
         check_size(text.len())?;
         let draft = Draft { base: current.version.clone(), uses_crlf: text.contains("\r\n"), text, token: new_token() };
-        visit.show(&Self { is_verbatim, warnings, ..Self::new(visit, head, current, draft) })
+        let mut review = Self { is_verbatim, ..Self::new(visit, head, current, draft) };
+        review.warnings.extend(warnings);
+        visit.show(&review)
     }
 
     fn returns_to_rows(&self) -> bool {

@@ -73,7 +73,7 @@ pub(super) fn review(visit: &Visit<'_>, head: Head, current: &Current, text: &st
     if visit.form.has("replace") {
         fields.retain(|field| entries.iter().any(|entry| entry.name == field.key));
     }
-    for entry in entries {
+    for entry in entries.into_iter().filter(|entry| !entry.is_reference()) {
         match fields.iter_mut().rfind(|field| field.key == entry.name) {
             Some(field) => field.text = entry.value,
             None => fields.push(EditedField { key: entry.name, text: entry.value, origin: None }),
@@ -84,13 +84,14 @@ pub(super) fn review(visit: &Visit<'_>, head: Head, current: &Current, text: &st
 
 fn warnings(entries: &[Entry]) -> Result<Vec<String>, ApiError> {
     let mut warnings = Vec::new();
-    for Entry { name, line, warning, .. } in entries {
-        match warning {
-            Some(foreign @ Warning::Foreign(_)) => {
-                return Err(form_error(format!("Nothing was imported: line {line} {foreign}.")));
-            }
-            Some(warning) => warnings.push(format!("Line {line}: {name} {warning}.")),
-            None => {}
+    for entry in entries {
+        let Entry { name, line, warning, .. } = entry;
+        if let Some(foreign @ Warning::Foreign(_)) = warning {
+            return Err(form_error(format!("Nothing was imported: line {line} {foreign}.")));
+        }
+        warnings.extend(env_file::storage_warnings(entry).iter().map(|it| format!("Line {line}: {name} {it}.")));
+        if entry.is_reference() {
+            warnings.push(format!("Line {line}: {name} is not imported, because it is a reference to a secret."));
         }
         if env_file::name::is_dangerous(name) {
             warnings

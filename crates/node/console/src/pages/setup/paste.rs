@@ -30,6 +30,9 @@ fn rows(text: &str) -> Result<String, String> {
         if let Some(foreign @ env_file::Warning::Foreign(_)) = entry.warning {
             return Err(format!("line {} {foreign}", entry.line));
         }
+        if entry.is_reference() {
+            return Err(format!("line {} is a reference to a secret, which works only in an env file", entry.line));
+        }
     }
     let pairs: Vec<[&str; 2]> = entries.iter().map(|entry| [entry.name.as_str(), entry.value.as_str()]).collect();
     serde_json::to_string(&pairs).map_err(|error| error.to_string())
@@ -42,7 +45,7 @@ mod tests {
     #[test]
     fn paste_becomes_rows_or_an_error() {
         assert_eq!(rows("A = s3cret # prod\nB=\"a\nb\" ").unwrap(), r#"[["A","s3cret"],["B","a\nb"]]"#);
-        for text in ["# only a comment", "A='open", "A=op://shop/db/pw", r#"A="\r""#] {
+        for text in ["# only a comment", "A='open", "A=op://shop/db/pw", "A=conclave://db", r#"A="\r""#] {
             assert!(rows(text).is_err(), "{text}");
         }
     }

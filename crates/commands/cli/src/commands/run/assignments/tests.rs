@@ -1,0 +1,123 @@
+use super::*;
+
+const SHOP: &str = "PW=conclave://${CONCLAVE_ENVIRONMENT}/db#password\nURL=pg://shop:${PW|urlencode}@${HOST}/shop";
+const STORED: &str = "p@ss/%#é ~${HOST}";
+
+#[derive(Debug)]
+struct Outcome {
+    variables: BTreeMap<String, String>,
+    secrets: Vec<String>,
+    warnings: Vec<String>,
+}
+
+/// Evaluates files in `dev`, with `STAGE=staging` in the shell. A file that starts with `#local` is a personal one.
+fn evaluate(texts: &[&str]) -> Result<Outcome, String> {
+    let file = |(number, text): (usize, &&str)| EnvFile {
+        name: format!("file{number}"),
+        entries: env_file::deferred(text).unwrap(),
+        is_local: text.starts_with("#local"),
+    };
+    let files = texts.iter().enumerate().map(file).collect();
+    let selection = Selection::first(Some("dev"), None, None).unwrap();
+    let assignments = Assignments::new(files, Vec::new(), selection, true).map_err(|error| format!("{error:#}"))?;
+    let derived = Derived::from([("HOST", "db"), ("EMPTY", ""), ("LINK", "conclave://prod/db")]);
+    let read = |name: &str, _: &Reference| {
+        Ok(Variable { name: name.to_owned(), value: STORED.to_owned().into(), origin: "secret".to_owned() })
+    };
+    let mut warnings = assignments.ignored_values(&derived, &[("STAGE".to_owned(), "staging".to_owned())].into());
+    let named = assignments.evaluate(&derived, &read, &mut warnings).map_err(|error| format!("{error:#}"))?;
+    Ok(Outcome {
+        variables: named.into_iter().map(|it| (it.variable.name, it.variable.value.to_string())).collect(),
+        secrets: assignments.references().map(|reference| reference.source.secret_id.clone()).collect(),
+        warnings,
+    })
+}
+
+#[test]
+fn url_is_built_from_secrets() {
+    let outcome = evaluate(&[SHOP]).unwrap();
+    // The password is the result of Python's `urllib.parse.quote(STORED, safe="")`.
+    assert_eq!(outcome.variables["URL"], "pg://shop:p%40ss%2F%25%23%C3%A9%20~%24%7BHOST%7D@db/shop");
+    assert_eq!(outcome.secrets, ["dev/db"]);
+    assert_eq!(outcome.warnings, [""; 0]);
+}
+
+#[test]
+fn stored_values_are_only_data() {
+    let outcome = evaluate(&["PW=conclave://db\nA=${PW}\nB=${LINK}\nC=${B}"]).unwrap();
+    assert_eq!(outcome.variables["A"], STORED);
+    assert_eq!(outcome.variables["C"], "conclave://prod/db");
+    assert_eq!(outcome.secrets, ["db"]);
+}
+
+#[test]
+fn overrides_reach_the_values_that_are_built_from_them() {
+    for (files, url) in [
+        ([SHOP, "#local\nHOST=localhost\nPW=a@b"], "pg://shop:a%40b@localhost/shop"),
+        ([SHOP, "HOST=${HOST}.test\nPW=pw"], "pg://shop:pw@db.test/shop"),
+        (["PORT=1\nAT=db:${PORT}\nURL=${AT}/shop", "#local\nPORT=2"], "db:2/shop"),
+        (["URL=${PORT:-1}", "#local\nPORT=2"], "2"),
+        (["URL=${HOST}\nURL=${URL}?a", "#local\nURL=\"${URL}&b\""], "db?a&b"),
+        (["URL=${CONCLAVE_ENVIRONMENT:-prod}", ""], "dev"),
+    ] {
+        let outcome = evaluate(&files).unwrap();
+        assert_eq!(outcome.variables["URL"], url);
+        assert_eq!(outcome.warnings, [""; 0], "{files:?}");
+    }
+}
+
+#[test]
+fn self_contained_files_keep_their_result_with_a_warning() {
+    for (files, value, warning) in [
+        (["A=${STAGE:-dev}", ""], "dev", Some("ignores STAGE from your shell")),
+        (["A=${STAGE+x}", ""], "", Some("ignores STAGE from your shell")),
+        (["STAGE=dev\nA=conclave://${STAGE}/db", ""], STORED, Some("ignores STAGE from your shell")),
+        (["A=${HOST:-localhost}", ""], "localhost", Some("ignores HOST from a secret")),
+        (["B=1", "A=${B:-2}"], "2", Some("ignores B from file0:1")),
+        (["B=1\nA=${B}", "B=2"], "1", Some("ignores B from file1:1")),
+        (["B=1", "B=2\nA=${B}"], "2", None),
+        (["A=${STAGE:-staging}${UNSET:-}${EMPTY:-x}", ""], "stagingx", None),
+        (["B=conclave://db\nA=${B:+set}", ""], "set", None),
+    ] {
+        let outcome = evaluate(&files).unwrap();
+        assert_eq!(outcome.variables["A"], value);
+        assert_eq!(outcome.warnings.len(), usize::from(warning.is_some()), "{files:?}");
+        assert!(outcome.warnings.concat().contains(warning.unwrap_or_default()), "{outcome:?}");
+    }
+}
+
+#[test]
+fn superseded_reference_is_read_only_if_it_is_used() {
+    assert_eq!(evaluate(&["A=conclave://old\nA=conclave://new"]).unwrap().secrets, ["new"]);
+    assert_eq!(evaluate(&["A=conclave://old\nA=${A}!"]).unwrap().secrets, ["old"]);
+}
+
+#[test]
+fn unencoded_password_in_a_url_is_reported() {
+    let outcome = evaluate(&["PW=conclave://db\nURL=pg://shop:${PW}@${HOST}/shop"]).unwrap();
+    assert!(outcome.warnings.concat().contains("write ${PW|urlencode}"), "{outcome:?}");
+}
+
+#[test]
+fn impossible_values_are_errors() {
+    let doubling = format!("A=${{HOST}}\n{}", "A=${A}${A}\n".repeat(25));
+    for (files, message) in [
+        (["A=conclave://${HOST}/db", ""], "a reference can use only"),
+        (["PW=conclave://db\nA=conclave://${PW}", ""], "PW comes from a secret"),
+        (["A=${STAGE}", ""], "file0:1: cannot set A: no secret"),
+        (["A=${B}\nB=later", ""], "file0:1: cannot set A: no secret"),
+        (["A=${EMPTY:?}", ""], "requires EMPTY"),
+        (["A=${B}", "B=${A}"], "depends on itself"),
+        ([SHOP, "#local\nCONCLAVE_ENVIRONMENT=prod"], "cannot change the environment"),
+        ([&doubling, ""], "more than 1 MiB"),
+    ] {
+        let error = evaluate(&files).unwrap_err();
+        assert!(error.contains(message), "{error}");
+    }
+}
+
+#[test]
+fn long_chain_in_one_file_is_evaluated() {
+    let text = format!("A=a\n{}B=conclave://${{A}}", "A=${A}\n".repeat(10 * MAX_DEPTH));
+    assert_eq!(evaluate(&[&text]).unwrap().secrets, ["a"]);
+}
