@@ -75,7 +75,9 @@ async function passwords(root) {
   const [, id, key] = /ID=(\S+)\s+AWS_SECRET_ACCESS_KEY=(\S+)/.exec(await root.getByText("AWS_ACCESS_KEY_ID").textContent());
   await root.send("Grant access to anna", "link");
   await root.textbox("Folders or secrets").fill("prod/db");
+  await root.getByLabel("Duration").selectOption("2 hours");
   await root.send("Grant access");
+  await root.sees("Read until 20");
   const read = `boto3.client("secretsmanager", aws_access_key_id="${id}", aws_secret_access_key="${key}").get_secret_value(SecretId="prod/db")`;
   assert.equal(python(`print(${read}["SecretString"])`), CANARY);
   await root.send("Password and MFA", "link");

@@ -125,6 +125,7 @@ async function errorPages(page) {
   await openByName(page, "prod/billing/db");
   await page.heading("Access denied").waitFor();
   await page.sees("not authorized to perform: secretsmanager:GetSecretValue");
+  await page.sees("`--for 2h`, ask an administrator to run: conclave access grant prod/billing/db --to");
   await shots(page, "denied");
   await openByName(page, "prod/checkout/typo");
   await page.heading("Not found").waitFor();
