@@ -25,6 +25,7 @@ const SMALL_FILES: [(&str, &str); 3] =
     [SHORT_LOG[0], SHORT_LOG[1], ("CONCLAVE_STORAGE_CHECKPOINT_LOG_BYTES", "2097152")];
 const SECRET: &str = "db";
 const NAMES_PER_BATCH: usize = 20;
+const MAX_BATCHES: usize = 5_000;
 const NAME_BYTES: usize = 2_000;
 /// Each name is recorded twice: for the batch, and for its secret.
 const BATCH_BYTES: u64 = (2 * NAMES_PER_BATCH * NAME_BYTES) as u64;
@@ -70,7 +71,10 @@ async fn more_records_than_fit_fail_no_request() {
         }
         // An eviction during a search can remove records whose gap only the next search reports.
         let evicted = until("each read to be recorded or declared lost", WAIT_TIMEOUT, || {
-            count_declared_evictions(&lookup(&cluster, id, "GetSecretValue")?, &reads)
+            count_declared_evictions(
+                &lookup(&cluster, id, &["--event", "GetSecretValue", "--resource", SECRET])?,
+                &reads,
+            )
         });
         let evicted = evicted.unwrap();
         assert!(evicted > 0, "node {id} cannot have kept all records");
@@ -92,20 +96,17 @@ async fn another_programs_files_cost_little_history() {
     let disk = SmallDisk::mount_over(&victim.data_dir, 60 * MIB).unwrap();
     cluster.restart(3).unwrap();
     create(&cluster, 1, SECRET).await.unwrap();
-    while archive_bytes(&victim) < 28 * MIB {
-        record_noise(&cluster, 1, &mut rng).await.unwrap();
-    }
+    record_noise_until(&cluster, &mut rng, || archive_bytes(&victim) >= 28 * MIB).await.unwrap();
     let history = archive_files(&victim);
     let kept = || history.intersection(&archive_files(&victim)).count();
 
     // The node runs out of log segments, and then has to start with nothing free.
     disk.fill(0).unwrap();
-    while kept() == history.len() && is_alive(cluster.node(3).unwrap().pid) {
-        record_noise(&cluster, 1, &mut rng).await.unwrap();
-    }
+    let is_affected = || kept() < history.len() || !is_alive(cluster.node(3).unwrap().pid);
+    record_noise_until(&cluster, &mut rng, is_affected).await.unwrap();
     until_serving(&cluster, 3).await.unwrap();
     until("the eviction to be recorded", WAIT_TIMEOUT, || {
-        let found = lookup(&cluster, 3, "AuditEviction").ok();
+        let found = lookup(&cluster, 3, &["--event", "AuditEviction"]).ok();
         Ok(found.filter(|found| found["events"].as_array().is_some_and(|events| !events.is_empty())))
     })
     .unwrap();
@@ -198,6 +199,16 @@ async fn record_noise(cluster: &Cluster, id: u64, rng: &mut Rng) -> Result<()> {
     Ok(())
 }
 
+async fn record_noise_until(cluster: &Cluster, rng: &mut Rng, is_enough: impl Fn() -> bool) -> Result<()> {
+    for _ in 0..MAX_BATCHES {
+        if is_enough() {
+            return Ok(());
+        }
+        record_noise(cluster, 1, rng).await?;
+    }
+    anyhow::bail!("{MAX_BATCHES} batches were not enough")
+}
+
 fn node_dir(node: &Node) -> PathBuf {
     node.data_dir.parent().unwrap().to_owned()
 }
@@ -235,10 +246,10 @@ async fn until_serving(cluster: &Cluster, id: u64) -> Result<()> {
     .await
 }
 
-fn lookup(cluster: &Cluster, id: u64, event: &str) -> Result<Value> {
+fn lookup(cluster: &Cluster, id: u64, filters: &[&str]) -> Result<Value> {
     let endpoint = [("CONCLAVE_ENDPOINTS", cluster.node(id)?.client_addr)];
-    let arguments = ["audit", "lookup", "--event", event, "--max-items", "10000", "--output", "json"];
-    cluster.conclave(arguments).envs(endpoint).run()?.json()
+    let arguments = ["audit", "lookup", "--max-items", "10000", "--output", "json"];
+    cluster.conclave(arguments).args(filters).envs(endpoint).run()?.json()
 }
 
 /// Returns the number of reads that a search has not found, if all of them are in its gaps.
