@@ -164,3 +164,28 @@ fn login_revokes_the_previous_session_and_logout_reports_failure() {
     assert!(failed.code == Some(1) && failed.stderr.contains("any copy stays valid"), "{failed:?}");
     assert_eq!(run(&cluster, "logout", "").success().unwrap().trim(), "no active session");
 }
+
+#[ignore = "needs `cargo xtask test`"]
+#[test]
+fn run_restarts_an_expired_login_only_on_a_terminal() {
+    let cluster = Cluster::start(1).unwrap();
+    let home = tempfile::tempdir().unwrap();
+    let password = uuid::Uuid::new_v4().to_string();
+    create_anna(&cluster, "", &password);
+    write(&cluster, "secret create shop", r#"{"GREETING":"hello from shop"}"#);
+    let at_home = |line: &str| bare(&cluster, line).envs([("HOME", home.path())]).in_directory(home.path());
+    at_home("login --cluster acme --user anna").stdin(password.clone()).run().unwrap().success().unwrap();
+    std::fs::write(home.path().join(".conclave.toml"), "cluster = 'acme'\nsecrets = ['shop']").unwrap();
+    let path =
+        std::fs::read_dir(home.path().join(".config/conclave/sessions")).unwrap().next().unwrap().unwrap().path();
+    let mut session: serde_json::Value = serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
+    session["Expiration"] = json!("2020-01-01T00:00:00Z");
+    std::fs::write(&path, session.to_string()).unwrap();
+
+    let command = at_home("run -- printenv GREETING").envs([("CONCLAVE_ENDPOINTS", "")]);
+    assert!(command.run().unwrap().stderr.contains("conclave login --cluster acme"));
+    let mut terminal = Terminal::start(&command);
+    terminal.wait_for_text("Password for anna");
+    terminal.type_text(&format!("{password}\n"));
+    terminal.wait_for_text("hello from shop");
+}

@@ -23,6 +23,7 @@ pub(crate) mod kubernetes;
 mod libraries;
 mod login;
 mod policy_templates;
+mod project_file;
 mod run;
 mod supervisor;
 mod terraform;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
 use std::time::{Duration, SystemTime};
 
-use client::{Client, CreateSecret, SecretValue};
+use client::{Client, CreateSecret, PutSecretValue, SecretValue};
 use net::pki::{CertificateAuthority, LEAF_VALIDITY, PrivateKeyPem};
 use rustix::process::Signal;
 use serde_json::Value;
@@ -228,6 +228,43 @@ async fn services_survive_alternating_users() {
         switched.unwrap();
     }
     fixture.services.into_iter().for_each(Service::stop);
+}
+
+#[ignore = "needs `cargo xtask test`"]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn database_url_follows_rotations() {
+    const ENV_FILE: &str = "PASSWORD=conclave://app#password\nPORT=conclave://app#port\n\
+                            DATABASE_URL=postgres://app:${PASSWORD|urlencode}@127.0.0.1:${PORT}/postgres";
+    const SCRIPT: &str = r#"set -a; . login/env
+        exec "$0" run --env-file app.env --isolate --on-change restart -- sh -c \
+            'env -i "$0" "$DATABASE_URL" -wAtc "SELECT current_user" 2>&1 | sed s/^app$/ok/ >> "$2"; exec sleep 600' "$@""#;
+    let cluster = Cluster::start_with(1, &[RETRIES]).unwrap();
+    let dir = TempDir::new().unwrap();
+    let fixture = start_fixture(&cluster, dir.path(), Strategy::SingleUser).await;
+    for line in ["access add-service shop --out login", "access grant app --to shop"] {
+        cluster.conclave(line.split(' ')).in_directory(dir.path()).run().unwrap().success().unwrap();
+    }
+    fs::write(dir.path().join("app.env"), ENV_FILE).unwrap();
+    let binary = cluster.conclave(["run"]).command().get_program().to_owned();
+    let psql = testkit::tool("postgres").unwrap().join("psql");
+    let program = Program::new("sh", dir.path()).in_directory(dir.path()).args(["-c", SCRIPT]);
+    let service = Service::start("psql", &program.args([binary, psql.into()]), dir.path());
+    let wait_for_logins = |count| {
+        until(&format!("login {count}"), WAIT_TIMEOUT, || Ok((service.queries() == count).then_some(()))).unwrap();
+    };
+    wait_for_logins(1);
+
+    // The built-in rotator never generates `@` or `/`, so these are rotated as an external tool would.
+    for (round, password) in ["a@b/c%d#e", "%40#/@:?", "@@//%%## ü+"].into_iter().enumerate() {
+        fixture.server.set_password(APP, password).await.unwrap();
+        let value = SecretValue::string(fixture.server.secret(APP, password).to_string());
+        fixture.client.put_secret_value(PutSecretValue::new(APP, value)).await.unwrap();
+        wait_for_logins(round + 2);
+    }
+    let version = rotate(&fixture.client, APP, &fixture.rotator).await;
+    wait_for_rotation(&fixture.client, APP, &version).await;
+    wait_for_logins(5);
+    service.stop();
 }
 
 #[ignore = "needs `cargo xtask test`"]
