@@ -64,5 +64,8 @@ fn run_job(heading: &str, token: &str, checkout: &Path) -> String {
     let (_, script) = job.split_once(": |\n").unwrap();
     let home = tempfile::tempdir().unwrap();
     let shell = bash(home.path()).in_directory(checkout).envs([("ID_TOKEN", token)]);
-    shell.args(["-ec", &format!("{FAKE_CURL}\n{script}")]).run().unwrap().success().unwrap()
+    let shell = shell.envs([("RUNNER_TEMP", home.path())]);
+    let printed = shell.args(["-ec", &format!("{FAKE_CURL}\n{script}")]).run().unwrap().success().unwrap();
+    assert_eq!(printed.contains("::add-mask::prod-pw\n"), heading == "GitHub", "{printed}");
+    printed.split_inclusive('\n').filter(|line| !line.starts_with("::add-mask::")).collect()
 }
