@@ -7,6 +7,7 @@
 //! refusal: the version that is read, a session's name and tags, and everything about another account.
 
 use std::collections::BTreeSet;
+use std::ptr;
 
 use policy::{
     Access, Context, Distinction, Keys, Layer, Layers, Named, Policy, ResourceLayer, Resources, Rule, Statement,
@@ -374,7 +375,8 @@ fn analyze(
 fn describe_access(access: Access<'_>, layers: &Layers<'_>) -> AccessConditions {
     let expiration = access.by.as_ref().and_then(|by| {
         let of_resource = layers.resource.iter().flat_map(|resource| &resource.policy);
-        let named = layers.identity.iter().chain(of_resource).find(|named| named.name == by.statement.policy)?;
+        // The inline policies of a user and a group can have the same name.
+        let named = layers.identity.iter().chain(of_resource).find(|named| ptr::eq(named.name, by.statement.policy))?;
         named.policy.statements().get(by.statement.statement)?.expiration()
     });
     let reason = access.by.map_or_else(

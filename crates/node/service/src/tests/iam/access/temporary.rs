@@ -7,7 +7,7 @@ use types::{ApiError, ErrorCode};
 use super::{create_group, grant, revoke};
 use crate::iam::{ListAccessGrants, ListPathAccess};
 use crate::tests::access_model::api::to_json;
-use crate::tests::support::principals::{People, denied};
+use crate::tests::support::principals::{People, denied, put};
 use crate::tests::support::world::{account, text};
 
 const HOUR: i64 = 3_600;
@@ -113,6 +113,16 @@ async fn end_is_not_promised_if_other_access_remains() {
 
     assert!(granted["Warnings"].to_string().contains("still has read access"), "{granted}");
     assert_eq!(listed_ends(&people).await, [longer["Expiration"].clone()]);
+}
+
+#[tokio::test]
+async fn end_is_not_taken_from_a_policy_of_the_same_name() {
+    let people = People::new();
+    people.world.create(SECRET, Some("v")).await.unwrap();
+    let read = r#""Effect":"Allow","Action":"secretsmanager:GetSecretValue","Resource":"*""#;
+    people.allow_all(&format!(r#"{{{read},"Condition":{{"DateLessThan":{{"aws:CurrentTime":"2020-01-01"}}}}}}"#));
+    people.change(put(create_group(&people, "oncall"), &format!("{{{read}}}"))).unwrap();
+    assert_eq!(listed_ends(&people).await, [Value::Null]);
 }
 
 #[tokio::test]
