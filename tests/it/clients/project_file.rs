@@ -1,6 +1,7 @@
 //! Tests a repository that lists its secrets in `.conclave.toml`, and the warnings about stale copies.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 
 use testkit::{Cluster, Program};
 
@@ -58,6 +59,17 @@ fn repository_needs_no_options() {
     }
     fs::write(cluster.dir().join("shop/.conclave.toml"), format!("{PROJECT}isolate = false")).unwrap();
     assert!(quietly("run -- env").contains("CONCLAVE_KEY="));
+
+    fs::write(cluster.dir().join("shop/src/crlf"), "#!/bin/sh\r\n").unwrap();
+    fs::set_permissions(cluster.dir().join("shop/src/crlf"), fs::Permissions::from_mode(0o755)).unwrap();
+    for (line, advice) in [
+        ("run --environment stagign -- true", "environment stagign from --environment (check its spelling)"),
+        ("run --env staging -- true", "pass --environment"),
+        ("run -- ./crlf", "CRLF"),
+    ] {
+        let refused = in_repository(&cluster, line).run().unwrap();
+        assert!(refused.stderr.contains(advice), "{refused:?}");
+    }
 
     Terminal::start(&in_repository(&cluster, "run -- true")).wait_for_text("using the environment dev");
     assert_eq!(conclave(&cluster, "run -- true").run().unwrap().code, Some(2));

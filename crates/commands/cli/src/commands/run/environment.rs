@@ -194,6 +194,19 @@ impl Plan {
         }
     }
 
+    /// Names the environment in the error for a missing or denied secret. A misspelled name is denied too.
+    pub(super) fn with_selection(&self, error: anyhow::Error) -> anyhow::Error {
+        let code = error.downcast_ref().and_then(client::Error::code);
+        let may_be_misspelled = matches!(code, Some(ErrorCode::AccessDenied | ErrorCode::ResourceNotFound));
+        let mut names = self.named_sources().map(|source| &source.secret_id).chain(&self.paths);
+        match &self.selection {
+            Some(Selection { name, origin }) if may_be_misspelled && names.any(|it| it.contains(name.as_str())) => {
+                error.context(format!("cannot use the environment {name} from {origin} (check its spelling)"))
+            }
+            _ => error,
+        }
+    }
+
     /// Describes a failed read by its variable, if the secret's name may be a value.
     fn without_possible_value(&self, error: anyhow::Error) -> anyhow::Error {
         let Some(Unreadable(secret_id)) = error.downcast_ref() else { return error };
@@ -232,8 +245,10 @@ fn keep_missing(group: &mut Vec<Variable>, old: &[Variable]) -> Vec<String> {
 
 /// Parses `VAR=NAME#KEY`. Errors do not quote the argument, in case the user passed a value instead of a reference.
 fn parse_assignment(text: &str) -> anyhow::Result<(String, Reference)> {
-    let (name, reference) =
-        text.split_once('=').filter(|(name, _)| name::is_valid(name)).context("--env expects VAR=NAME#KEY")?;
+    let (name, reference) = text
+        .split_once('=')
+        .filter(|(name, _)| name::is_valid(name))
+        .context("--env expects VAR=NAME#KEY. To select an environment, pass --environment NAME")?;
     let invalid = |error| with_hint(error, plain_variable_advice(name));
     let reference: Reference = reference.parse().map_err(|error| invalid(anyhow!("--env {name}: {error}")))?;
     let secret_id = &reference.source.secret_id;

@@ -16,6 +16,7 @@ use rustix::process::{self, Pid};
 
 use super::environment::Environment;
 use super::{NOT_EXECUTABLE, NOT_FOUND, NOT_STARTED, RunArgs, fail};
+use crate::error::with_hint;
 use crate::output::Output;
 
 const SUPERVISED_BY: &str = "--supervised-by";
@@ -24,6 +25,8 @@ const ONLY: &str = "only";
 const INHERIT: &str = "inherit";
 /// Hides the program's variables, such as `LD_PRELOAD`, from the intermediate process.
 const VARIABLE_PREFIX: &str = "CONCLAVE_RUN_SET_";
+const MISSING_INTERPRETER: &str = "the file exists, so its interpreter may be missing: check its #! line, and that its \
+                                   lines end with LF instead of CRLF";
 
 /// Replaces this process with the program. Returns only on failure.
 pub(super) fn exec(args: &RunArgs, environment: &Environment, output: Output) -> ExitCode {
@@ -85,7 +88,12 @@ fn exec_with(
     }
     let error = command.args(arguments).envs(variables.iter().copied()).exec();
     let code = if error.kind() == io::ErrorKind::NotFound { NOT_FOUND } else { NOT_EXECUTABLE };
-    fail(&anyhow::Error::from(error).context(format!("cannot run {}", program.display())), output, code)
+    let mut error = anyhow::Error::from(error).context(format!("cannot run {}", program.display()));
+    let exists = program.as_bytes().contains(&b'/') && Path::new(program).is_file() || find_on_path(program).is_some();
+    if code == NOT_FOUND && exists {
+        error = with_hint(error, MISSING_INTERPRETER.to_owned());
+    }
+    fail(&error, output, code)
 }
 
 /// Looks a command up in this process's `PATH`, as a shell does.

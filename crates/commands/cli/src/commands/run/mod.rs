@@ -179,7 +179,7 @@ fn start(args: &RunArgs, project: Option<&Project>, output: Output) -> anyhow::R
     cluster::log_in_if_expired(&connection, process)?;
     block_on(async {
         let client = connect(&connection)?;
-        let environment = plan.resolve(&client, None).await?;
+        let environment = plan.resolve(&client, None).await.map_err(|error| plan.with_selection(error))?;
         if args.mask.is_some() {
             mask::register(&environment.secret_values)?;
         }

@@ -5,7 +5,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, anyhow, ensure};
 use serde::Deserialize;
 
 use super::selection::{self, Selection};
@@ -95,7 +95,16 @@ impl Project {
 }
 
 fn parse(text: &str) -> anyhow::Result<Settings> {
-    let settings: Settings = files::parse_toml(text)?;
+    // Checking the syntax first tells its errors from those of valid TOML, such as an unknown key.
+    files::parse_toml::<toml::Table>(text)?;
+    let settings: Settings = toml::from_str(text).map_err(|error| {
+        let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
+        anyhow!(
+            "line {}: {}",
+            before.matches('\n').count() + 1,
+            error.message().replace("unknown field", "unknown key")
+        )
+    })?;
     let count = settings.secrets.len() + settings.paths.len() + settings.env_files.len();
     ensure!(count > 0, "it lists no `secrets`, `paths` or `env_files`");
     Ok(settings)
@@ -159,7 +168,7 @@ mod tests {
             "isolate = 'no'",
         ] {
             let error = parse(&format!("secrets = ['a']\n{line}\n")).unwrap_err().to_string();
-            assert!(error.contains("line 2"), "{line}: {error}");
+            assert!(error.starts_with("line 2: "), "{line}: {error}");
         }
     }
 
