@@ -54,7 +54,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ),
     ("grpc", &["api", "audit", "service", "proto", "net"]),
     ("aws", &["api", "audit", "service", "proto", "net"]),
-    ("access", &["audit", "key-service"]),
+    ("access", &["audit", "key-service", "policy"]),
     ("diff", &[]),
     ("env-file", &[]),
     ("expiry", &[]),
