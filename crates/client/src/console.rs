@@ -3,7 +3,7 @@
 //! Requests and responses are the messages of `conclave.console.v1` and `conclave.identity.v1`.
 
 pub use proto::console::v1::{
-    AllowedPrincipal, CreateConsoleLinkRequest, CreateConsoleLinkResponse, DescribeNodeLoadRequest,
+    AllowedPrincipal, CreateConsoleLinkRequest, CreateConsoleLinkResponse, CurrentPeriod, DescribeNodeLoadRequest,
     DescribeNodeLoadResponse, DescribeSecretHistoryRequest, DescribeSecretHistoryResponse, ExplainOwnAccessRequest,
     ExplainOwnAccessResponse, FoundSecret, ListAllowedPrincipalsRequest, ListAllowedPrincipalsResponse,
     ListSecretFieldsRequest, ListSecretFieldsResponse, LoadSample, NumberedVersion, PreviewScheduleRequest,

@@ -181,6 +181,7 @@ pub use secrets::replication::{
 };
 pub use secrets::resource_policy::{DeleteResourcePolicy, PutResourcePolicy, ResourcePolicy};
 pub use secrets::secret::{Deletion, KmsKeyId, SealedValue, Secret, SecretDetails, SecretUid, Version, VersionEntry};
+pub use secrets::timeline::{Current, CurrentPeriod};
 pub use secrets::versions::Versions;
 pub use state::{NamespaceIndex, State};
 pub use store::builder::{StateBuilder, UnexpectedRecord};

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use api::console::{DescribeSecretHistoryInput, PreviewScheduleInput};
 use api::responses;
 use rotation::{Schedule, Window};
+use state::{Current, CurrentPeriod};
 use types::{ApiError, ErrorCode, Namespace, StagingLabel, Timestamp, VersionId, limits};
 
 use crate::pipeline::authorize::any_caller::AnyCaller;
@@ -52,7 +53,12 @@ impl Read for DescribeSecretHistory {
             });
         let jobs = state.past_rotations(secret.uid).iter().chain(state.rotation_job(secret.uid).map(Arc::as_ref));
         let may_see = also_allowed(ctx, Action::DescribeSecret, &*request).is_ok();
-        Ok(History { versions: versions.collect(), rotations: jobs.rev().filter(|_| may_see).map(progress).collect() })
+        Ok(History {
+            versions: versions.collect(),
+            rotations: jobs.rev().filter(|_| may_see).map(progress).collect(),
+            timeline: secret.timeline().into_iter().map(Period::from).collect(),
+            records_timeline: state.records_timelines(),
+        })
     }
 }
 
@@ -77,6 +83,26 @@ impl Read for PreviewSchedule {
 pub(crate) struct History {
     pub(crate) versions: Vec<NumberedVersion>,
     pub(crate) rotations: Vec<RotationProgress>,
+    timeline: Vec<Period>,
+    records_timeline: bool,
+}
+
+struct Period {
+    start: Timestamp,
+    state: &'static str,
+    number: Option<u64>,
+}
+
+impl From<CurrentPeriod> for Period {
+    fn from(period: CurrentPeriod) -> Self {
+        let (state, number) = match period.current {
+            Current::Version(part) => ("version", Some(part + 1)),
+            Current::NoValue => ("no-value", None),
+            Current::Deleted => ("deleted", None),
+            Current::Unknown => ("unknown", None),
+        };
+        Self { start: period.start, state, number }
+    }
 }
 
 pub(crate) struct NumberedVersion {
@@ -96,6 +122,13 @@ responses! {
     History: |history| {
         "Versions": history.versions,
         "Rotations": history.rotations,
+        "Timeline": history.timeline,
+        "RecordsTimeline": history.records_timeline,
+    }
+    Period: |period| {
+        "StartDate": period.start,
+        "State": period.state,
+        "Number": period.number,
     }
     NumberedVersion: |version| {
         "Number": version.number,

@@ -1,7 +1,7 @@
 //! When a secret's versions were current, and when they lost their last label.
 //!
 //! A version's creation date says neither, because labels can move to any version. The history starts with the first
-//! change of labels at level 7. It does not block a downgrade, which drops it.
+//! change at level 7. It does not block a downgrade, which drops it.
 
 use std::sync::Arc;
 
@@ -19,8 +19,8 @@ const EXTRA_MOVES: usize = 100;
 /// The times at which a secret's labels have changed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LabelHistory {
-    /// The moves of AWSCURRENT, oldest first and without gaps. Each version was current until the next entry, and may
-    /// have been evicted since. Nothing is known about the time before the first entry.
+    /// The moves of AWSCURRENT, deletions and restores, oldest first and without gaps. Each version was current until
+    /// the next entry, and may have been evicted since. Read it through [`Secret::timeline`].
     pub current: Vec<LabelEvent>,
     /// When versions last lost their only label, sorted by part. Entries older than the minimum retention are dropped.
     pub unlabelled: Vec<LabelEvent>,
@@ -29,9 +29,14 @@ pub struct LabelHistory {
 /// A change to the labels of one version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LabelEvent {
-    /// The version's [part](Version::part).
+    /// The version's [part](Version::part), or [`Self::DELETED`].
     pub part: u64,
     pub at: Timestamp,
+}
+
+impl LabelEvent {
+    /// Takes the place of the current version while the secret is scheduled for deletion.
+    pub const DELETED: u64 = u64::MAX;
 }
 
 impl Secret {
@@ -48,12 +53,20 @@ impl Secret {
     fn current_part(&self) -> Option<u64> {
         self.part_of(self.version_with_label(&StagingLabel::Current)?)
     }
+
+    /// Returns whether changing the secret to `next` would lose something that its history must keep.
+    fn needs_history_for(&self, next: &Self) -> bool {
+        // Without a history, only `last_changed` shows since when one of several versions has been current.
+        let loses_date = self.label_history.is_none() && self.next_part > 1;
+        loses_date || self.labels != next.labels || self.deletion.is_some() != next.deletion.is_some()
+    }
 }
 
 impl State {
-    /// Returns `next` with the differences between its labels and those of the stored secret added to its history.
+    /// Returns `next` with its differences from the stored secret added to its history.
     pub(crate) fn with_label_history(&self, next: Secret) -> Secret {
-        let before = self.secrets.get(&next.uid).filter(|before| self.level() >= SINCE && before.labels != next.labels);
+        let before =
+            self.secrets.get(&next.uid).filter(|before| self.level() >= SINCE && before.needs_history_for(&next));
         let Some(before) = before else { return next };
         let mut history = before.label_history.as_deref().cloned().unwrap_or_else(|| LabelHistory::start(before));
         history.record_current(&next, self.time);
@@ -74,22 +87,30 @@ impl State {
 
 impl LabelHistory {
     /// Starts with the earliest time at which the current version is known to have been current.
-    fn start(secret: &Secret) -> Self {
-        let only_version = secret.versions.last().filter(|_| secret.next_part == 1);
-        let at = only_version.map_or(secret.last_changed, |entry| entry.version.created);
+    pub(super) fn start(secret: &Secret) -> Self {
+        let at = secret.first_value_date().filter(|_| secret.next_part == 1).unwrap_or(secret.last_changed);
+        let deletion = secret.deletion.map(|deletion| LabelEvent { part: LabelEvent::DELETED, at: deletion.requested });
         let current = secret.current_part().map(|part| LabelEvent { part, at });
-        Self { current: current.into_iter().collect(), unlabelled: Vec::new() }
+        let current = current.filter(|current| deletion.is_none_or(|deletion| current.at < deletion.at));
+        Self { current: current.into_iter().chain(deletion).collect(), unlabelled: Vec::new() }
     }
 
     fn record_current(&mut self, secret: &Secret, now: Timestamp) {
         let last = self.current.last().copied();
-        if let Some(part) = secret.current_part().filter(|part| last.is_none_or(|last| last.part != *part)) {
+        let part = if secret.is_scheduled_for_deletion() { Some(LabelEvent::DELETED) } else { secret.current_part() };
+        if part.is_none() {
+            // A secret without a value was restored. Its creation date says all that there is to know.
+            self.current.clear();
+        }
+        if let Some(part) = part.filter(|part| last.is_none_or(|last| last.part != *part)) {
             // `last_changed` can be slightly ahead of log time.
             let at = last.map_or(now, |last| last.at.max(now));
             self.current.push(LabelEvent { part, at });
         }
-        let evicted =
-            self.current.iter().take_while(|event| secret.versions.find_by_part(event.part).is_none()).count();
+        let is_evicted = |part| part != LabelEvent::DELETED && secret.versions.find_by_part(part).is_none();
+        let is_obsolete = |event: &&LabelEvent| secret.versions.find_by_part(event.part).is_none();
+        let leading = self.current.iter().take_while(is_obsolete).count();
+        let evicted = self.current[..leading].iter().rposition(|event| is_evicted(event.part)).map_or(0, |at| at + 1);
         let excess = self.current.len().saturating_sub(secret.versions.len() + EXTRA_MOVES);
         self.current.drain(..evicted.max(excess));
     }

@@ -13,6 +13,7 @@ pub(crate) mod replication;
 pub(crate) mod resource_policy;
 pub(crate) mod secret;
 pub(crate) mod tags;
+pub(crate) mod timeline;
 pub(crate) mod update_stage;
 pub(crate) mod version_quota;
 pub(crate) mod versions;

@@ -107,7 +107,7 @@ pub struct SecretDetails {
     pub key_changed_at: u64,
     /// Log index of the last change to the tags or the rotation function, which policy conditions may depend on.
     pub facts_changed_at: u64,
-    /// `None` until the labels first change.
+    /// `None` until the first change that the secret's other dates do not account for.
     pub label_history: Option<Arc<LabelHistory>>,
 }
 

@@ -1,6 +1,6 @@
 //! When versions were current, and how long they are retained once they are out of use.
 
-use state::{Command, Level, SetLevel};
+use state::{Command, Current, Level, SetLevel};
 use types::{ErrorCode, Timestamp, limits};
 
 use crate::support::node::{Node, refused, token};
@@ -97,4 +97,20 @@ fn downgrade_drops_the_history() {
     let mut node = node(Level(7));
     node.run(Command::SetLevel(SetLevel { from: Level(7), to: Level(6), held: true })).unwrap();
     assert_eq!(node.secret("a").label_history, None);
+}
+
+#[test]
+fn older_data_proves_only_the_first_and_the_last_period() {
+    let mut node = Node::at_level(Level(6));
+    node.create("a", "1", Some("v")).unwrap();
+    let mut times = vec![node.secret("a").created];
+    for version in ["2", "3"] {
+        node.pass(1_000);
+        node.put("a", version, "v", "AWSCURRENT").unwrap();
+        times.push(node.secret("a").last_changed);
+    }
+
+    let known: Vec<_> = times.iter().map(|time| node.secret("a").current_at(*time).unwrap()).collect();
+    assert_eq!(known, [Current::Version(0), Current::Unknown, Current::Version(2)]);
+    assert_eq!(node.secret("a").current_at(Timestamp::from_millis(times[0].as_millis() - 1)), None);
 }
