@@ -24,6 +24,7 @@ mod libraries;
 mod login;
 mod policy_templates;
 mod project_file;
+pub(crate) mod rollback;
 mod run;
 mod supervisor;
 mod terraform;

@@ -16,6 +16,7 @@ use testkit::provision::source_root;
 use testkit::{Cluster, DatabaseKind, DatabaseServer, Program, WAIT_TIMEOUT, until, until_async};
 use types::limits;
 
+use crate::clients::rollback::{past_moment, rfc_3339};
 use crate::rotation::rotators::{RETRIES, rotate, wait_for_rotation};
 use crate::support::languages::Languages;
 
@@ -274,9 +275,13 @@ async fn refused_rollback_keeps_the_password_working() {
     let dir = TempDir::new().unwrap();
     let fixture = start_fixture(&cluster, dir.path(), Strategy::SingleUser).await;
     let run = |line: &str| cluster.conclave(line.split(' ')).run().unwrap();
+    let before = rfc_3339(past_moment());
     let started = run("secret rotate app --rotator db --automatically-after-days 30 --output json").json().unwrap();
     wait_for_rotation(&fixture.client, APP, started["VersionId"].as_str().unwrap()).await;
 
+    let skipped = run(&format!("secret rollback app --at {before} --yes"));
+    assert_eq!(skipped.code, Some(6), "{skipped:?}");
+    assert!(skipped.stdout.contains("conclave secret rotate app"), "{skipped:?}");
     let refused = run("secret rollback app --to 1");
     assert!(refused.code == Some(1) && refused.stderr.contains("has rotation enabled"), "{refused:?}");
     let password = run("run --secret app -- printenv password").success().unwrap();

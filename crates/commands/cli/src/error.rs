@@ -241,6 +241,11 @@ pub struct Unhealthy;
 #[error("the verification is inconclusive")]
 pub struct Inconclusive;
 
+/// Makes the command exit 6: it did what it could, and has listed the rest.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(crate) struct Incomplete(pub(crate) String);
+
 /// An error prepared for display.
 struct ErrorReport {
     text: String,
@@ -284,7 +289,7 @@ impl ErrorReport {
             refusal,
             request_id: client.and_then(client::Error::request_id).map(str::to_owned),
             is_usage: error.is::<Usage>(),
-            is_inconclusive: error.is::<Inconclusive>(),
+            is_inconclusive: error.is::<Inconclusive>() || error.is::<Incomplete>(),
         }
     }
 

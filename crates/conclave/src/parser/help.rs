@@ -181,7 +181,15 @@ const EXAMPLES: &[(&str, &[&str])] = &[
             "conclave secret diff staging/ prod/ --keys-only --exit-code",
         ],
     ),
-    ("secret rollback", &["conclave secret rollback prod/db", "conclave secret rollback prod/db --to 6"]),
+    (
+        "secret rollback",
+        &[
+            "conclave secret rollback prod/db",
+            "conclave secret rollback prod/db --to 6",
+            "conclave secret rollback prod/ --at 14:00 --dry-run",
+            "conclave secret rollback prod/ --at 2027-01-04T14:00:00Z --yes",
+        ],
+    ),
     ("secret unused", &["conclave secret unused --days 180"]),
     ("secret update", &["conclave secret update prod/db --description 'the second database' --kms-key-id alias/app"]),
     ("secret stage", &["conclave secret stage prod/db blue --move-to-version-id 6c155336-210f-43ee-9d2d-57a29a32e31c"]),

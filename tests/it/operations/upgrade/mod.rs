@@ -17,6 +17,7 @@ use testkit::{Cluster, ProcessOutput, Provision, WAIT_TIMEOUT, scaled, until, un
 use tokio::task::JoinSet;
 
 use self::client_cas::ClientCas;
+use crate::clients::rollback::model::Model;
 use crate::operations::startup_checks::files;
 use crate::support::health::Health;
 use crate::support::load::{Load, read_all};
@@ -272,4 +273,20 @@ async fn previous_release_upgrades_and_rolls_back() {
     cas.assert_unchanged(&cluster);
     // The old release can read and verify the audit records that the new one wrote.
     cluster.program(&previous).args(["audit", "verify"]).run().unwrap().success().unwrap();
+}
+
+#[ignore = "needs `cargo xtask test`"]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn previous_release_data_is_returned_to_past_moments() {
+    let previous = PathBuf::from(std::env::var_os(PREVIOUS).unwrap());
+    let provision = Provision::from_environment().unwrap();
+    let new = Release { binary: provision.binary(), settings: &[] };
+    let cluster = Cluster::start_build(&previous, 1, &[]).unwrap();
+    let mut model = Model::new(&cluster);
+    model.change(40, false).await;
+
+    new.replace(&cluster, 1).await;
+    new.upgrade(&cluster, "finalize").success().unwrap();
+    model.change(10, true).await;
+    model.check_every_moment(&cluster).await;
 }

@@ -202,6 +202,7 @@ mod tests {
             [
                 "clients::agent::memory::thousand_secrets_fit_in_40_mb",
                 "clients::run::run_overhead_with_ten_secrets",
+                "operations::upgrade::previous_release_data_is_returned_to_past_moments",
                 "operations::upgrade::previous_release_upgrades_and_rolls_back",
             ]
         );

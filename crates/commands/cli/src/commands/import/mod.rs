@@ -3,12 +3,14 @@
 pub mod args;
 mod aws;
 mod report;
+mod undo;
 mod vault;
 
 use std::io;
 use std::path::Path;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::SystemTime;
 
 use anyhow::{Context, anyhow};
 use client::Client;
@@ -89,16 +91,18 @@ async fn import_entries(
     let region = args.connection.region.as_deref();
     let preview = plan.preview();
     // Saving the preview also shows that the file is writable, before anything changes.
-    report::save(&preview, true, region, args.report.as_deref())?;
+    report::save(&preview, true, region, &[], args.report.as_deref())?;
     if args.dry_run {
-        return finish(preview, true, need, region, output);
+        return finish(preview, true, need, region, &[], output);
     }
     if !args.yes && prompt::is_interactive() && preview.count(Action::Create) + preview.count(Action::Update) > 0 {
         prompt::confirm(&report::question(&preview, region)?, "yes")?;
     }
+    let started = SystemTime::now();
     let report = with_progress("Writing", async |progress| apply(plan, client, progress).await).await?;
-    let saved = report::save(&report, false, region, args.report.as_deref());
-    finish(report, false, need, region, output).and(saved)
+    let undo = Box::pin(undo::commands(client, &report, started)).await;
+    let saved = report::save(&report, false, region, &undo, args.report.as_deref());
+    finish(report, false, need, region, &undo, output).and(saved)
 }
 
 /// Applies the plan. The first SIGINT or SIGTERM lets the secrets in progress finish, so that none is left with an
@@ -126,10 +130,11 @@ fn finish(
     is_dry_run: bool,
     need: Need,
     region: Option<&str>,
+    undo: &[String],
     output: Output,
 ) -> anyhow::Result<()> {
     // A closed stdout must not hide a failure.
-    let printed = report::print(&report, is_dry_run, region, output);
+    let printed = report::print(&report, is_dry_run, region, undo, output);
     let failed = report.count(Action::Fail);
     let total = report.secrets.len();
     if let Some(error) = report.error.take() {

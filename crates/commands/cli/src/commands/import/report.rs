@@ -9,14 +9,21 @@ use inject::file::{self, FileOptions};
 use serde_json::{Value, json};
 use types::format::counted;
 
+use crate::commands::secret::rollback;
 use crate::output::Output;
 use crate::output::stdio::Escaped;
 
 /// Maximum number of secrets that precede the confirmation prompt, apart from those that lose keys.
 const MAX_PROMPT_SECRETS: usize = 20;
 
-pub(super) fn print(report: &Report, is_dry_run: bool, region: Option<&str>, output: Output) -> anyhow::Result<()> {
-    output.print(&to_json(report, is_dry_run, region), |out| {
+pub(super) fn print(
+    report: &Report,
+    is_dry_run: bool,
+    region: Option<&str>,
+    undo: &[String],
+    output: Output,
+) -> anyhow::Result<()> {
+    output.print(&to_json(report, is_dry_run, region, undo), |out| {
         write_region(out, region)?;
         for secret in &report.secrets {
             if shows_keys(report, secret) {
@@ -27,14 +34,21 @@ pub(super) fn print(report: &Report, is_dry_run: bool, region: Option<&str>, out
             write_problems(out, secret)?;
         }
         writeln!(out, "{}", summary(report, is_dry_run))?;
+        rollback::undo::write(out, undo)?;
         if is_dry_run { writeln!(out, "This was a dry run: nothing was changed.") } else { Ok(()) }
     })
 }
 
 /// Writes the JSON report to `path`, if there is one.
-pub(super) fn save(report: &Report, is_dry_run: bool, region: Option<&str>, path: Option<&Path>) -> anyhow::Result<()> {
+pub(super) fn save(
+    report: &Report,
+    is_dry_run: bool,
+    region: Option<&str>,
+    undo: &[String],
+    path: Option<&Path>,
+) -> anyhow::Result<()> {
     let Some(path) = path else { return Ok(()) };
-    let text = format!("{:#}\n", to_json(report, is_dry_run, region));
+    let text = format!("{:#}\n", to_json(report, is_dry_run, region, undo));
     file::replace(path, text.as_bytes(), FileOptions::default()).map(drop)
 }
 
@@ -126,11 +140,11 @@ fn summary(report: &Report, is_preview: bool) -> String {
         removed if is_preview => {
             format!("{summary}; {} to remove, unless you pass --on-conflict merge", counted(removed, "key"))
         }
-        removed => format!("{summary}; {} removed, which `conclave secret rollback` undoes", counted(removed, "key")),
+        removed => format!("{summary}; {} removed", counted(removed, "key")),
     }
 }
 
-fn to_json(report: &Report, is_dry_run: bool, region: Option<&str>) -> Value {
+fn to_json(report: &Report, is_dry_run: bool, region: Option<&str>, undo: &[String]) -> Value {
     json!({
         "DryRun": is_dry_run,
         "Region": region,
@@ -144,6 +158,7 @@ fn to_json(report: &Report, is_dry_run: bool, region: Option<&str>) -> Value {
         },
         "Versions": report.versions(),
         "Secrets": report.secrets,
+        "Undo": undo,
     })
 }
 

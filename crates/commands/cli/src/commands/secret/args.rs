@@ -11,6 +11,7 @@ use super::copy::CopyArgs;
 use super::edit::EditArgs;
 use super::expires::ExpiresArgs;
 use super::policy::PolicyCommand;
+use super::rollback::RollbackArgs;
 use super::rotation::{ProgressArgs, RotationArgs};
 use super::set::SetArgs;
 use crate::connection::freshness::FreshnessArgs;
@@ -208,17 +209,12 @@ pub enum SecretCommand {
     /// For two folders, such as staging/ and prod/, lists the secrets and keys that differ or that only one side has.
     /// Exits 6 if some of them cannot be read.
     Diff(DiffArgs),
-    /// Make an earlier version current.
-    Rollback {
-        /// Secret name or ARN.
-        secret_id: String,
-        /// Version number, ID or staging label, as shown by `secret history` [default: one version back].
-        #[arg(long, value_name = "VERSION")]
-        to: Option<Version>,
-        /// Move the AWSCURRENT label even if rotation is enabled. This does not change the password in the database.
-        #[arg(long)]
-        label_only: bool,
-    },
+    /// Undo a bad change: return a secret or a folder to an earlier version or time.
+    ///
+    /// With --at, shows a plan and asks for confirmation. Each secret gets the value that was current at that time, and
+    /// secrets whose deletion was scheduled since are restored. New and rotating secrets are left alone. It is safe to
+    /// interrupt and repeat, and prints the command that undoes it. Exits 6 if a secret cannot be returned.
+    Rollback(RollbackArgs),
     /// Move a staging label from one version to another.
     #[command(group = ArgGroup::new("versions").multiple(true).required(true))]
     Stage {
@@ -361,7 +357,7 @@ impl SecretCommand {
             | Self::Versions { secret_id, .. }
             | Self::History { secret_id }
             | Self::Diff(DiffArgs { secret_id, .. })
-            | Self::Rollback { secret_id, .. }
+            | Self::Rollback(RollbackArgs { secret_id, .. })
             | Self::Access { secret_id, .. }
             | Self::Stage { secret_id, .. }
             | Self::Restore { secret_id }

@@ -41,6 +41,8 @@ impl Target {
             }
             // The error can be about either of the two.
             SecretCommand::Diff(args) if args.others.len() == 1 => return None,
+            // These have hints of their own.
+            SecretCommand::Rollback(args) if args.at.is_some() || args.secret_id.ends_with('/') => return None,
             _ => (command.secret()?, Intent::Other),
         };
         Some(Self { secret_id: secret_id.clone(), connection: connection.clone(), intent })
@@ -66,7 +68,7 @@ pub(super) fn need_of(command: &SecretCommand) -> Need {
         | Command::Untag { .. } => Need::WriteWithExpiry,
         Command::Set(_)
         | Command::Edit(_)
-        | Command::Rollback { .. }
+        | Command::Rollback(_)
         | Command::Stage { .. }
         | Command::Delete { force: false, .. } => Need::Write,
         Command::Delete { force: true, .. }

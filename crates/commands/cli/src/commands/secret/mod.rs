@@ -15,6 +15,7 @@ mod keys;
 mod list;
 pub(crate) mod policy;
 mod replication;
+pub(crate) mod rollback;
 mod rotation;
 mod set;
 mod stale;
@@ -181,9 +182,7 @@ fn execute(
             }
             SecretCommand::History { secret_id } => history::list(&connect(connection)?, secret_id, output).await,
             SecretCommand::Diff(args) => Box::pin(compare::run(args, connection, output)).await,
-            SecretCommand::Rollback { secret_id, to, label_only } => {
-                history::roll_back(&connect(connection)?, &secret_id, to.as_ref(), label_only, output).await
-            }
+            SecretCommand::Rollback(args) => Box::pin(rollback::run(args, connection, output)).await,
             SecretCommand::Unused { days } => unused::unused(&connect(connection)?, days, output).await,
             SecretCommand::Watch { secret_ids, prefixes, after, values, metadata } => {
                 let wanted = watch::WatchOptions { secret_ids, prefixes, after, values, metadata };

@@ -1,0 +1,113 @@
+//! `conclave secret rollback`: makes an earlier version current, or returns secrets to a point in time.
+
+mod apply;
+mod moment;
+mod plan;
+mod report;
+pub(crate) mod undo;
+
+use anyhow::anyhow;
+use clap::Args;
+use client::Client;
+use inject::Version;
+use types::format::counted;
+use types::report::Usage;
+
+use self::moment::Moment;
+use self::plan::Plan;
+use self::report::Report;
+use super::history;
+use crate::commands::connect;
+use crate::connection::Connection;
+use crate::error::grant::{self, Need};
+use crate::error::{Incomplete, with_hint};
+use crate::output::{Output, note};
+use crate::prompt;
+
+/// Maximum number of secrets that are planned or changed concurrently.
+const MAX_IN_FLIGHT: usize = 16;
+
+#[derive(Debug, Args)]
+pub struct RollbackArgs {
+    /// Secret name or ARN or, with --at, a folder that ends with `/`.
+    #[arg(value_name = "NAME|FOLDER/")]
+    pub(super) secret_id: String,
+    /// Version number, ID or staging label, as shown by `secret history` [default: one version back].
+    #[arg(long, value_name = "VERSION")]
+    to: Option<Version>,
+    /// Move the AWSCURRENT label even if rotation is enabled. This does not change the password in the database.
+    #[arg(long)]
+    label_only: bool,
+    /// Return to the values that were current at this time, such as 14:00, 2027-01-04T14:00:00Z or 2h (ago). A time
+    /// without a zone is local. Choose one just before the bad change.
+    #[arg(long, value_name = "TIME", value_parser = Moment::parse, conflicts_with_all = ["to", "label_only"])]
+    pub(super) at: Option<Moment>,
+    /// With --at, show the plan and change nothing.
+    #[arg(long, requires = "at", conflicts_with_all = ["to", "label_only"])]
+    dry_run: bool,
+    /// With --at, do not ask for confirmation. Required in scripts.
+    #[arg(long, short, requires = "at", conflicts_with_all = ["to", "label_only"])]
+    yes: bool,
+}
+
+pub(super) async fn run(args: RollbackArgs, connection: &Connection, output: Output) -> anyhow::Result<()> {
+    let client = connect(connection)?;
+    if let Some(at) = args.at {
+        return Box::pin(return_to(at, &args, &client, output)).await;
+    }
+    let result = history::roll_back(&client, &args.secret_id, args.to.as_ref(), args.label_only, output).await;
+    if args.secret_id.ends_with('/') {
+        return result.map_err(|error| with_hint(error, "to roll back a folder, pass --at TIME".to_owned()));
+    }
+    result
+}
+
+async fn return_to(at: Moment, args: &RollbackArgs, client: &Client, output: Output) -> anyhow::Result<()> {
+    let mut plan = Box::pin(Plan::new(client, &args.secret_id, at)).await?;
+    if args.dry_run || !plan.has_changes() {
+        let printed = Report { plan: &plan, is_preview: args.dry_run }.print(output);
+        return verdict(&plan).and(printed);
+    }
+    let preview = Report { plan: &plan, is_preview: true };
+    if !args.yes {
+        if !prompt::is_interactive() {
+            preview.print(output)?;
+            return Err(Usage("nothing was changed: pass --yes to apply this plan".to_owned()).into());
+        }
+        prompt::confirm(preview.text()?.trim_end(), "yes")?;
+    }
+
+    // The process can be killed at any point from here on, so both commands are printed first.
+    let repeat = undo::command_at(&plan.target, at.time()) + if args.yes { " --yes" } else { "" };
+    if output != Output::Json {
+        note(&format!("if this is interrupted, finish it with `{repeat}`"));
+        if plan.records_timeline {
+            note(&format!("or undo its value changes with `{}`", undo::command_at(&plan.target, plan.last_change)));
+        }
+    }
+    let applied = Box::pin(apply::apply(client, &mut plan.items)).await;
+    // A closed stdout must not hide a failure.
+    let report = Report { plan: &plan, is_preview: false };
+    let printed = if args.yes || output == Output::Json { report.print(output) } else { report.print_outcome(output) };
+    if let Err(error) = applied {
+        let error = anyhow::Error::new(error).context("the rollback stopped");
+        return Err(with_hint(error, format!("to finish it, run `{repeat}`")));
+    }
+    verdict(&plan).and(printed)
+}
+
+/// Fails unless the plan accounts for every secret.
+fn verdict(plan: &Plan) -> anyhow::Result<()> {
+    let reasons: Vec<&String> =
+        plan.items.iter().filter_map(|item| item.obstacle.as_ref()).map(|it| &it.reason).collect();
+    let message = match (reasons.len(), &plan.denial) {
+        (0, None) => return Ok(()),
+        (0, Some(_)) => format!("you have access to only a part of {}, so it may hold other secrets", plan.target),
+        (count, _) => format!("{} cannot be returned to {}", counted(count, "secret"), plan.at),
+    };
+    let error = anyhow!(Incomplete(message));
+    Err(match reasons.into_iter().chain(&plan.denial).find_map(|reason| grant::for_message(reason, Need::Write)) {
+        Some(hint) => with_hint(error, hint),
+        None => error,
+    })
+}

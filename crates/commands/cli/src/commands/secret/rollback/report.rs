@@ -1,0 +1,180 @@
+//! Prints the plan of a rollback, or its outcome. Neither contains a value.
+
+use std::io::{self, Write};
+
+use diff::KeyChanges;
+use serde_json::{Value, json};
+use types::format::counted;
+use types::shell::quoted;
+
+use super::moment::Moment;
+use super::plan::{Change, Item, Plan, recover_command, system_time};
+use super::undo;
+use crate::output::Output;
+use crate::output::format::date;
+use crate::output::stdio::Escaped;
+
+pub(super) struct Report<'p> {
+    pub(super) plan: &'p Plan,
+    pub(super) is_preview: bool,
+}
+
+impl Report<'_> {
+    pub(super) fn print(&self, output: Output) -> anyhow::Result<()> {
+        output.print(&self.to_json(), |out| self.write(out))
+    }
+
+    /// Prints only what a user who has just confirmed the plan does not know yet.
+    pub(super) fn print_outcome(&self, output: Output) -> anyhow::Result<()> {
+        output.print(&self.to_json(), |out| {
+            for item in self.plan.items.iter().filter(|item| item.obstacle.is_some()) {
+                write_item(out, item)?;
+            }
+            self.write_summary(out)
+        })
+    }
+
+    pub(super) fn text(&self) -> anyhow::Result<String> {
+        let mut text = Escaped(Vec::new());
+        self.write(&mut text)?;
+        Ok(String::from_utf8(text.0)?)
+    }
+
+    fn write(&self, out: &mut dyn Write) -> io::Result<()> {
+        let Plan { target, at, items, .. } = self.plan;
+        writeln!(out, "{target} as of {at}")?;
+        for item in items {
+            write_item(out, item)?;
+        }
+        // This shows whether an approximate time was too late.
+        let earlier = items.iter().filter(|item| item.last_changed <= at.time());
+        if let Some(item) = earlier.max_by_key(|item| item.last_changed) {
+            writeln!(
+                out,
+                "Of the unchanged secrets, {} was changed last, at {}.",
+                item.name,
+                Moment(item.last_changed)
+            )?;
+        }
+        if target.ends_with('/') || items.iter().any(|item| item.absence.is_some()) {
+            let recover = recover_command("NAME", *at);
+            let since = date(at.time());
+            writeln!(
+                out,
+                "Permanently deleted secrets are not listed here, and only a backup holds them. An administrator can run:"
+            )?;
+            writeln!(
+                out,
+                "  conclave audit lookup --event DeleteSecret --resource {} --since {since}",
+                quoted(target)
+            )?;
+            writeln!(out, "  {recover}")?;
+        }
+        self.write_summary(out)
+    }
+
+    fn write_summary(&self, out: &mut dyn Write) -> io::Result<()> {
+        let count = |has: fn(&Item) -> bool| self.plan.items.iter().filter(|item| has(item)).count();
+        let (rolled_back, restored) =
+            if self.is_preview { ("to roll back", "to restore") } else { ("rolled back", "restored") };
+        writeln!(
+            out,
+            "{} {rolled_back}, {} {restored}, {} unchanged, {} kept, {} cannot be returned",
+            count(|item| item.change.is_some()),
+            count(|item| item.restores),
+            count(Item::is_unchanged),
+            count(|item| item.absence.is_some()),
+            count(|item| item.obstacle.is_some()),
+        )?;
+        undo::write(out, &self.undo_commands())
+    }
+
+    fn undo_commands(&self) -> Vec<String> {
+        let plan = self.plan;
+        let is_uncertain = |item: &Item| item.obstacle.as_ref().is_some_and(|obstacle| obstacle.kind == "pending");
+        if self.is_preview || !plan.has_changes() && !plan.items.iter().any(is_uncertain) {
+            return Vec::new();
+        }
+        let mut commands = Vec::new();
+        if plan.records_timeline {
+            commands.push(undo::command_at(&plan.target, plan.last_change));
+        }
+        for item in &plan.items {
+            // A rollback to a time neither deletes a secret nor changes one that was deleted then.
+            if let Some(change) = item.change.as_ref().filter(|_| item.restores || !plan.records_timeline) {
+                commands.push(undo::command_to(&item.name, change.from.number));
+            }
+            if item.restores {
+                commands.push(undo::command(&format!("delete {}", quoted(&item.name))));
+            }
+        }
+        commands
+    }
+
+    fn to_json(&self) -> Value {
+        let secrets = self.plan.items.iter().map(|item| {
+            let change = item.change.as_ref();
+            json!({
+                "Name": item.name,
+                "Action": action(item),
+                "Restore": item.restores,
+                "PreviousNumber": change.map(|change| change.from.number),
+                "Number": change.map(|change| change.to.number),
+                "VersionId": change.map(|change| &change.to.version_id),
+                "Keys": change.map(|change| &change.keys),
+                "Reason": item.obstacle.as_ref().map(|obstacle| obstacle.reason.as_str()).or(item.absence),
+            })
+        });
+        json!({
+            "At": date(self.plan.at.time()),
+            "DryRun": self.is_preview,
+            "Complete": self.plan.denial.is_none() && self.plan.items.iter().all(|item| item.obstacle.is_none()),
+            "Secrets": secrets.collect::<Vec<_>>(),
+            "Undo": self.undo_commands(),
+        })
+    }
+}
+
+fn action(item: &Item) -> &'static str {
+    match &item.obstacle {
+        Some(obstacle) => obstacle.kind,
+        None if item.change.is_some() => "rollback",
+        None if item.restores => "restore",
+        None if item.absence.is_some() => "keep",
+        None => "unchanged",
+    }
+}
+
+fn write_item(out: &mut dyn Write, item: &Item) -> io::Result<()> {
+    let name = &item.name;
+    if item.restores {
+        let rotation =
+            if item.has_idle_rotation { ". Its rotation stays off until `conclave secret rotate`" } else { "" };
+        writeln!(out, "{:<8} {name}: deleted since{rotation}", "restore")?;
+    }
+    if let Some(change) = &item.change {
+        write_change(out, name, change)?;
+    }
+    if let Some(absence) = item.absence {
+        writeln!(out, "{:<8} {name}: {absence}, and is left as it is", "keep")?;
+    }
+    if let Some(obstacle) = &item.obstacle {
+        writeln!(out, "{:<8} {name}: {}", obstacle.kind, obstacle.reason)?;
+    }
+    Ok(())
+}
+
+fn write_change(out: &mut dyn Write, name: &str, change: &Change) -> io::Result<()> {
+    let Change { from, to, keys } = change;
+    let written = system_time(from.created_date).map(|time| format!(" {}", Moment(time))).unwrap_or_default();
+    let author = from.created_by.as_ref().map(|author| format!(" by {author}")).unwrap_or_default();
+    writeln!(out, "{:<8} {name}: version {} (written{written}{author}) -> {}", "rollback", from.number, to.number)?;
+    let Some(keys) = keys else { return writeln!(out, "  the keys cannot be read yet") };
+    let KeyChanges { added, changed, removed } = keys;
+    for (label, keys) in [("+ add", added), ("~ change", changed), ("- remove", removed)] {
+        if !keys.is_empty() {
+            writeln!(out, "  {label} {}: {}", counted(keys.len(), "key"), keys.join(", "))?;
+        }
+    }
+    Ok(())
+}
