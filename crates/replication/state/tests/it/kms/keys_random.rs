@@ -115,6 +115,8 @@ struct ModelKey {
     changed_at: u64,
     /// Log index of the last change that reduced access to the key.
     narrowed_at: u64,
+    /// Log index of the last revocation. The grantee is an account, so it may have applied to any principal.
+    revoked_at: u64,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -179,7 +181,7 @@ impl World {
     /// conflict.
     fn allowed_to_use(&self, key: u8) -> Expected {
         match self.keys.get(&key) {
-            Some(model) if model.narrowed_at > self.decided_at() => Expected::Conflict,
+            Some(model) if model.narrowed_at.max(model.revoked_at) > self.decided_at() => Expected::Conflict,
             Some(ModelKey { state: ModelKeyState::Disabled, .. }) => Expected::Refused(KeyRefusal::Disabled),
             Some(ModelKey { state: ModelKeyState::Going(_), .. }) => Expected::Refused(KeyRefusal::PendingDeletion),
             Some(_) => Expected::Done,
@@ -189,6 +191,7 @@ impl World {
 
     fn change(&mut self, key_number: u8, change: KeyChange, expected: &Expected, then: impl Fn(&mut ModelKey)) {
         let narrows = matches!(change, KeyChange::Disable | KeyChange::ScheduleDeletion { .. } | KeyChange::Rotate(_));
+        let revokes = matches!(change, KeyChange::Revoke(_));
         let outcome = self.run(Command::ChangeKey(ChangeKey { key: key(key_number), change }));
         check(&outcome, expected);
         if let (Expected::Done, Some(model)) = (expected, self.keys.get_mut(&key_number)) {
@@ -198,6 +201,9 @@ impl World {
                 model.changed_at = self.node.index;
                 if narrows {
                     model.narrowed_at = self.node.index;
+                }
+                if revokes {
+                    model.revoked_at = self.node.index;
                 }
             }
         }
@@ -294,7 +300,8 @@ impl World {
             let on_demand = 0;
             let rotation = None;
             let narrowed_at = changed_at;
-            let model = ModelKey { state, materials, on_demand, rotation, grants, changed_at, narrowed_at };
+            let model =
+                ModelKey { state, materials, on_demand, rotation, grants, changed_at, narrowed_at, revoked_at: 0 };
             self.keys.insert(number, model);
             self.aliases.extend(name.map(|name| (name, (number, changed_at))));
         }
