@@ -5,7 +5,7 @@ use std::fs;
 use regex::Regex;
 use testkit::{WAIT_TIMEOUT, until};
 
-use crate::support::health::succeed;
+use crate::support::health::{findings, succeed};
 use crate::support::joined_cluster::{HOST, JoinedCluster};
 use crate::support::pod::ServiceAccount;
 
@@ -40,8 +40,26 @@ fn site_with_old_data_returns_with_shares() {
     let (cluster, created) = JoinedCluster::init(&["--provider", "shamir", "--shares", "2", "--threshold", "2"], "");
     let shares = [0, 1].map(|number| format!("{}\n", created["shares"][number].as_str().unwrap()));
     let mut sites = Sites::start(cluster, shares.concat());
+    sites.run("conclave iam create-user --user-name kept");
+    sites.cluster.create_secret("copied", "kept");
+    sites.cluster.assert_readable(SURVIVOR, "copied", "kept");
+    sites.cluster.kill(SURVIVOR);
+    sites.run("conclave iam delete-user --user-name kept");
+    // A search makes the earlier records durable.
+    sites.run("conclave audit lookup --event DeleteUser");
     sites.cluster.kill(1);
     sites.take_over_and_return();
+
+    let health = sites.cluster.at(&[sites.node], ["cluster", "health", "--output", "json"]);
+    let finding = until("the lost deletion to be reported", WAIT_TIMEOUT, || {
+        Ok(findings(&health).into_iter().find(|finding| finding["check"] == "abandoned-changes"))
+    });
+    let finding = finding.unwrap();
+    let lookup = finding["command"].as_str().unwrap().split(' ').skip(1);
+    let listed = succeed(sites.cluster.at(&[sites.node], lookup));
+    assert!(listed.contains("DeleteUser"), "{listed}");
+    assert!(!listed.contains("CreateUser"), "{listed}");
+    assert!(listed.lines().all(|line| line.ends_with("abandoned")), "{listed}");
 }
 
 #[ignore = "needs `cargo xtask test`"]
@@ -65,6 +83,7 @@ fn plan_names_a_newer_backup() {
         let plan = succeed(sites.cluster.program(["cluster", "recover", "--config"]).args([&config]));
         assert!(plan.contains(text) && plan.contains("never rehearse"), "{plan}");
     };
+    assert_plan_has("--revoke-credentials does not cover grants and policies");
     assert_plan_has(&format!("newer backup  {newer}"));
     fs::remove_file(backups.join(newer)).unwrap();
     assert_plan_has("backups       none in");

@@ -17,4 +17,6 @@ pub use export::{Export, ExportSource};
 pub use format::{BackupFile, Chunk, FileError, MAX_FILE_BYTES, Position, Segment, Series};
 pub use import::{ImportError, Inventory, RestoredTrail};
 pub use names::{ManifestName, obsolete};
-pub use omitted::{Omission, RESTORE_ACTION};
+pub use omitted::Omission;
+
+pub use crate::gaps::declaration::RESTORE_ACTION;

@@ -12,6 +12,7 @@
 //! ```text
 //! unavailable  the error of a trail that cannot be written
 //! record       the record type and its encoding
+//! forks        the changes that a recovery or a restore has discarded
 //! gaps         the periods that a copy may lack, and the records that declare a loss
 //! query        searches and their results
 //! cloudtrail   renders a record as a CloudTrail event
@@ -27,6 +28,7 @@
 
 pub mod backup;
 mod cloudtrail;
+mod forks;
 mod gaps;
 mod query;
 mod record;
@@ -45,6 +47,7 @@ mod fixtures;
 mod tests;
 
 pub use cloudtrail::cloudtrail;
+pub use forks::ABANDONED_DETAIL;
 pub use gaps::declaration::MissingRange;
 pub use gaps::{Gap, GapCause, KNOWN_GAP};
 pub use query::caller::{caller_attribute_key, is_named_caller};
@@ -61,6 +64,7 @@ pub use replication::copies::{Parcel, ParcelError};
 pub use store::files::ARCHIVE as ARCHIVE_DIR;
 pub use store::past::{Past, write_past};
 pub use store::run::Head;
+pub use trail::abandoned::{AbandonedChanges, AbandonedSurvey};
 pub use trail::before_rejoin::FormerTrail;
 pub use trail::completeness::CopyRound;
 pub use trail::memory::MemoryTrail;

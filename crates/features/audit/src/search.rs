@@ -7,6 +7,7 @@ use memchr::memmem::Finder;
 use prost::Message;
 use types::{ClusterId, NodeId, Timestamp};
 
+use crate::forks::Forks;
 use crate::gaps::{Gap, GapCause};
 use crate::query::{Attribute, LocatedRecord, Page, RecordPosition, Search};
 use crate::record::Record;
@@ -26,6 +27,7 @@ const MAX_PAGE_RECORDS: usize = 1_000;
 pub(crate) struct PageScan<'a> {
     cluster: ClusterId,
     search: &'a Search,
+    forks: Forks,
     limit: usize,
     /// Node and sequence number of the only possible match, when searching by event ID.
     only: Option<(u64, u64)>,
@@ -40,7 +42,7 @@ pub(crate) struct PageScan<'a> {
 
 impl<'a> PageScan<'a> {
     /// Starts a search. Returns `None` if no record can match.
-    pub(crate) fn begin(cluster: ClusterId, search: &'a Search) -> Option<Self> {
+    pub(crate) fn begin(cluster: ClusterId, search: &'a Search, forks: Forks) -> Option<Self> {
         let mut only = None;
         for attribute in &search.attributes {
             if let Attribute::EventId(id) = attribute {
@@ -55,7 +57,7 @@ impl<'a> PageScan<'a> {
         let found = BTreeMap::new();
         let began = Instant::now();
         let limit = search.limit.clamp(1, MAX_PAGE_RECORDS);
-        Some(Self { cluster, search, limit, only, texts, found, skipped: Vec::new(), began, scanned_bytes: 0 })
+        Some(Self { cluster, search, forks, limit, only, texts, found, skipped: Vec::new(), began, scanned_bytes: 0 })
     }
 
     /// Returns the latest time that a matching record can have.
@@ -107,11 +109,13 @@ impl<'a> PageScan<'a> {
             if self.only.is_some_and(|only| only != (node, sequence)) || !self.passes_prefilter(message) {
                 continue;
             }
-            let Some(record) = pb::Record::decode(message).ok().and_then(|record| decode_record(record).ok()) else {
+            let Some(mut record) = pb::Record::decode(message).ok().and_then(|record| decode_record(record).ok())
+            else {
                 tracing::warn!(node, sequence, "skipping an audit record that this release cannot decode");
                 self.skip(NodeId(node), time(message), time(message));
                 continue;
             };
+            self.forks.mark(NodeId(node), &mut record);
             let position = RecordPosition { time: record.time, node, sequence };
             if self.search.matches_record(position, &record) {
                 self.found.insert(position, record);
@@ -174,7 +178,7 @@ mod tests {
             before,
             limit: 5,
         };
-        let mut scan = PageScan::begin(ClusterId([7; 16]), &search).unwrap();
+        let mut scan = PageScan::begin(ClusterId([7; 16]), &search, Forks::default()).unwrap();
         scan.scan_records([(NodeId(1), 1, encoded(&read(10)).as_slice())].into_iter());
         scan.scanned_bytes = PAGE_SCAN_BYTES;
         assert_eq!([60, 50, 49].map(|latest| scan.should_pause_at(at(latest))), [false, false, true]);

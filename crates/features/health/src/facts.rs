@@ -401,6 +401,14 @@ pub enum CertificateKind {
     Other,
 }
 
+/// The changes to access that a recovery or a restore has discarded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AbandonedFacts {
+    pub count: u64,
+    pub first_ms: u64,
+    pub last_ms: u64,
+}
+
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditFacts {
     /// Why the trail rejects records, if it does.
@@ -424,6 +432,8 @@ pub struct AuditFacts {
     /// A description of the latest recorded loss, by the node that wrote the records.
     #[serde(default)]
     pub known_gaps: BTreeMap<u64, String>,
+    /// `None` if there are none to report, and before release 0.7.
+    pub abandoned: Option<AbandonedFacts>,
     /// The former trails that could not be merged: each one's directory and the reason.
     #[serde(default)]
     pub failed_merges: Vec<String>,

@@ -41,6 +41,7 @@ checks! {
     Join = "join",
     DataLoss = "data-loss",
     History = "history",
+    AbandonedChanges = "abandoned-changes",
     Lag = "lag",
     Digest = "digest",
     Version = "version",

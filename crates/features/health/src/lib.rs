@@ -27,11 +27,11 @@ pub use crate::checks::{
     has_quorum, production,
 };
 pub use crate::facts::{
-    AlarmFacts, AuditCapacity, AuditFacts, AuditForecast, AuditTraffic, BackupFacts, CapacityFacts, Certificate,
-    CertificateKind, ClientCaFacts, ClientCertificate, ClockOffset, ClusterFacts, DestinationFault, DestinationProbe,
-    Disk, Endpoint, EndpointFailure, HistoryConflict, JoinFacts, JoinStage, KeyFault, Member, NextStart, NodeReport,
-    NodeState, ProviderFailure, ProviderFailures, ReadOnlyFacts, ReductionFacts, RepairFacts, RotationFacts, Running,
-    SealFacts, SettingsFacts, SinkFacts, StorageFacts, Unsealing, UnusableKey,
+    AbandonedFacts, AlarmFacts, AuditCapacity, AuditFacts, AuditForecast, AuditTraffic, BackupFacts, CapacityFacts,
+    Certificate, CertificateKind, ClientCaFacts, ClientCertificate, ClockOffset, ClusterFacts, DestinationFault,
+    DestinationProbe, Disk, Endpoint, EndpointFailure, HistoryConflict, JoinFacts, JoinStage, KeyFault, Member,
+    NextStart, NodeReport, NodeState, ProviderFailure, ProviderFailures, ReadOnlyFacts, ReductionFacts, RepairFacts,
+    RotationFacts, Running, SealFacts, SettingsFacts, SinkFacts, StorageFacts, Unsealing, UnusableKey,
 };
 pub use crate::finding::{Check, Finding, Severity, sort};
 pub use crate::key_setup::{Credential, KeySetup, KeyfileCopy};

@@ -13,6 +13,11 @@ const UNTESTED: &[(&str, &str, &str)] = &[
     ("audit", "conclave audit verify", "it locates lost or modified records, which no command brings back"),
     ("audit_retention", "conclave cluster config set audit.max_bytes={}", "a forecast needs days of records"),
     ("durability", "conclave cluster recover", "the `quorum` finding leads to the same procedure"),
+    (
+        "history",
+        "conclave audit lookup --all-accounts --abandoned --since {} --until {}",
+        "it lasts 14 days; `takeover` runs it",
+    ),
     ("keyfile", "conclave operator protect-keyfile", "it needs systemd and a TPM; `check-dist boot` follows it"),
     ("replication", "conclave cluster digest", "only a bug makes states differ"),
     ("replication", "conclave cluster replace-node {} --host {}", "only a bug makes one node's state differ"),

@@ -9,10 +9,9 @@ use prost::Message;
 
 use super::format::{FileError, Listed, Segment, Series};
 use super::names::ManifestName;
+use crate::gaps::declaration::RESTORE_ACTION;
 use crate::record::{Kind, Record, Value};
 
-/// The action of the first record in a restored node's chain.
-pub const RESTORE_ACTION: &str = "conclave:RestoreCluster";
 const MANIFEST_FIELD: &str = "auditManifest";
 const COUNT_FIELD: &str = "omittedAuditFiles";
 

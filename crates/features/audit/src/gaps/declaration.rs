@@ -14,8 +14,10 @@ use crate::record::{Kind, Record, Value};
 
 pub(crate) const GAP_ACTION: &str = "conclave:AuditGap";
 const END_ACTION: &str = "conclave:AuditChainEnd";
-const RECOVERY_ACTION: &str = "conclave:RecoverCluster";
-pub(crate) const ACTIONS: [&str; 3] = [GAP_ACTION, END_ACTION, RECOVERY_ACTION];
+pub(crate) const RECOVERY_ACTION: &str = "conclave:RecoverCluster";
+/// The action of the first record in a restored node's chain.
+pub const RESTORE_ACTION: &str = "conclave:RestoreCluster";
+pub(crate) const ACTIONS: [&str; 4] = [GAP_ACTION, END_ACTION, RECOVERY_ACTION, RESTORE_ACTION];
 pub(crate) const ACTION_PREFIX: &str = "conclave:";
 const RANGES: &str = "missingRecords";
 const REASON: &str = "reason";
@@ -89,10 +91,11 @@ pub(crate) enum Claim {
 impl Declaration {
     /// Returns the declarations in an encoded record from the chain of `author`.
     pub(crate) fn all_in(author: NodeId, message: &[u8]) -> Vec<Self> {
-        static PREFIX: LazyLock<Finder<'_>> = LazyLock::new(|| Finder::new(ACTION_PREFIX));
-        let record = PREFIX.find(message).and_then(|_| decode_record(pb::Record::decode(message).ok()?).ok());
-        let record = record.filter(|record| record.kind == Kind::Service);
-        let mut found = record.and_then(|record| Self::parse(&record)).unwrap_or_default();
+        service_record(message).map(|record| Self::of_record(author, &record)).unwrap_or_default()
+    }
+
+    pub(crate) fn of_record(author: NodeId, record: &Record) -> Vec<Self> {
+        let mut found = Self::parse(record).unwrap_or_default();
         // No node may excuse its own losses, and a restored node has a higher ID than all earlier ones.
         found.retain(|it| it.node < author || it.node > author && it.claim != Claim::Lost(GapCause::Restore));
         found
@@ -155,23 +158,31 @@ impl Declaration {
     }
 }
 
+/// Decodes a record if the cluster wrote it about itself.
+pub(crate) fn service_record(message: &[u8]) -> Option<Record> {
+    static PREFIX: LazyLock<Finder<'_>> = LazyLock::new(|| Finder::new(ACTION_PREFIX));
+    PREFIX.find(message)?;
+    let record = decode_record(pb::Record::decode(message).ok()?).ok()?;
+    (record.kind == Kind::Service).then_some(record)
+}
+
 fn numbers<const N: usize>(fields: [(&str, Option<u64>); N]) -> Vec<(String, Value)> {
     let field = |(name, number): (&str, Option<u64>)| Some((name.to_owned(), Value::Integer(number?.cast_signed())));
     fields.into_iter().filter_map(field).collect()
 }
 
-fn number(fields: &[(String, Value)], wanted: &str) -> Option<u64> {
+pub(crate) fn number(fields: &[(String, Value)], wanted: &str) -> Option<u64> {
     fields.iter().find(|(name, _)| name == wanted).and_then(|(_, value)| unsigned(value))
 }
 
-const fn unsigned(value: &Value) -> Option<u64> {
+pub(crate) const fn unsigned(value: &Value) -> Option<u64> {
     match value {
         Value::Integer(number) => Some(number.cast_unsigned()),
         _ => None,
     }
 }
 
-fn list<'a>(fields: &'a [(String, Value)], wanted: &str) -> &'a [Value] {
+pub(crate) fn list<'a>(fields: &'a [(String, Value)], wanted: &str) -> &'a [Value] {
     match fields.iter().find(|(name, _)| name == wanted) {
         Some((_, Value::List(values))) => values,
         _ => &[],

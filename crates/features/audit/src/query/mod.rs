@@ -40,6 +40,10 @@ pub enum Attribute {
     IdentityProvider(String),
     /// Like `ResourceName`, but a secret also matches by its ARN without the suffix, and by ARNs that it once had.
     Resource(String),
+    /// The start of a secret's name.
+    Folder(String),
+    /// A change that a recovery or a restore has discarded.
+    Abandoned,
     Alias(AliasFilter),
     /// An attempt to read a secret, whatever its outcome.
     ReadAttempt,
@@ -142,6 +146,8 @@ impl Attribute {
                     || !caller.is_empty() && caller.iter().all(|attribute| attribute.applies_to(record))
             }
             Self::Resource(wanted) => record.has_resource(wanted),
+            Self::Folder(folder) => record.has_secret_in(folder),
+            Self::Abandoned => record.is_abandoned(),
             Self::Alias(alias) => alias.matches(record),
             Self::ReadAttempt => record.is_read_attempt(),
             Self::Caller(caller) => record.has_caller(caller),
@@ -162,6 +168,7 @@ impl Attribute {
             | Self::Username(text)
             | Self::ResourceType(text)
             | Self::ResourceName(text)
+            | Self::Folder(text)
             | Self::AccessKeyId(text)
             | Self::Subject(text)
             | Self::IdentityProvider(text) => Some(text),
@@ -174,7 +181,12 @@ impl Attribute {
             Self::EventSource(source) => source.strip_suffix(".amazonaws.com"),
             Self::ErrorCode(name) => common_substring(name.as_deref()?),
             Self::Resource(text) => Some(name_in(text)),
-            Self::EventId(_) | Self::ReadOnly(_) | Self::Alias(_) | Self::ReadAttempt | Self::Sessions { .. } => None,
+            Self::EventId(_)
+            | Self::ReadOnly(_)
+            | Self::Abandoned
+            | Self::Alias(_)
+            | Self::ReadAttempt
+            | Self::Sessions { .. } => None,
         }
     }
 }

@@ -6,6 +6,7 @@ use types::AccountId;
 
 use crate::record::{Record, Resource, Value};
 
+pub(crate) const SECRET_TYPE: &str = "AWS::SecretsManager::Secret";
 const SECRET_MARKER: &str = ":secret:";
 const SUFFIX_CHARS: usize = 6;
 /// The parameters that accept an alias.
@@ -65,6 +66,12 @@ impl Record {
             let has_name = resource.name.as_deref() == Some(name) || is_stale_arn(resource);
             resource.arn == wanted || has_name && (prefix.is_empty() || is_in_namespace(resource))
         })
+    }
+
+    /// Returns whether the record concerns a secret whose name starts with `folder`.
+    pub(crate) fn has_secret_in(&self, folder: &str) -> bool {
+        let mut secrets = self.resources.iter().filter(|resource| resource.kind == SECRET_TYPE);
+        secrets.any(|secret| secret.name.as_deref().unwrap_or_else(|| name_in(&secret.arn)).starts_with(folder))
     }
 
     fn text_parameter(&self, key: &str) -> Option<&str> {

@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use parking_lot::{Mutex, RwLock};
 use types::NodeId;
 
-use crate::gaps::declaration::{ACTION_PREFIX, ACTIONS, Declaration};
+use crate::forks::Fork;
+use crate::gaps::declaration::{ACTION_PREFIX, ACTIONS, Declaration, service_record};
 use crate::store::catalog::{Catalog, Index, Slot};
 use crate::store::files::{ReadError, Reader, Store};
 use crate::store::index_terms::Kind;
@@ -17,6 +18,8 @@ pub(crate) struct Declarations {
     cursor: Mutex<Cursor>,
     /// Keyed by the author and the sequence number of the record.
     found: RwLock<BTreeMap<(NodeId, u64), Vec<Declaration>>>,
+    /// Keyed like `found`.
+    forks: RwLock<BTreeMap<(NodeId, u64), Fork>>,
 }
 
 #[derive(Debug, Default)]
@@ -37,8 +40,19 @@ impl Declarations {
         self.found.read().values().flatten().map(|declaration| declaration.node).collect()
     }
 
+    /// Returns the recoveries and restores as of the last scan, oldest first.
+    pub(crate) fn forks(&self) -> Vec<Fork> {
+        let mut forks: Vec<_> = self.forks.read().values().cloned().collect();
+        forks.sort_by_key(|fork| fork.at);
+        forks
+    }
+
     fn add(&self, author: NodeId, sequence: u64, message: &[u8]) {
-        let declarations = Declaration::all_in(author, message);
+        let Some(record) = service_record(message) else { return };
+        if let Some(fork) = Fork::of_record(author, &record) {
+            self.forks.write().insert((author, sequence), fork);
+        }
+        let declarations = Declaration::of_record(author, &record);
         if !declarations.is_empty() {
             self.found.write().insert((author, sequence), declarations);
         }

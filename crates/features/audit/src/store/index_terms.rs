@@ -5,7 +5,7 @@
 use prost::encoding::{WireType, decode_key, decode_varint, encode_varint};
 
 use crate::query::caller::{CallerForm, SUBJECT_DETAIL};
-use crate::query::resource::{name_in, unresolved_stem};
+use crate::query::resource::{SECRET_TYPE, name_in, unresolved_stem};
 use crate::query::{Attribute, Search};
 use crate::record::error_names::{matching_stems, stem};
 use crate::record::schema as pb;
@@ -91,6 +91,7 @@ pub(crate) fn of_attribute(attribute: &Attribute) -> Option<AnyOf> {
             }
             terms
         }
+        Attribute::Folder(_) => vec![term(Kind::ResourceType, SECRET_TYPE)],
         Attribute::Alias(alias) => {
             let mut terms = of_attribute(&Attribute::Resource(alias.name.clone()))?;
             terms.push(term(Kind::Service, "kms"));
@@ -126,7 +127,7 @@ pub(crate) fn of_attribute(attribute: &Attribute) -> Option<AnyOf> {
             matching_stems(name).into_iter().map(|stem| term(Kind::ErrorStem, stem)).collect()
         }
         Attribute::ErrorCode(None) => vec![term(Kind::Flag, FAILED)],
-        Attribute::ReadOnly(false) => vec![term(Kind::Flag, CHANGE)],
+        Attribute::ReadOnly(false) | Attribute::Abandoned => vec![term(Kind::Flag, CHANGE)],
         Attribute::EventId(_) | Attribute::ReadOnly(true) => return None,
     })
 }

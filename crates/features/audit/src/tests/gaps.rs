@@ -10,7 +10,7 @@ use crate::{GapCause, KNOWN_GAP, Kind, Value};
 const NOW: u64 = 1_000_000;
 
 /// Runs enough replication rounds to settle a departure.
-async fn run_rounds(trail: &NodeTrail, members: &[&NodeTrail]) {
+pub(super) async fn run_rounds(trail: &NodeTrail, members: &[&NodeTrail]) {
     let members: BTreeSet<_> = members.iter().map(|member| member.node()).collect();
     for _ in 0..5 {
         let round = trail.begin_copy_round(members.clone());
@@ -30,7 +30,7 @@ fn faults(trail: &NodeTrail, anchors: &[Anchor]) -> Vec<bool> {
     faults.map(|fault| fault.what.starts_with(KNOWN_GAP)).collect()
 }
 
-fn three_homes() -> [TrailFixture; 3] {
+pub(super) fn three_homes() -> [TrailFixture; 3] {
     let first = TrailFixture::new();
     [1, 2, 3].map(|id| TrailFixture { node: NodeId(id), ..first.of_peer() })
 }

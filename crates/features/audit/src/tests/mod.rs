@@ -4,6 +4,7 @@ mod aging;
 mod backup;
 mod damage;
 mod durability;
+mod forks;
 mod gaps;
 mod intents;
 mod repair;

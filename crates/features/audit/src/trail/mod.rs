@@ -1,5 +1,6 @@
 //! The [`Trail`] trait, through which the service adds and searches audit records.
 
+pub(crate) mod abandoned;
 pub(crate) mod before_rejoin;
 pub(crate) mod completeness;
 mod former_members;

@@ -98,7 +98,9 @@ impl TrailCore {
     /// Returns one page of a search, or fails as soon as `is_abandoned` returns true.
     pub(super) fn find(&self, search: &Search, is_abandoned: impl Fn() -> bool) -> Result<Page, Unavailable> {
         let store = self.require_store()?;
-        let Some(mut finding) = PageScan::begin(self.cluster.cluster(), search) else { return Ok(Page::default()) };
+        let Some(mut finding) = PageScan::begin(self.cluster.cluster(), search, self.forks(&store)) else {
+            return Ok(Page::default());
+        };
         let mut reader = Reader::new(&store);
         let mut blocks = HashMap::new();
         let retained = store.retained();

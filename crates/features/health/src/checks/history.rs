@@ -1,6 +1,8 @@
-//! Reports another live history of the cluster, which a restore or a recovery has started or left behind.
+//! Reports the histories that a restore or a recovery has started or left behind.
 
-use crate::facts::{ClusterFacts, HistoryConflict};
+use types::format::counted;
+
+use crate::facts::{AbandonedFacts, ClusterFacts, HistoryConflict};
 use crate::finding::{Check, Finding};
 use crate::format::list;
 
@@ -23,6 +25,22 @@ pub(super) fn conflict(facts: &ClusterFacts) -> Vec<Finding> {
     let action = "Stop the nodes of the history that you do not want. The other side then serves by itself. See \
                   \"Two histories\" in the manual";
     vec![Finding::problem(Check::History, message, action)]
+}
+
+pub(super) fn abandoned_changes(facts: &ClusterFacts) -> Vec<Finding> {
+    // Nodes differ only while they copy or search the records.
+    let fullest = facts.reports().filter_map(|(_, report)| report.audit.abandoned).max_by_key(|it| it.count);
+    let Some(AbandonedFacts { count, first_ms, last_ms }) = fullest else { return Vec::new() };
+    let [first, last] = [first_ms, last_ms]
+        .map(|millis| jiff::Timestamp::from_second((millis / 1_000).cast_signed()).unwrap_or_default());
+    let message = format!(
+        "a takeover, recovery or restore abandoned {} to IAM, KMS or resource policies, made from {first} to {last}. \
+         Revocations among them are not in effect",
+        counted(count, "change")
+    );
+    let action = "List them, and repeat those that still apply. This warning ends 14 days after their records arrived";
+    let command = format!("conclave audit lookup --all-accounts --abandoned --since {first} --until {last}");
+    vec![Finding::warning(Check::AbandonedChanges, message, action).run(command)]
 }
 
 /// Removes the symptoms of a conflict. Their advice, such as another recovery, would make it worse.

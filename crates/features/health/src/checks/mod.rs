@@ -49,6 +49,7 @@ pub use self::sealed::explain_seal;
 
 const CHECKS: &[fn(&ClusterFacts) -> Vec<Finding>] = &[
     history::conflict,
+    history::abandoned_changes,
     availability::quorum,
     availability::members,
     availability::network,

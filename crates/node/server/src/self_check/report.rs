@@ -9,9 +9,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use ::health::{
-    AuditCapacity, AuditFacts, AuditForecast, AuditTraffic, Disk, NextStart, NodeReport, RepairFacts, SinkFacts,
+    AbandonedFacts, AuditCapacity, AuditFacts, AuditForecast, AuditTraffic, Disk, NextStart, NodeReport, RepairFacts,
+    SinkFacts,
 };
-use audit::{GapCause, NodeTrail, RetentionLimits, Trail};
+use audit::{AbandonedChanges, AbandonedSurvey, GapCause, NodeTrail, RetentionLimits, Trail};
 use files::validity::seconds;
 use net::ClientIdentity;
 use parking_lot::Mutex;
@@ -209,6 +210,7 @@ fn sample(sources: &MetricSources, history: &mut History) -> NodeReport {
             }),
             is_evicting: history.is_evicting(now),
             is_copying: sources.trail.is_copying(),
+            abandoned: abandoned_facts(&sources.trail, &mut history.abandoned),
             contradicted: sources.trail.contradicted_chains().into_iter().map(|id| id.0).collect(),
             ..gap_facts(&sources.trail, trail.evicted)
         },
@@ -217,6 +219,14 @@ fn sample(sources: &MetricSources, history: &mut History) -> NodeReport {
         refused_proxy_headers: refused_headers.saturating_sub(refused_earlier),
         ..NodeReport::default()
     }
+}
+
+fn abandoned_facts(trail: &NodeTrail, survey: &mut AbandonedSurvey) -> Option<AbandonedFacts> {
+    if let Err(error) = survey.advance(trail) {
+        tracing::warn!(%error, "cannot search the audit trail for abandoned changes");
+    }
+    let AbandonedChanges { count, first, last } = survey.found()?;
+    Some(AbandonedFacts { count, first_ms: first.as_millis(), last_ms: last.as_millis() })
 }
 
 fn gap_facts(trail: &NodeTrail, evicted: u64) -> AuditFacts {
@@ -259,6 +269,7 @@ struct Counters {
 #[derive(Default)]
 struct History {
     samples: VecDeque<Counters>,
+    abandoned: AbandonedSurvey,
     /// The first sample since the node started.
     first: Option<Counters>,
     last_eviction: Option<Instant>,

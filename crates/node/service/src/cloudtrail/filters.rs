@@ -33,6 +33,8 @@ pub(super) fn search_attribute(key: &str, value: &str) -> Option<Attribute> {
         "ResourceName" => {
             checked(value).map(|it| AliasFilter::parse(&it).map_or(Attribute::Resource(it), Attribute::Alias))
         }
+        "Folder" => checked(value).map(Attribute::Folder),
+        "Abandoned" if value == "true" => Some(Attribute::Abandoned),
         "SessionKeys" if value.split(',').nth(Attribute::MAX_SESSIONS).is_none() => {
             let keys = value.split(',').map(|key| AccessKeyId::parse(key).map(|_| key.to_owned()));
             Some(Attribute::Sessions { keys: keys.collect::<Option<_>>()?, caller: Vec::new() })

@@ -115,14 +115,17 @@ fn write_losses(
             "kept          log entries {first} to {last}, which were not known to be committed: a write that timed out may appear"
         )?;
     }
-    match revoked {
-        Some(revoked) => revoked.write(out),
-        None if is_complete => Ok(()),
-        None => writeln!(
-            out,
-            "not known     credentials revoked after {time} will work again. To revoke all: --revoke-credentials"
-        ),
+    if !is_complete {
+        if revoked.is_none() {
+            writeln!(
+                out,
+                "not known     credentials revoked after {time} will work again. To revoke all: --revoke-credentials"
+            )?;
+        }
+        writeln!(out, "not known     grants, policies and KMS keys return to their state at {time}")?;
+        writeln!(out, "              --revoke-credentials does not cover grants and policies: repeat those changes")?;
     }
+    revoked.map_or(Ok(()), |revoked| revoked.write(out))
 }
 
 /// Warns about the cases that fencing cannot cover.

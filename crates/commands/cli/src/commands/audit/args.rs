@@ -48,9 +48,12 @@ pub struct EventArgs {
     #[arg(long, value_name = "SUBJECT", requires = "provider", value_parser = NonEmptyStringValueParser::new())]
     #[arg(allow_hyphen_values = true)]
     pub(crate) subject: Option<String>,
-    /// Name or ARN of a resource, such as a secret, or a key's alias.
+    /// Name or ARN of a resource, such as a secret; a key's alias; or a folder of secrets, such as `prod/`.
     #[arg(long, aliases = ["secret", "secret-id"], value_name = "NAME")]
     pub(crate) resource: Option<String>,
+    /// Whether `resource` is a name even if it ends with a slash.
+    #[arg(skip)]
+    pub(crate) is_exact: bool,
     /// Caller's access key ID.
     #[arg(long, value_name = "ID")]
     pub(crate) access_key: Option<String>,
@@ -67,6 +70,9 @@ pub struct EventArgs {
     /// `tail` shows only new events].
     #[arg(long, value_name = "AGE|TIME")]
     pub(crate) since: Option<AgeOrTime>,
+    /// Show only changes that a takeover, recovery or restore has discarded.
+    #[arg(long)]
+    pub(crate) abandoned: bool,
     /// Include events from all accounts (cluster operators only).
     #[arg(long)]
     pub(crate) all_accounts: bool,

@@ -12,12 +12,15 @@ pub(super) fn search_request(args: &EventArgs, now: Timestamp) -> SearchEventsRe
     let service = args.service.as_deref().or(action.map(|(service, _)| service).filter(|name| !name.is_empty()));
     let source = service.map(event_source);
     let user = args.user.as_deref();
+    // ARNs and certificate URIs have a colon, which no secret's name has.
+    let is_folder = !args.is_exact && args.resource.as_ref().is_some_and(|it| it.ends_with('/') && !it.contains(':'));
     let attributes = [
         ("EventName", action.map(|(_, name)| name)),
         (audit::caller_attribute_key(user.unwrap_or_default()), user),
         ("Subject", args.subject.as_deref()),
         ("IdentityProvider", args.provider.as_deref()),
-        ("ResourceName", args.resource.as_deref()),
+        (if is_folder { "Folder" } else { "ResourceName" }, args.resource.as_deref()),
+        ("Abandoned", args.abandoned.then_some("true")),
         ("AccessKeyId", args.access_key.as_deref()),
         ("EventSource", source.as_deref()),
     ];

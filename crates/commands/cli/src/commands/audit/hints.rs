@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use super::args::EventArgs;
+use super::search::is_abandoned;
 use crate::output::{note, warn};
 
 pub(super) struct Hints<'a> {
@@ -14,11 +15,18 @@ pub(super) struct Hints<'a> {
     subjects: BTreeSet<Option<[String; 2]>>,
     has_started_session: bool,
     has_announced_keys: bool,
+    has_abandoned: bool,
 }
 
 impl<'a> Hints<'a> {
     pub(super) const fn new(args: &'a EventArgs) -> Self {
-        Self { args, subjects: BTreeSet::new(), has_started_session: false, has_announced_keys: false }
+        Self {
+            args,
+            subjects: BTreeSet::new(),
+            has_started_session: false,
+            has_announced_keys: false,
+            has_abandoned: false,
+        }
     }
 
     /// Says once which keys an alias stands for.
@@ -34,9 +42,13 @@ impl<'a> Hints<'a> {
             self.subjects.insert(subject(event).map(|(provider, sub)| [provider, sub].map(str::to_owned)));
         }
         self.has_started_session |= issued_key(event).is_some();
+        self.has_abandoned |= is_abandoned(event);
     }
 
     pub(super) fn print(&self, is_truncated: bool) {
+        if self.has_abandoned {
+            warn("the changes marked `abandoned` are not in effect: a takeover, recovery or restore discarded them");
+        }
         if self.mixes_subjects() {
             warn(
                 "these events belong to more than one identity, because callers can choose their session names. To \

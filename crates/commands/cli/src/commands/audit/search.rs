@@ -132,9 +132,15 @@ pub(super) fn cells(event: &Event, members: &Value, with_account: bool) -> [Stri
     let time = members["eventTime"].as_str().unwrap_or_default().to_owned();
     let object = event.resources.first().map_or("-", |object| object.resource_name.as_str());
     let object = members["requestParameters"]["secretId"].as_str().unwrap_or(object);
-    let error = members["errorCode"].as_str().unwrap_or("-").to_owned();
+    let outcome = if is_abandoned(members) { "abandoned" } else { "-" };
+    let error = members["errorCode"].as_str().unwrap_or(outcome).to_owned();
     let account = members["userIdentity"]["accountId"].as_str().filter(|_| with_account);
     let name = audit::caller_name(members);
     let caller = account.map_or_else(|| name.clone(), |account| format!("{account}:{name}"));
     [time, caller, event.event_name.clone(), object.to_owned(), error]
+}
+
+/// Returns whether an event describes a change that a recovery or a restore has discarded.
+pub(super) fn is_abandoned(event: &Value) -> bool {
+    event["additionalEventData"][audit::ABANDONED_DETAIL] == true
 }

@@ -137,6 +137,7 @@ async fn count_events(
             error: error.map(str::to_owned),
             // A search covers all regions, and a secret has the same name in each.
             resource: Some(secret.name.clone()),
+            is_exact: true,
             since: Some(since),
             ..EventArgs::default()
         };
