@@ -115,7 +115,7 @@ pub use cluster::{
 pub use error::{AttemptError, Error, Refusal, Why};
 pub use listing::{Entries, Listing};
 pub use provider::{CredentialProvider, ProvidedCredentials};
-pub use recovery::RecoveredSecret;
+pub use recovery::{RecoveredSecret, RecoveryDifference};
 pub use replication::{ReplicateSecretToRegions, ReplicatedSecret, ReplicationStatus};
 pub use resource_policies::{PolicyFinding, PutResourcePolicy, ResourcePolicy};
 pub use resume::{ClusterHold, DueDeletion, RotationTrial};

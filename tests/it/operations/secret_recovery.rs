@@ -37,3 +37,52 @@ fn recovered_secret_keeps_policy_and_is_audited() {
     })
     .unwrap();
 }
+
+#[ignore = "needs `cargo xtask test`"]
+#[test]
+fn recovery_and_copy_name_what_they_leave_behind() {
+    let cluster = Cluster::start(1).unwrap();
+    let directory = TempDir::with_prefix("conclave-backups-").unwrap();
+    let attempt = |line: &str, stdin: &str| cluster.conclave(line.split(' ')).stdin(stdin).run().unwrap();
+    let run = |line: &str, stdin: &str| attempt(line, stdin).success().unwrap();
+    let differences = |line: &str| {
+        let recovered = attempt(&format!("secret recover {line} --output json"), "").json().unwrap();
+        let parts = recovered["Differences"].as_array().unwrap().iter().map(|it| it["Part"].as_str().unwrap());
+        parts.collect::<Vec<_>>().join(" ")
+    };
+    run("secret create prod/api --tag team=blue", "outdated");
+    run("secret create production", "unrelated");
+    assert_eq!(differences(&format!("production --at {}", Timestamp::now())), "settings");
+    let key = attempt("kms create-key --output json", "").json().unwrap();
+    run(&format!("secret create prod/db --kms-key-id {}", key["KeyMetadata"]["KeyId"].as_str().unwrap()), "password");
+    let deny = json!({ "Effect": "Deny", "Principal": "*", "Action": "secretsmanager:TagResource", "Resource": "*" });
+    run("secret policy put prod/db --from-file -", &json!({ "Statement": deny }).to_string());
+    run("rotator create pg --builtin postgres --allow-host db.invalid --allow-user app", "");
+    run("secret rotate prod/db --rotator pg --automatically-after-days 30 --no-rotate-immediately", "");
+    run(&format!("backup schedule set --every 1h --to {}", directory.path().display()), "");
+    until("a scheduled backup", WAIT_TIMEOUT, || Ok(files(directory.path(), "backup")?.pop())).unwrap();
+    run("secret put prod/api", "right");
+    let then = Timestamp::now();
+
+    let copied = attempt("secret copy prod/db stage/db", "").stderr;
+    for part in ["resource policy of prod/db", "KMS key of prod/db", "rotation of prod/db"] {
+        assert!(copied.contains(part), "{copied}");
+    }
+    assert_eq!(attempt("secret copy production plain", "").stderr, "");
+
+    run("secret put prod/api", "overwritten");
+    assert_eq!(differences(&format!("prod/api --at {then}")), "");
+    assert_eq!(run("secret get prod/api", "").trim_end(), "right");
+    run("secret untag prod/api team", "");
+    assert_eq!(differences(&format!("prod/api --at {then}")), "tags");
+
+    let refused = attempt(&format!("secret recover prod/db --at {then}"), "");
+    assert!(refused.stderr.contains("rotation enabled"), "{refused:?}");
+    assert_eq!(differences(&format!("prod/db --at {then} --force")), "");
+    run("secret delete prod/db --force --yes", "");
+    run("secret delete production --force --yes", "");
+    assert_eq!(differences(&format!("prod/db --at {then}")), "value arn rotation");
+
+    let deleted = run("audit lookup --event DeleteSecret --resource prod/", "");
+    assert_eq!(deleted.lines().map(|line| line.contains("prod/db")).collect::<Vec<_>>(), [true], "{deleted}");
+}

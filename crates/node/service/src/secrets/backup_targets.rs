@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use policy::{Kind, Policy};
-use state::{Document, Secret, Version};
+use state::{Document, Secret, State, Version};
 use types::{ApiError, ErrorCode, StagingLabel};
 
 use crate::pipeline::RequestContext;
@@ -33,6 +33,20 @@ impl SavedSecret {
     ) -> Result<Self, ApiError> {
         let policy = policy.map_or_else(|| no_policy().map(Arc::new), |policy| Ok(policy.parsed()))?;
         Ok(Self { given: given.to_owned(), secret, policy, current })
+    }
+
+    /// Creates a target for an earlier version of a secret that still exists.
+    ///
+    /// # Errors
+    /// See [`no_policy`].
+    pub(crate) fn live(
+        given: &str,
+        secret: Arc<Secret>,
+        version: Arc<Version>,
+        state: &State,
+    ) -> Result<Self, ApiError> {
+        let policy = state.resource_policy_of(&secret).map_or_else(|| no_policy().map(Arc::new), Ok)?;
+        Ok(Self { given: given.to_owned(), secret, policy, current: Some(version) })
     }
 
     pub(crate) fn secret(&self) -> &Secret {

@@ -4,7 +4,6 @@ use std::path::PathBuf;
 
 use clap::{ArgGroup, Args, Subcommand};
 use inject::Version;
-use types::Timestamp;
 
 use super::compare::DiffArgs;
 use super::copy::CopyArgs;
@@ -17,7 +16,6 @@ use super::set::SetArgs;
 use crate::connection::freshness::FreshnessArgs;
 use crate::input::value::{InlineValueArgs, ValueArgs};
 use crate::period::AgeOrTime;
-use crate::values;
 
 #[derive(Debug, Subcommand)]
 pub enum SecretCommand {
@@ -253,19 +251,11 @@ pub enum SecretCommand {
         /// Secret name or ARN.
         secret_id: String,
     },
-    /// Recover a secret's earlier value from the scheduled backups.
+    /// Recover a secret's earlier value from its history or the scheduled backups.
     ///
-    /// A secret that no longer exists is recreated.
-    Recover {
-        /// Secret name or ARN.
-        secret_id: String,
-        /// Age or time to recover, such as 2h or 2026-12-24T02:00Z; uses the last backup before that time.
-        #[arg(long, value_name = "AGE|TIME", value_parser = values::parse_timestamp)]
-        at: Timestamp,
-        /// Recover into a new secret with this name, leaving the original unchanged.
-        #[arg(long = "as", value_name = "NEW")]
-        new_name: Option<String>,
-    },
+    /// A secret that no longer exists is recreated. Warnings name whatever still differs from that time, such as the
+    /// rotation or the ARN.
+    Recover(super::recover::RecoverArgs),
     /// Add or update a secret's tags.
     Tag {
         /// Secret name or ARN.

@@ -10,6 +10,7 @@ use types::format::counted;
 use types::report::Usage;
 
 use super::expires::{self, Change};
+use super::left_behind::{self, Target};
 use super::set::ensure_not_rotated;
 use super::{create, put};
 use crate::commands::connect;
@@ -65,11 +66,18 @@ pub(super) async fn copy(args: CopyArgs, connection: &Connection, output: Output
     let existing = if args.overwrite { describe(&to, &name).await } else { Ok(None) };
     let copies_tags = args.metadata && matches!(existing, Ok(None));
     let need = if copies_tags { need_to_create } else { Need::Write };
+    let target = match &existing {
+        Ok(Some(existing)) => Target::Existing { arn: existing.arn.clone(), key: existing.kms_key_id.clone() },
+        _ => Target::New { has_chosen_key: args.kms_key_id.is_some(), has_tags: copies_tags },
+    };
     let written = match existing {
         Ok(Some(existing)) => overwrite(&to, &existing, secret.value, args.force, output).await,
         Ok(None) => create(&to, request.value(secret.value), output).await,
         Err(error) => Err(error),
     };
+    if written.is_ok() {
+        Box::pin(left_behind::report(&from, &secret.arn, &secret.name, &target)).await;
+    }
     if written.is_ok() && !copies_tags {
         Box::pin(expires::mention_not_copied(&from, &secret.arn, output)).await;
     }

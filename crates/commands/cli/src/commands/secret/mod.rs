@@ -12,8 +12,10 @@ mod hints;
 mod history;
 mod json;
 mod keys;
+mod left_behind;
 mod list;
 pub(crate) mod policy;
+mod recover;
 mod replication;
 pub(crate) mod rollback;
 mod rotation;
@@ -32,8 +34,8 @@ use client::{
 use inject::listing::Filter;
 use inject::{Source, fetch, variables};
 use serde_json::{Value, json};
+use types::Plaintext;
 use types::report::Usage;
-use types::{Plaintext, Timestamp};
 
 use self::args::{PasswordArgs, SecretCommand};
 use self::expires::{Change, ExpiresArgs};
@@ -43,7 +45,7 @@ use crate::connection::Connection;
 use crate::error::with_denial_hint_for;
 use crate::input::json_field;
 use crate::input::value::{self, ValueArgs};
-use crate::output::format::{day, format_minute, format_seconds, format_timestamp};
+use crate::output::format::{day, format_seconds};
 use crate::output::value::print_value;
 use crate::output::{Output, Table, warn};
 use crate::prompt;
@@ -272,9 +274,7 @@ fn execute(
                 Ok(())
             }
             SecretCommand::Restore { secret_id } => delete::restore(&connect(connection)?, secret_id, output).await,
-            SecretCommand::Recover { secret_id, at, new_name } => {
-                recover(&connect(connection)?, &secret_id, at.as_millis(), new_name, output).await
-            }
+            SecretCommand::Recover(args) => Box::pin(recover::recover(&connect(connection)?, args, output)).await,
             SecretCommand::Tag { secret_id, tags } => {
                 let tags = tags.iter().map(|tag| parse_key_value(tag)).collect::<anyhow::Result<Vec<_>>>()?;
                 for (key, value) in &tags {
@@ -405,33 +405,6 @@ async fn print_version(client: &Client, version: &SecretVersion, output: Output)
         &format!("{}: saved as version {shown}, {stages}", version.name),
         &format!("{id} {stages}"),
     )
-}
-
-async fn recover(
-    client: &Client,
-    secret_id: &str,
-    at_ms: u64,
-    new_name: Option<String>,
-    output: Output,
-) -> anyhow::Result<()> {
-    let recovered = client.recover_secret(secret_id, at_ms, new_name).await?;
-    let at = format_minute(recovered.backup_at_ms);
-    let version = &recovered.version_id;
-    let json = json!({
-        "ARN": recovered.arn,
-        "Name": recovered.name,
-        "VersionId": version,
-        "Backup": recovered.backup,
-        "BackupDate": at,
-        "PolicyRestored": recovered.policy_restored,
-    });
-    let policy = if recovered.policy_restored { "; its resource policy was restored" } else { "" };
-    let at = format_timestamp(Timestamp::from_millis(recovered.backup_at_ms));
-    let sentence =
-        format!("{}: saved as version {version}, with the value from the backup taken at {at}{policy}", recovered.name);
-    output.print_done(&json, &sentence, version)?;
-    Box::pin(expires::remind(client, &recovered.arn, output)).await;
-    Ok(())
 }
 
 async fn update(client: &Client, request: UpdateSecret, change: Change, output: Output) -> anyhow::Result<()> {

@@ -51,11 +51,13 @@ async fn recover(
         secret: secret_target(text(name), &home()).unwrap(),
         new_name: new_name.map(|name| SecretName::parse(name).unwrap()),
         token: token("recovered"),
+        // Before any secret existed, so that the value comes from the backup.
+        at: types::Timestamp::ZERO,
     };
     let mut record = world.pipeline.open_record(Action::ReadBackup, caller);
     let ctx = world.pipeline.context(caller, world.cluster.local_state(), &mut record).unwrap();
-    let planned = plan(request, ("the backup", seen), &ctx, &mut record.decision);
-    let recovery = record.end(planned).await?;
+    let planned = plan(&request, Ok(("the backup".to_owned(), seen)), &ctx, &mut record.decision);
+    let (recovery, _) = record.end(planned).await?;
     Ok(recovery.store(&world.pipeline, caller).await?.policy_restored)
 }
 

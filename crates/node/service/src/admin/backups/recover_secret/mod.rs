@@ -1,4 +1,7 @@
-//! RecoverSecret: restores a secret's value from a scheduled backup as a new version.
+//! RecoverSecret: restores a secret's earlier value as a new version, and reports what else differs.
+//!
+//! The value comes from the secret's own versions if possible, and otherwise from a scheduled backup. Only the backup
+//! shows the earlier settings, so it is read in both cases.
 //!
 //! This node scans the backup until it finds the secret, which may take minutes. The value is then written with the
 //! caller's permissions, as if the caller had supplied it.
@@ -6,6 +9,7 @@
 //! The request is authorized against the secret in the backup, and the value is stored only in a secret with the same
 //! tags, KMS key and policy.
 
+mod differences;
 pub(crate) mod plan;
 mod protection;
 mod retarget;
@@ -23,10 +27,11 @@ use key_service::Barrier;
 use state::{BackupSettings, Document, Record, RecordKind, Secret, Version};
 use storage::backup::{BackupError, BackupReader};
 use types::{
-    ApiError, ErrorCode, KeyId, Namespace, SecretArn, SecretId, SecretName, StagingLabel, Timestamp, VersionId,
+    ApiError, ErrorCode, KeyId, Namespace, Region, SecretArn, SecretId, SecretName, StagingLabel, Timestamp, VersionId,
 };
 
-use self::plan::{RecoverRequest, may_read_backups, plan};
+use self::differences::RecoveryDifference;
+use self::plan::{Backup, RecoverRequest, Report, may_read_backups, plan};
 use self::writes::{Recovery, Stored};
 use super::{BackupState, destination};
 use crate::pipeline::audit::{OpenRecord, RecordableInput};
@@ -47,12 +52,14 @@ pub struct RecoverSecretOutput {
     pub name: SecretName,
     /// The new version.
     pub version_id: Option<VersionId>,
-    /// The backup's name.
+    /// The backup's name. Empty if the secret still had the value.
     pub backup: String,
-    /// When the backup started.
+    /// When the backup started, or else the requested time.
     pub backup_at: Timestamp,
     /// True if the original secret's resource policy was applied.
     pub policy_restored: bool,
+    pub value_created: Timestamp,
+    pub differences: Vec<RecoveryDifference>,
 }
 
 responses! {
@@ -63,6 +70,8 @@ responses! {
         "Backup": recovered.backup,
         "BackupAtMs": recovered.backup_at.as_millis(),
         "PolicyRestored": recovered.policy_restored,
+        "Differences": recovered.differences,
+        "ValueCreatedAtMs": recovered.value_created.as_millis(),
     }
 }
 
@@ -70,8 +79,7 @@ responses! {
 struct Search {
     request: RecoverRequest,
     namespace: Namespace,
-    at: Timestamp,
-    settings: BackupSettings,
+    settings: Option<BackupSettings>,
 }
 
 /// The result of searching a backup for a secret.
@@ -82,6 +90,8 @@ pub(crate) struct BackupSearchResult {
     /// The version labelled AWSCURRENT.
     pub(crate) current: Option<Arc<Version>>,
     pub(crate) policy: Option<Document>,
+    /// The regions of its replicas.
+    pub(crate) regions: Vec<Region>,
 }
 
 impl Service {
@@ -93,10 +103,20 @@ impl Service {
     ) -> Result<ServiceResponse<RecoverSecretOutput>, ApiError> {
         let mut record = self.pipeline.open_record(Action::ReadBackup, caller);
         let read = Box::pin(self.read_backup(caller, input, &mut record)).await;
-        let (recovery, backup, backup_at) = record.end(read).await?;
+        let (recovery, Report { backup, value_created, differences }, at) = record.end(read).await?;
+        let (backup, backup_at) = backup.unwrap_or((String::new(), at));
         let Stored { arn, name, version_id, policy_restored, applied_index } =
             Box::pin(recovery.store(&self.pipeline, &caller.with_fresh_deadline())).await?;
-        let output = RecoverSecretOutput { arn, name, version_id, backup, backup_at, policy_restored };
+        let output = RecoverSecretOutput {
+            arn,
+            name,
+            version_id,
+            backup,
+            backup_at,
+            policy_restored,
+            value_created,
+            differences,
+        };
         Ok(ServiceResponse { output, applied_index, age: None })
     }
 
@@ -105,25 +125,19 @@ impl Service {
         caller: &Caller,
         mut input: RecoverSecretInput,
         record: &mut OpenRecord<'_>,
-    ) -> Result<(Recovery, String, Timestamp), ApiError> {
+    ) -> Result<(Recovery, Report, Timestamp), ApiError> {
         let search = self.admit(caller, &mut input, record).await?;
         let found =
             tokio::time::timeout(SEARCH_TIMEOUT, Box::pin(self.search(&search, record.principal.as_ref()))).await;
-        let (backup, seen) = found.map_err(|_| {
-            refused(
-                "Reading from the backup destination timed out. Check that the node can reach it, and retry."
-                    .to_owned(),
-            )
-        })??;
+        let backup = found.unwrap_or_else(|_| Err(refused(TIMED_OUT.to_owned())));
 
         // The search may have outlasted the request's deadline, and permissions may have been revoked in the meantime.
         let caller = caller.with_fresh_deadline();
         let _turn = self.pipeline.enter(&caller)?;
         record.work = RequestBudget::until(deadline(&caller));
         let ctx = self.pipeline.linearizable_view(&caller, record).await?;
-        let at = seen.at;
-        let recovery = plan(search.request, (&backup, seen), &ctx, &mut record.decision)?;
-        Ok((recovery, backup, at))
+        let (recovery, report) = plan(&search.request, backup, &ctx, &mut record.decision)?;
+        Ok((recovery, report, search.request.at))
     }
 
     /// Authenticates the caller and checks that it may read backups.
@@ -139,18 +153,13 @@ impl Service {
         input.show(record);
         let request = parse(input, &ctx.namespace)?;
         may_read_backups(&request, &ctx, &mut record.decision)?;
-        let at = input.at_ms.and_then(|at| u64::try_from(at).ok()).map(Timestamp::from_millis);
-        let at = at.ok_or_else(|| ApiError::validation("at_ms: specify the time to recover the value from"))?;
-        let schedule = ctx.state().backup_schedule().ok_or_else(|| refused(NO_SCHEDULE.to_owned()))?;
-        Ok(Search { request, namespace: ctx.namespace.clone(), at, settings: schedule.settings.clone() })
+        let settings = ctx.state().backup_schedule().map(|schedule| schedule.settings.clone());
+        Ok(Search { request, namespace: ctx.namespace.clone(), settings })
     }
 
     /// Finds the secret in the last backup at or before the requested time.
-    async fn search(
-        &self,
-        search: &Search,
-        principal: Option<&types::Principal>,
-    ) -> Result<(String, BackupSearchResult), ApiError> {
+    async fn search(&self, search: &Search, principal: Option<&types::Principal>) -> Result<Backup, ApiError> {
+        let settings = search.settings.as_ref().ok_or_else(|| refused(NO_SCHEDULE.to_owned()))?;
         let failed = |error: DestinationError| refused(format!("Cannot read the backups: {}.", error.with_causes()));
         let turn = self
             .pipeline
@@ -158,9 +167,9 @@ impl Service {
             .searches
             .try_acquire(principal.map(crate::secrets::watch::quota_key), 1);
         let turn = turn.map_err(|_| ApiError::new(ErrorCode::ServiceUnavailable, BUSY))?;
-        let destination = destination::open_destination(&self.pipeline, &search.settings).await.map_err(refused)?;
+        let destination = destination::open_destination(&self.pipeline, settings).await.map_err(refused)?;
         let listing = destination.list_of(self.replica().cluster()).await.map_err(failed)?;
-        let found = choose(&listing, &super::history(&self.pipeline), search.at)?;
+        let found = choose(&listing, &super::history(&self.pipeline), search.request.at)?;
         let backup = found.file.display().to_string();
         let failed = |error: DestinationError| refused(format!("Cannot read {backup}: {}.", error.with_causes()));
         let file = destination.open(&found.file, &Meter::default()).await.map_err(failed)?;
@@ -188,6 +197,7 @@ impl Service {
 }
 
 const NO_SCHEDULE: &str = "No backup schedule is configured, so there is no destination to search.";
+const TIMED_OUT: &str = "Reading from the backup destination timed out. Check that the node can reach it, and retry.";
 const BUSY: &str = "This node is already searching a backup. Try again later.";
 
 /// Returns the last backup of `history` that started at or before `at`. Falling back to an older one would silently
@@ -213,7 +223,9 @@ fn parse(input: &mut RecoverSecretInput, namespace: &Namespace) -> Result<Recove
     let new_name = input.new_name.as_deref().map(SecretName::parse).transpose();
     let new_name = new_name.map_err(|error| ApiError::validation(format!("new_name: {error}")))?;
     let token = input.client_request_token.take().filter(|token| !token.is_empty());
-    Ok(RecoverRequest { secret, new_name, token: token.unwrap_or_else(|| KeyId(new_uuid()).to_string()) })
+    let at = input.at_ms.and_then(|at| u64::try_from(at).ok()).map(Timestamp::from_millis);
+    let at = at.ok_or_else(|| ApiError::validation("at_ms: specify the time to recover the value from"))?;
+    Ok(RecoverRequest { secret, new_name, at, token: token.unwrap_or_else(|| KeyId(new_uuid()).to_string()) })
 }
 
 fn refused(reason: String) -> ApiError {
@@ -239,17 +251,18 @@ fn is_named(secret: &Secret, id: &SecretId) -> bool {
     }
 }
 
-/// Scans a backup for a secret. Stops once it has read the secret's policy, or when the caller stops waiting.
+/// Scans a backup for a secret. Stops once it has read the secret's replicas, or when the caller stops waiting.
 pub(crate) fn find(
     backup: BackupReader<impl Read>,
     barrier: &Arc<Barrier>,
     is_wanted: impl Fn(&Secret) -> bool,
     waits: &Weak<()>,
 ) -> Result<BackupSearchResult, BackupError> {
-    let mut seen = BackupSearchResult { at: backup.header().at, secret: None, current: None, policy: None };
-    // State records are ordered by kind: all secrets, then all versions, and later all policies.
+    let mut seen =
+        BackupSearchResult { at: backup.header().at, secret: None, current: None, policy: None, regions: Vec::new() };
+    // State records are ordered by kind: all secrets, then all versions, and later all policies and replicas.
     backup.visit(barrier, |key, record| {
-        let last_kind = if seen.secret.is_some() { RecordKind::ResourcePolicy } else { RecordKind::Secret };
+        let last_kind = if seen.secret.is_some() { RecordKind::Replica } else { RecordKind::Secret };
         if waits.strong_count() == 0 || key.kind > last_kind {
             return ControlFlow::Break(());
         }
@@ -265,6 +278,9 @@ pub(crate) fn find(
                 seen.current = Some(version);
             }
             Record::ResourcePolicy(policy) if owner.is_some() => seen.policy.clone_from(&policy.document),
+            Record::Replica(replica) if seen.secret.as_ref().is_some_and(|secret| secret.uid == replica.primary) => {
+                seen.regions.push(replica.region.clone());
+            }
             _ => {}
         }
         ControlFlow::Continue(())

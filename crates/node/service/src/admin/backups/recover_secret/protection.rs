@@ -14,7 +14,7 @@ pub(super) struct Protection {
     pub(super) of: Arc<Secret>,
     /// The policy, with the current names of its principals. Deleted principals appear as IDs, so a new principal with
     /// the same name inherits nothing.
-    policy: Option<Arc<str>>,
+    pub(super) policy: Option<Arc<str>>,
 }
 
 impl Protection {

@@ -1,0 +1,87 @@
+//! `conclave secret recover`: brings back an earlier value, and says what else differs.
+
+use clap::Args;
+use client::{Client, ErrorCode, RecoveredSecret};
+use serde_json::{Value, json};
+use types::Timestamp;
+
+use super::expires;
+use super::set::ensure_not_rotated;
+use crate::error::with_hint;
+use crate::output::format::{format_minute, format_timestamp};
+use crate::output::{Output, stdio, warn};
+use crate::values;
+
+const NOT_COMPARED: &str = "the node runs a release before 0.7.0, so the value is that of the last backup, and whether \
+                            it or the rotation, replicas, policy, tags or ARN differ from that time is unknown";
+
+#[derive(Debug, Args)]
+pub struct RecoverArgs {
+    /// Secret name or ARN.
+    secret_id: String,
+    /// Age or time to recover, such as 2h or 2026-12-24T02:00Z.
+    #[arg(long, value_name = "AGE|TIME", value_parser = values::parse_timestamp)]
+    at: Timestamp,
+    /// Recover into a new secret with this name, leaving the original unchanged.
+    #[arg(long = "as", value_name = "NEW")]
+    new_name: Option<String>,
+    /// Replace the value even if the secret has rotation enabled.
+    #[arg(long, conflicts_with = "new_name")]
+    force: bool,
+}
+
+pub(super) async fn recover(client: &Client, args: RecoverArgs, output: Output) -> anyhow::Result<()> {
+    if args.new_name.is_none() && !args.force {
+        match client.describe_secret(&args.secret_id).await {
+            Ok(secret) => ensure_not_rotated(&secret)?,
+            Err(error) if error.code() == Some(ErrorCode::ResourceNotFound) => {}
+            Err(error) if error.code() == Some(ErrorCode::AccessDenied) => {
+                return Err(with_hint(error.into(), "pass --force to skip the check for rotation".to_owned()));
+            }
+            Err(error) => return Err(error.into()),
+        }
+    }
+    let recovered = client.recover_secret(args.secret_id, args.at.as_millis(), args.new_name).await?;
+    // A closed stdout must not hide the warnings.
+    let printed = output.print_done(&to_json(&recovered), &describe(&recovered), &recovered.version_id);
+    if recovered.value_created_at_ms.is_none() {
+        warn(NOT_COMPARED);
+    }
+    for difference in &recovered.differences {
+        warn(&stdio::escape(&difference.description));
+    }
+    Box::pin(expires::remind(client, &recovered.arn, output)).await;
+    printed
+}
+
+fn to_json(recovered: &RecoveredSecret) -> Value {
+    let is_from_backup = !recovered.backup.is_empty();
+    let differences = recovered.differences.iter().map(|it| json!({ "Part": it.part, "Description": it.description }));
+    json!({
+        "ARN": recovered.arn,
+        "Name": recovered.name,
+        "VersionId": recovered.version_id,
+        "Backup": is_from_backup.then_some(&recovered.backup),
+        "BackupDate": is_from_backup.then(|| format_minute(recovered.backup_at_ms)),
+        "PolicyRestored": recovered.policy_restored,
+        "ValueCreatedDate": recovered.value_created_at_ms.map(date),
+        "Differences": recovered.value_created_at_ms.map(|_| differences.collect::<Value>()),
+    })
+}
+
+fn describe(recovered: &RecoveredSecret) -> String {
+    let stored = recovered.value_created_at_ms.map(|at| format!(" of {}", date(at))).unwrap_or_default();
+    let source = match recovered.backup.is_empty() {
+        true => "the secret's history".to_owned(),
+        false => format!("the backup taken at {}", date(recovered.backup_at_ms)),
+    };
+    let policy = if recovered.policy_restored { "; its resource policy was restored" } else { "" };
+    format!(
+        "{}: saved as version {}, with the value{stored} from {source}{policy}",
+        recovered.name, recovered.version_id
+    )
+}
+
+fn date(millis: u64) -> String {
+    format_timestamp(Timestamp::from_millis(millis))
+}
