@@ -4,7 +4,7 @@
 //! Every record that issues a key is therefore followed, whatever its operation.
 //!
 //! A console link has no key in the trail, and a sign-in with a login's link names no parent. That sign-in is recognized
-//! by its [`Lineage`].
+//! by its `Lineage`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
