@@ -196,7 +196,8 @@ mod tests {
 
     #[test]
     fn full_tier_omits_only_measurements_and_the_upgrade_test() {
-        let excluded: Vec<String> = select("--all").excluded.into_iter().map(|test| test.name).collect();
+        let mut excluded: Vec<String> = select("--all").excluded.into_iter().map(|test| test.name).collect();
+        excluded.sort_unstable();
         assert_eq!(
             excluded,
             [
