@@ -304,7 +304,8 @@ async fn clone_and_recover_leave_the_cluster_intact() {
     let check = cluster.conclave(["restore", "--check", "--keyfile"]).args([&clone.keyfile(), &file]);
     let checked = check.run().unwrap();
     assert_eq!(checked.code, Some(6), "{checked:?}");
-    assert!(checked.stdout.contains("blocked") && checked.stdout.contains("is still serving"), "{checked:?}");
+    assert!(checked.stdout.contains("blocked"), "{checked:?}");
+    assert!(checked.stdout.contains("is still serving"), "{checked:?}");
     let rehearsed = clone.restore(&file, &clone.keyfile()).args(["--rehearse"]).run().unwrap().success().unwrap();
     assert!(rehearsed.contains("one was read") && !clone.directories()[0].exists(), "{rehearsed}");
     let cloned = clone.restore(&file, &clone.keyfile()).args(["--as-new-cluster"]).run().unwrap().success().unwrap();

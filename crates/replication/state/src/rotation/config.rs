@@ -30,7 +30,7 @@ const DELETION_NOTED_SINCE: Level = Level(7);
 pub struct Rotation {
     /// False after CancelRotateSecret or DeleteSecret.
     pub enabled: bool,
-    /// Whether DeleteSecret has ended the schedule, and nobody has enabled or cancelled rotation since.
+    /// True if DeleteSecret disabled a scheduled rotation. Enabling or cancelling rotation clears it.
     pub disabled_by_deletion: bool,
     /// The ARN of the rotation function.
     pub function: Arc<str>,

@@ -1,5 +1,5 @@
-//! Counts the secrets whose latest rotation or connection test is failing, whose rotation is overdue, or whose
-//! schedule has ended with a deletion that was undone.
+//! Counts the secrets whose latest rotation or connection test is failing, those whose rotation is overdue, and restored
+//! secrets whose rotation is still disabled.
 
 use std::collections::BTreeSet;
 
