@@ -7,11 +7,11 @@ mod binary;
 mod bundle;
 mod chart;
 pub(crate) mod check;
-mod clients;
 mod deb;
 mod documentation;
 mod image;
 mod inventory;
+mod libraries;
 mod licenses;
 mod package_files;
 mod release;
@@ -97,7 +97,7 @@ fn build(args: &DistArgs, build_dir: &Path) -> Result<()> {
         }
     }
     if args.only.is_empty() {
-        clients::build(&release)?;
+        libraries::build(&release)?;
         bundle::build(&release, key.as_ref())?;
     } else {
         bundle::write_checksums(&release)?;

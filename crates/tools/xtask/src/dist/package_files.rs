@@ -4,7 +4,7 @@ use anyhow::Result;
 
 use super::release::Release;
 use super::staging::Staging;
-use super::{clients, documentation};
+use super::{documentation, libraries};
 use crate::step::Step;
 
 /// The node's directories and their modes. The node's group may read the audit file sink in `/var/log/conclave`.
@@ -26,7 +26,7 @@ pub(super) fn stage(release: &Release, tree: &Staging, zsh_directory: &str) -> R
         let script = Step::new("completions", release.program()).args(["completions", shell]).output()?;
         tree.write(format!("usr/share/{file}"), script + "\n")?;
     }
-    clients::install_protos(tree, "usr/share/conclave")?;
+    libraries::install_protos(tree, "usr/share/conclave")?;
     documentation::install(release, tree, "usr/share")
 }
 

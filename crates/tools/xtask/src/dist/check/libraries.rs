@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 
-use crate::dist::{archive, bundle, clients};
+use crate::dist::{archive, bundle, libraries};
 use crate::go;
 use crate::provision::sources;
 use crate::step::{Step, target};
@@ -17,7 +17,7 @@ pub(super) fn check(dir: &Path) -> Result<()> {
     let scratch = scratch.path();
     Step::new("bundle", "tar")
         .args(["-xf".into(), dir.join(format!("{name}.tar"))])
-        .args(["--strip-components=1".to_owned(), format!("{name}/clients"), format!("{name}/{}", clients::PROTO)])
+        .args(["--strip-components=1".to_owned(), format!("{name}/clients"), format!("{name}/{}", libraries::PROTO)])
         .in_directory(scratch)
         .run()?;
     let python = Step::new("python", sources::PYTHON.install(&target)?).in_directory(scratch);
@@ -28,22 +28,24 @@ pub(super) fn check(dir: &Path) -> Result<()> {
 
 fn check_protos(python: &Step, bundle: &Path) -> Result<()> {
     fs::create_dir(bundle.join("generated"))?;
-    let protoc = python.clone().args(["-m", "grpc_tools.protoc", "-I", clients::PROTO]);
-    protoc.args(["--python_out=generated", "--grpc_python_out=generated"]).args(clients::public_protos()?).run()?;
+    let protoc = python.clone().args(["-m", "grpc_tools.protoc", "-I", libraries::PROTO]);
+    protoc.args(["--python_out=generated", "--grpc_python_out=generated"]).args(libraries::public_protos()?).run()?;
     let import = "from conclave.secrets.v1.secrets_pb2_grpc import SecretsStub";
     python.clone().args(["-c", import]).env("PYTHONPATH", "generated").run()
 }
 
 fn check_wheel(python: &Step, bundle: &Path) -> Result<()> {
-    let wheel = archive::entries(&bundle.join(clients::PYTHON))?.pop().context("the bundle has no wheel")?;
+    let wheel = archive::entries(&bundle.join(libraries::PYTHON))?.pop().context("the bundle has no wheel")?;
     let pip = python.clone().args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check"]);
-    pip.args(["--no-index", "--no-deps", "--target=installed"]).args([Path::new(clients::PYTHON).join(wheel)]).run()?;
+    pip.args(["--no-index", "--no-deps", "--target=installed"])
+        .args([Path::new(libraries::PYTHON).join(wheel)])
+        .run()?;
     ensure!(bundle.join("installed/conclave_secrets/py.typed").is_file(), "the wheel lacks py.typed");
     python.clone().args(["-c", "from conclave_secrets import Client"]).env("PYTHONPATH", "installed").run()
 }
 
 fn check_go_module(target: &Path, bundle: &Path) -> Result<()> {
-    let library = bundle.join(clients::GO);
+    let library = bundle.join(libraries::GO);
     let project = bundle.join("project");
     fs::create_dir(&project)?;
     fs::copy(library.join(go::EXAMPLE).join("main.go"), project.join("main.go"))?;
