@@ -25,24 +25,18 @@ pub(crate) mod lingering_close;
 pub(crate) mod overflow;
 mod plaintext;
 pub(crate) mod proxy_protocol;
+mod requests;
 mod slots;
 pub(crate) mod tls_required;
 
 use std::io;
 use std::net::SocketAddr;
 use std::num::NonZeroUsize;
-use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime};
 
-use axum::body::Body;
-use futures_util::StreamExt;
-use futures_util::stream::FuturesUnordered;
-use http::Request;
-use hyper::body::Incoming;
-use hyper::service::service_fn;
-use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::rt::TokioTimer;
 use hyper_util::server::conn::auto;
 use rustls::pki_types::CertificateDer;
 use tasks::{FairBudget, PoolUsage, Spawner};
@@ -50,37 +44,33 @@ use tokio::io::Interest;
 use tokio::net::TcpListener;
 use tokio::runtime::{self, Handle};
 use tokio::task::{JoinError, JoinHandle, JoinSet};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 use tokio_rustls::server::TlsStream;
 use tokio_util::sync::CancellationToken;
 use types::{TlsDetails, limits};
 
-use crate::client_cert::expiring_soon::{InUse, SeenClients};
-use crate::client_cert::expiry::{Acceptor, ConnectionLifetime, validity};
+use crate::client_cert::expiring_soon::SeenClients;
+use crate::client_cert::expiry::Acceptor;
 use crate::client_cert::rejected::{
     CertificateRejection, ClientCertificateError, LogThrottle, display_name, validate_client,
 };
 use crate::identity::{ClientIdentity, IdentityError, PeerIdentity};
 use crate::join::{self, JOIN, JoinHandler};
-use crate::liveness::{self, Monitor, MonitoredStream};
+use crate::liveness;
 use crate::peer_handshake::{self, ExchangeError, PeerAuthentication, PeerLink, ServerExchange};
-use crate::serve::admission::{Admission, TurnBacklog, Turns};
-use crate::serve::backpressure::SendQueue;
-use crate::serve::coalesce::CoalescingStream;
+use crate::serve::admission::Admission;
 use crate::serve::handler::Handler;
-use crate::serve::lingering_close::{ReturnOnDrop, lingering_close};
-use crate::serve::overflow::{MovableStream, Overflow};
+use crate::serve::lingering_close::lingering_close;
+use crate::serve::overflow::Overflow;
 use crate::serve::proxy_protocol::{HeaderError, TrustedProxies};
 use crate::serve::slots::{Slot, Slots};
-use crate::tls::{CONCLAVE_H2, ClientTrust, H2, Port, ServerTls};
+use crate::tls::{Port, ServerTls};
 use crate::transport::{Executor, ListenSocket, Socket};
 
 pub use plaintext::serve_plaintext;
 
 /// Delay after `accept` fails for lack of resources, such as file descriptors.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(250);
-/// How often to check that a peer's authentication is still sufficient.
-const PROOF_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The smallest buffer that hyper accepts for HTTP/1 request headers.
 const MIN_HEADER_BYTES: usize = 8_192;
 
@@ -311,7 +301,8 @@ pub fn serve(
 pub struct ClientOptions {
     pub trusted_proxies: TrustedProxies,
     /// Once this is cancelled, standard gRPC clients cannot connect, so they skip this node whatever their
-    /// load-balancing policy. HTTP/1.1 clients and clients that offer [`CONCLAVE_H2`] still get responses.
+    /// load-balancing policy. HTTP/1.1 clients and clients that offer [`CONCLAVE_H2`](crate::tls::CONCLAVE_H2)
+    /// still get responses.
     pub retired: CancellationToken,
     /// A runtime that serves a share of the connections.
     pub overflow: Option<Overflow>,
@@ -416,14 +407,6 @@ struct Established {
     chain: Vec<CertificateDer<'static>>,
 }
 
-/// How the node closes a connection.
-enum CloseMode {
-    /// Gracefully, after in-flight requests complete.
-    Drain,
-    /// Immediately.
-    Abort,
-}
-
 async fn accept(mut socket: ListenSocket, listener: Arc<Listener>) {
     let mut connections = JoinSet::new();
     loop {
@@ -492,7 +475,7 @@ impl Listener {
             handshake = handshake => handshake,
         };
         match handshake.map_err(HandshakeError::from).flatten() {
-            Ok(Accepted::Http(greeted)) => self.serve_requests(*greeted, trust).await,
+            Ok(Accepted::Http(established)) => requests::serve(&self, *established, trust).await,
             Ok(Accepted::Joining(mut stream)) => {
                 if let Some(handler) = self.join_handler()
                     && let Err(error) = Box::pin(join::serve(&mut stream, peer_addr, handler)).await
@@ -586,134 +569,6 @@ impl Listener {
             tracing::warn!(certificate = name, %fault, %peer_addr, "a client certificate cannot be used");
         }
         Arc::new(CertificateRejection::new(&name, fault))
-    }
-
-    /// Resolves when the peer's authentication is no longer sufficient to keep the connection open.
-    async fn proof_expired(&self, authentication: Option<PeerAuthentication>) {
-        let began = Instant::now();
-        let (Some(exchange), Some(authentication)) = (&self.exchange, authentication) else {
-            return std::future::pending().await;
-        };
-        while exchange.may_stay_open(authentication, began.elapsed()) {
-            sleep(PROOF_CHECK_INTERVAL).await;
-        }
-    }
-
-    fn track_certificate(&self, info: &ConnectionInfo) -> Option<InUse<'_>> {
-        let uri = info.client_identity.as_ref()?.uri();
-        self.stats.clients.connect(uri, &validity(info.leaf.as_deref()?)?, SystemTime::now())
-    }
-
-    async fn serve_requests(&self, greeted: Established, trust: ClientTrust) {
-        let Established { stream, info, authentication, refused, chain } = greeted;
-        let peer_addr = info.peer_addr;
-        let leaving = info.leaving.clone();
-        let requested = Arc::new(AtomicBool::new(false));
-        let in_use = self.track_certificate(&info);
-        let stay = match refused {
-            Some(refused) => ConnectionLifetime::refused(refused),
-            None => {
-                let certificate = info.leaf.as_deref().filter(|_| info.client_identity.is_some());
-                ConnectionLifetime::of(self.port, certificate, self.limits.certificate_notice)
-            }
-        };
-        let unsent = SendQueue::new(self.budget.clone(), peer_addr.ip().into());
-        let is_bounded = self.limits.unsent_bytes < usize::MAX;
-        let backlog = TurnBacklog::default();
-        let turns = self.admission.clone().map(|admission| Turns::new(admission, backlog.clone()));
-        let service = service_fn({
-            let app = self.app.clone();
-            let requested = requested.clone();
-            let unsent = unsent.clone();
-            move |mut request: Request<Incoming>| {
-                requested.store(true, Ordering::Relaxed);
-                request.extensions_mut().insert(info.clone());
-                if let Some(authentication) = authentication {
-                    request.extensions_mut().insert(authentication);
-                }
-                if let Some(backlog) = backlog.next_request() {
-                    request.extensions_mut().insert(backlog);
-                }
-                let response = app.handle(request.map(Body::new));
-                let unsent = unsent.clone();
-                async move {
-                    let response = response.await;
-                    if is_bounded { unsent.track(response) } else { Ok(response) }
-                }
-            }
-        });
-        let service = stay.serve(service);
-        let silent = async {
-            sleep(self.limits.header_timeout).await;
-            if requested.load(Ordering::Relaxed) {
-                std::future::pending::<()>().await;
-            }
-        };
-
-        let request_reconnect = async {
-            if let Some(in_use) = &in_use {
-                in_use.reconnect_due().await;
-                leaving.start_draining();
-            }
-            std::future::pending::<CloseMode>().await
-        };
-
-        let end = async {
-            tokio::select! {
-                never = request_reconnect => never,
-                () = stay.drain_due() => CloseMode::Drain,
-                () = self.shutdown.cancelled() => CloseMode::Drain,
-                () = silent => CloseMode::Drain,
-                () = self.proof_expired(authentication) => CloseMode::Drain,
-                () = trust.distrusted(&chain) => CloseMode::Drain,
-                () = unsent.stalled(self.limits.send_timeout) => CloseMode::Abort,
-            }
-        };
-        // `FuturesUnordered` polls these futures only when one of them is woken, not on every request.
-        let mut end = FuturesUnordered::from_iter([end]);
-        let mut shed = FuturesUnordered::from_iter([leaving.clone().draining()]);
-
-        let is_http_2 = matches!(stream.get_ref().1.alpn_protocol(), Some(H2 | CONCLAVE_H2));
-        let (stream, back) = ReturnOnDrop::new(MovableStream::new(stream, self.runtime, turns));
-        let monitor = self.limits.silence_timeout.map(Monitor::server);
-        let stream = CoalescingStream::new(MonitoredStream::new(stream, monitor), is_http_2);
-        let ended = {
-            let mut connection = pin!(self.http.serve_connection(TokioIo::new(stream), service));
-            let ended = loop {
-                tokio::select! {
-                    // GOAWAY must precede the response that caused it, so that the retry uses a new connection.
-                    biased;
-                    // No drain timeout applies, because the connection may also carry a long call such as a backup.
-                    Some(()) = shed.next() => connection.as_mut().graceful_shutdown(),
-                    Some(end) = end.next() => break Err(end),
-                    ended = connection.as_mut() => break Ok(ended),
-                }
-            };
-            match ended {
-                Ok(ended) => Ok(ended),
-                Err(CloseMode::Abort) => {
-                    tracing::debug!(%peer_addr, "connection aborted: the client is not reading its responses");
-                    return;
-                }
-                Err(CloseMode::Drain) => {
-                    leaving.start_draining();
-                    connection.as_mut().graceful_shutdown();
-                    // Without the timeout, a client that stalls in the HTTP/2 preface would keep the connection open.
-                    timeout(stay.drain_timeout(self.limits.drain_timeout), connection).await
-                }
-            }
-        };
-        match &ended {
-            Ok(Ok(())) => {}
-            Ok(Err(error)) => tracing::debug!(%peer_addr, %error, "connection closed with an error"),
-            Err(_) => tracing::debug!(%peer_addr, "connection aborted: drain timed out"),
-        }
-        if let (Ok(_), Port::Client, Ok(stream)) = (ended, self.port, back.await) {
-            tokio::select! {
-                () = lingering_close(stream.into_socket()) => {}
-                () = self.shutdown.cancelled() => {}
-            }
-        }
     }
 }
 
