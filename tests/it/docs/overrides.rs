@@ -42,7 +42,7 @@ pub(super) const README: &[Page] = &[
         left: &[Skipped {
             heading: "Start a cluster",
             why: "the test has started a cluster",
-            commands: &["conclave dev --data-dir /tmp/c"],
+            commands: &["cargo xtask dev --data-dir /tmp/c"],
         }],
         ..Page::new("deploy/docs/getting-started/quickstart.md")
     },
@@ -178,14 +178,11 @@ pub(super) const GUIDE: &[Page] = &[
         ..Page::new("deploy/docs/operations/upgrades.md")
     },
     Page {
-        before: &[
-            ("conclave iam attach-user-policy olga ConclaveAuditor", "conclave iam create-user olga"),
-            (
-                "conclave iam attach-role-policy shop AWSSecretsManagerClientReadOnlyAccess",
-                r#"conclave iam create-role shop --assume-role-policy-document '{"Version": "2012-10-17",
+        before: &[(
+            "conclave iam attach-role-policy shop AWSSecretsManagerClientReadOnlyAccess",
+            r#"conclave iam create-role shop --assume-role-policy-document '{"Version": "2012-10-17",
                    "Statement": {"Effect": "Allow", "Action": "sts:AssumeRole", "Principal": {"AWS": "123456789012"}}}'"#,
-            ),
-        ],
+        )],
         ..Page::new("deploy/docs/reference/older-releases.md")
     },
     Page {
@@ -285,15 +282,12 @@ pub(super) const TEAM: &[Page] = &[
         refused: &[("conclave secret get prod/shop", "not authorized")],
         before: &[
             ("conclave access add-person alex --group admins", "start=$PWD; . $cluster/env"),
+            ("conclave login secrets.example.com --ca-fingerprint sha256:4f0c... --user alex", "switch_to alex"),
+            ("conclave login secrets.example.com --ca-fingerprint sha256:4f0c... --user maria", "switch_to maria"),
             (
-                "conclave login --cluster prod --endpoints node1.example.com:7400 --ca ca.pem --user alex",
-                "switch_to alex; cp $start/ca.pem .",
+                "conclave secret diff staging/ prod/ --keys-only",
+                "switch_to alex; cp .config/conclave/clusters/*.pem ca.pem",
             ),
-            (
-                "conclave login --cluster prod --endpoints node1.example.com:7400 --ca ca.pem --user maria",
-                "switch_to maria; cp $start/ca.pem .",
-            ),
-            ("conclave secret diff staging/ prod/ --keys-only", "switch_to alex"),
         ],
         ..Page::new(TEAM_PAGE)
     },
