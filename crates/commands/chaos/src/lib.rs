@@ -5,6 +5,7 @@
 //! contain no hooks for it, and nothing here needs root.
 
 pub mod cluster;
+mod fault_kind;
 pub mod guarantees;
 pub mod history;
 pub mod linearizable;

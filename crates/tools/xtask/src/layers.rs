@@ -1,19 +1,16 @@
-//! Checks that the top-level modules of the large crates form layers.
+//! Checks that the top-level modules of the commands and of the other large crates form layers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use crate::source_tree::source_files;
 use crate::step::root;
 
-const CRATES: [&str; 5] = [
-    "crates/commands/cli",
-    "crates/features/audit",
-    "crates/node/server",
-    "crates/node/service",
-    "crates/replication/consensus",
-];
+/// Every crate in this directory is checked.
+const COMMANDS: &str = "crates/commands";
+const OTHER_CRATES: [&str; 4] =
+    ["crates/features/audit", "crates/node/server", "crates/node/service", "crates/replication/consensus"];
 /// Two modules that use each other are one subject in two places. A larger cycle is a missing layer.
 const MAX_CYCLE: usize = 2;
 const TEST_MODULES: [&str; 3] = ["fixtures", "testing", "tests"];
@@ -66,10 +63,12 @@ fn largest_cycle(imports: &Imports) -> BTreeSet<&str> {
 
 #[test]
 fn modules_form_no_large_cycle() {
-    for directory in CRATES {
-        let imports = imports_in(&Path::new(directory).join("src"));
+    let commands = fs::read_dir(root().join(COMMANDS)).unwrap();
+    let commands = commands.map(|entry| Path::new(COMMANDS).join(entry.unwrap().file_name()));
+    for directory in commands.chain(OTHER_CRATES.map(PathBuf::from)) {
+        let imports = imports_in(&directory.join("src"));
         let cycle = largest_cycle(&imports);
-        assert!(cycle.len() <= MAX_CYCLE, "these modules of {directory} use each other: {cycle:?}");
+        assert!(cycle.len() <= MAX_CYCLE, "these modules of {} use each other: {cycle:?}", directory.display());
     }
 }
 

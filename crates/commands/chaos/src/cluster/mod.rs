@@ -40,11 +40,11 @@ use self::launch::Server;
 use self::node::Slot;
 use self::ports::PortReservations;
 use self::reaper::Reaper;
+use crate::fault_kind::FaultKind;
 use crate::guarantees::availability::Probe;
 use crate::guarantees::health::Diagnosis;
 use crate::links::{Change, Links};
 use crate::machine::Machine;
-use crate::nemesis::FaultKind;
 
 /// The account that the root credentials belong to.
 pub const ACCOUNT_ID: &str = "123456789012";

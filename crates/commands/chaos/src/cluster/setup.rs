@@ -14,8 +14,8 @@ use super::node::Slot;
 use super::ports::PortReservations;
 use super::reaper::{Reaper, isolated_command};
 use super::{ACCOUNT_ID, AccessKey, ClientSettings, LocalCluster, Members, Node, REGION};
+use crate::fault_kind::FaultKind;
 use crate::links::Links;
-use crate::nemesis::FaultKind;
 
 /// The supported cluster sizes. Faults need a majority that can outlive a node.
 const SIZES: std::ops::RangeInclusive<usize> = 3..=10;

@@ -172,11 +172,6 @@ impl Machine {
 }
 
 impl DiskFault {
-    /// Returns the name of the fault on the command line.
-    pub fn name(self) -> &'static str {
-        crate::nemesis::FaultKind::from(self).name()
-    }
-
     /// Returns a phrase such as `syncs hang`.
     pub fn describe(self, calls: DiskCalls) -> String {
         match self {

@@ -4,7 +4,6 @@
 //! the cluster must tolerate are held until the healthy nodes have served a write and a read.
 
 mod inject;
-mod kind;
 mod plan;
 
 use std::time::{Duration, Instant};
@@ -12,8 +11,8 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 use tokio_util::sync::CancellationToken;
 
-pub use self::kind::{FaultKind, UnknownFault};
 pub use self::plan::Plan;
+pub use crate::fault_kind::{FaultKind, UnknownFault};
 
 use self::inject::Roles;
 use self::plan::{Fault, Step};

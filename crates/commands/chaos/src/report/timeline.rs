@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use super::figure::{self, Figure, WIDTH, text_width};
 use super::{Fault, Report};
+use crate::fault_kind::FaultKind;
 use crate::history::{History, Outcome, Request};
 use crate::linearizable::Role;
-use crate::nemesis::FaultKind;
 
 /// The maximum number of intervals that operations are aggregated into, which bounds the size of the drawing.
 const MAX_BUCKETS: usize = 240;

@@ -19,7 +19,7 @@ use types::report::Usage;
 
 use super::keyring::{NodeUnsealArgs, unseal_node};
 use super::{CreatedBackup, with_progress};
-use crate::cluster::recover::read_data_dir;
+use crate::data_dir::read_data_dir;
 
 const KEYRING_FILE: &str = "keyring";
 

@@ -11,7 +11,7 @@ use state::{ClientAuthorities, CredentialKind, Holder, RevokedCredential, State}
 use types::format::counted;
 use types::report::Usage;
 
-use crate::cluster::client_ca::{describe, resolve_first};
+use crate::client_ca_names::{describe, resolve_first};
 
 /// The result of revoking all credentials.
 pub(crate) struct Revoked {

@@ -11,11 +11,9 @@ mod backups;
 mod next_steps;
 mod report;
 
-use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context, bail, ensure};
-use cli::interrupt::ScratchDir;
 use cli::output::progress::Progress;
 use cli::output::{Output, warn};
 use consensus::{Clock, RecoveryDir, RecoveryPlan, StoredNode, Surveyor};
@@ -23,13 +21,12 @@ use key_service::{Barrier, Keyring, RootKeyProvider};
 use serde::{Deserialize, Serialize};
 use server::{AUDIT_DIR, StoppedNode, SystemClock};
 use state::{Levels, Lineage, RestoreParams, State};
-use storage::Head;
-use types::NodeId;
 
 use self::backups::BackupCheck;
 use self::next_steps::Layout;
 use crate::backup::keyring::unseal_node;
 use crate::cluster::recover::args::RecoverArgs;
+use crate::data_dir::scratch;
 use crate::install::directories::Owner;
 use crate::restore::first_node::key_chain;
 use crate::restore::revocation::Revoked;
@@ -100,16 +97,6 @@ fn revoke(args: &RecoverArgs, node: &StoppedNode, stored: &StoredNode, state: &m
     Revoked::apply(state, &args.kept_root_certificates, known, &args.kept_client_cas)
 }
 
-/// Reads a stopped node's data directory without modifying it. Returns the node's ID, its state after all readable
-/// log entries, and a description of the entries that were lost to damage.
-pub(crate) fn read_data_dir(
-    dir: &Path,
-    barrier: &Arc<Barrier>,
-) -> anyhow::Result<(NodeId, Head, State, Option<String>)> {
-    let stored = StoredNode::read(dir, barrier, scratch()?.path())?;
-    Ok((stored.node, stored.head, stored.state, stored.loss))
-}
-
 /// What a committed recovery needs in order to be completed after a crash.
 #[derive(Serialize, Deserialize)]
 struct Note {
@@ -157,11 +144,6 @@ impl Keys {
         }
         Ok(state.keyring().map(|keyring| (keyring.sealed.clone(), keyring.terms.clone())))
     }
-}
-
-/// Creates a directory for the encrypted copy of a node's data.
-pub(crate) fn scratch() -> anyhow::Result<ScratchDir> {
-    ScratchDir::new("conclave-read-")
 }
 
 /// Returns a checksum of the options that revoke credentials, or 0 without them. It is mixed into the printed code, so

@@ -26,7 +26,7 @@ use types::shell::{path_text, quoted};
 use zeroize::Zeroizing;
 
 use crate::backup::keyring::unseal_node;
-use crate::cluster::recover::scratch;
+use crate::data_dir::scratch;
 use crate::install::directories::Owner;
 use crate::operator::{Credentials, RebuildArgs, RebuiltFiles, StagedDir};
 

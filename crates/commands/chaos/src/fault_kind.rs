@@ -63,6 +63,13 @@ pub enum FaultKind {
 #[error("unknown fault {0:?}; choose from {names}, or all", names = FaultKind::ALL.map(FaultKind::name).join(", "))]
 pub struct UnknownFault(String);
 
+impl DiskFault {
+    /// Returns the name of the fault on the command line.
+    pub fn name(self) -> &'static str {
+        FaultKind::from(self).name()
+    }
+}
+
 impl FaultKind {
     pub const ALL: [Self; 23] = [
         Self::Kill,
