@@ -6,6 +6,7 @@
 
 mod fair_budget;
 mod fair_pool;
+mod meter;
 #[cfg(feature = "simulation")]
 pub mod simulation;
 mod supervisor;
@@ -17,6 +18,7 @@ use std::{error, fmt};
 
 pub use fair_budget::{BudgetPermit, FairBudget};
 pub use fair_pool::{Exhausted, FairPool, Permit, PoolKey, PoolLimits, PoolUsage, Source};
+pub use meter::Meter;
 pub use supervisor::{Spawner, Supervisor, TaskPanicked, Ticker};
 use tokio::task::JoinHandle;
 

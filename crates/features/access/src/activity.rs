@@ -39,7 +39,7 @@ impl Activity {
         let version = text(event, "/additionalEventData/versionId");
         let resource = text(event, "/resources/0/ARN");
         let arns = event["resources"].as_array().into_iter().flatten().filter_map(|resource| resource["ARN"].as_str());
-        for arn in arns.filter(|arn| audit::is_read_of(event, arn)) {
+        for arn in arns.filter(|arn| audit_event::is_read_of(event, arn)) {
             self.add_version(arn, version, time);
         }
         if WRITES.contains(&name) && was_interrupted(event) {

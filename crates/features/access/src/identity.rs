@@ -6,7 +6,8 @@ use zeroize::Zeroizing;
 /// Returns 120 random bits, in characters that are hard to confuse.
 pub fn one_time_password() -> Zeroizing<String> {
     const ALPHABET: &[u8; 32] = b"abcdefghijkmnpqrstuvwxyz23456789";
-    let random = Zeroizing::new(key_service::random::<24>());
+    let mut random = Zeroizing::new([0; 24]);
+    getrandom::fill(&mut *random).expect("the operating system provides random bytes");
     Zeroizing::new(random.iter().map(|byte| char::from(ALPHABET[usize::from(byte % 32)])).collect())
 }
 

@@ -9,7 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use audit::Attribute;
+use audit_event::MAX_SESSIONS;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use serde_json::Value;
@@ -136,8 +136,7 @@ impl Sessions {
             } else if self.pending_keys.is_empty() {
                 return Ok(());
             } else {
-                let batch =
-                    self.pending_keys.split_off(self.pending_keys.len().saturating_sub(Attribute::MAX_SESSIONS));
+                let batch = self.pending_keys.split_off(self.pending_keys.len().saturating_sub(MAX_SESSIONS));
                 search_issuers(trail, &[("SessionKeys", &batch.join(","))], &mut |event| self.add(event)).await?;
             }
         }

@@ -59,7 +59,7 @@ pub(crate) fn has_succeeded(event: &Value) -> bool {
 
 /// Returns whether a crash interrupted the request. It may have succeeded, but its response was not recorded.
 pub(crate) fn was_interrupted(event: &Value) -> bool {
-    event["errorCode"] == audit::OUTCOME_UNKNOWN
+    event["errorCode"] == audit_event::OUTCOME_UNKNOWN
 }
 
 pub(crate) fn text<'a>(event: &'a Value, pointer: &str) -> Option<&'a str> {

@@ -5,13 +5,11 @@
 
 use std::time::Duration;
 
+use audit_event::ABANDONED_DETAIL;
 use types::{NodeId, Timestamp};
 
 use crate::gaps::declaration::{RECOVERY_ACTION, RESTORE_ACTION, list, number, unsigned};
 use crate::record::{Record, Value};
-
-/// The detail that marks an abandoned record in search results.
-pub const ABANDONED_DETAIL: &str = "abandoned";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Fork {

@@ -46,16 +46,15 @@ mod fixtures;
 #[cfg(test)]
 mod tests;
 
+pub use audit_event::{
+    ABANDONED_DETAIL, OUTCOME_UNKNOWN, READ_SEARCHES, caller_attribute_key, caller_name, is_read_of,
+};
 pub use cloudtrail::cloudtrail;
-pub use forks::ABANDONED_DETAIL;
 pub use gaps::declaration::MissingRange;
 pub use gaps::{Gap, GapCause, KNOWN_GAP};
-pub use query::caller::{caller_attribute_key, is_named_caller};
 pub use query::resource::AliasFilter;
 pub use query::{Attribute, LocatedRecord, Page, RecordPosition, Search};
-pub use record::caller::caller_name;
 pub use record::error_names::matches_error_name;
-pub use record::secret_read::{OUTCOME_UNKNOWN, READ_SEARCHES, is_read_of};
 pub use record::{
     Actor, ActorKind, Decided, Failure, Federation, IN_BATCH, Kind, Record, Resource, Session, SessionIssuer,
     UNAUTHENTICATED, Value, is_global_service,

@@ -13,10 +13,10 @@ use std::time::Duration;
 use atomic_file::Replacement;
 use bytes::Bytes;
 
+use crate::Meter;
 use crate::destination::{BackupDestination, blocking};
 use crate::directory::{self, sync_directory};
 use crate::error::DestinationError;
-use crate::progress::Meter;
 
 const DIRECTORY: &str = "audit";
 const PART: &str = ".part";

@@ -25,11 +25,11 @@ use storage::backup::{BACKUP_TRAILER_BYTES, BackupChecksum, BackupError, BackupR
 use storage::space::require_unreserved;
 use tokio::sync::mpsc;
 
+use crate::Meter;
 use crate::destination::{BackupChunks, WrittenDigest, blocking};
 use crate::error::DestinationError;
 use crate::file_name::BackupName;
 use crate::listing::{BackupInfo, Listing};
-use crate::progress::Meter;
 
 const PART: &str = ".part";
 /// Number of hexadecimal digits in the name of a partial file.

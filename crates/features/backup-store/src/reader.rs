@@ -5,12 +5,12 @@ use std::path::{Path, PathBuf};
 
 use storage::backup::{BackupError, BackupHeader, BackupReader};
 
+use crate::Meter;
 use crate::destination::{BackupDestination, READ_BYTES, blocking};
 use crate::directory;
 use crate::error::DestinationError;
 use crate::file_name::BackupName;
 use crate::listing::BackupInfo;
-use crate::progress::Meter;
 
 /// A backup whose header has been read. Further reads block.
 pub type OpenBackup = BackupReader<BufReader<Box<dyn Read + Send>>>;

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use cargo_metadata::{DependencyKind, Package};
 
-use crate::step::{metadata, root};
+use crate::step::{Step, metadata, root};
 
 /// The directories of `crates/`, from the top. A crate may use only its own group and those below it.
 const GROUPS: &[&str] =
@@ -27,7 +27,8 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("consensus", &["state", "storage", "proto", "net"]),
     ("rotation", &[]),
     ("rotators", &["rotation", "proto", "dial", "net"]),
-    ("audit", &["key-service", "storage", "proto"]),
+    ("audit-event", &[]),
+    ("audit", &["audit-event", "key-service", "storage", "proto"]),
     ("cloudwatch", &["state", "audit"]),
     ("backup-store", &["key-service", "state", "storage", "net"]),
     (
@@ -54,7 +55,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ),
     ("grpc", &["api", "audit", "service", "proto", "net"]),
     ("aws", &["api", "audit", "service", "proto", "net"]),
-    ("access", &["audit", "key-service", "policy"]),
+    ("access", &["audit-event", "policy"]),
     ("diff", &[]),
     ("env-file", &[]),
     ("expiry", &[]),
@@ -71,7 +72,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("worst-case", &[]),
     ("console", &["access", "api", "service", "net", "diff", "env-file", "expiry"]),
     ("client", &["proto", "dial"]),
-    ("agent", &["client", "files", "inject"]),
+    ("agent", &["client", "files", "inject", "net"]),
     ("chaos", &["client", "files", "net", "proto"]),
     (
         "server",
@@ -100,14 +101,12 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
         &[
             "files",
             "policy",
-            "key-service",
-            "audit",
+            "audit-event",
             "proto",
             "net",
             "access",
             "agent",
             "client",
-            "backup-store",
             "diff",
             "env-file",
             "expiry",
@@ -147,6 +146,27 @@ const CONFINED: &[(&str, &[&str])] = &[
     ("sled", &["storage"]),
     ("prost", &["proto", "grpc", "consensus", "storage", "audit", "bench"]),
     ("prost-types", &["proto", "grpc", "consensus", "storage"]),
+];
+
+/// What only a node needs. The client must not link any of it, even indirectly.
+const NODE_ONLY: &[&str] = &[
+    "allocator",
+    "argon2",
+    "audit",
+    "backup-store",
+    "cli-admin",
+    "consensus",
+    "cryptoki",
+    "key-service",
+    "manual",
+    "openraft",
+    "rotators",
+    "server",
+    "service",
+    "sled",
+    "state",
+    "storage",
+    "zstd",
 ];
 
 /// Returns the names of a package's dependencies, excluding dev-dependencies.
@@ -211,6 +231,18 @@ fn confined_libraries_stay_in_their_crates() {
         }
     }
     assert!(wrong.is_empty(), "libraries used outside their allowed crates: {wrong:#?}");
+}
+
+#[test]
+fn client_links_nothing_of_a_node() {
+    let client = ["--package=conclave", "--no-default-features"];
+    let tree = Step::cargo("tree").args(["tree", "--locked", "--edges=normal", "--prefix=none"]).args(client);
+    let tree = tree.output().unwrap();
+    let linked: BTreeSet<&str> = tree.lines().filter_map(|line| line.split(' ').next()).collect();
+    assert!(linked.contains("cli"), "{tree}");
+
+    let wrong: Vec<_> = NODE_ONLY.iter().filter(|name| linked.contains(**name)).collect();
+    assert!(wrong.is_empty(), "the client links {wrong:?}");
 }
 
 #[test]

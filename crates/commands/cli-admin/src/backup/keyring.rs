@@ -4,8 +4,6 @@ use std::path::{Path, PathBuf};
 
 use backup_store::{describe_providers, wrong_provider_message};
 use clap::Args;
-use cli::connection::unseal_credentials::AttendedArgs;
-use cli::prompt::{self, ShareReader};
 use key_service::{
     Barrier, Candidates, Keyfile, Keyring, Passphrase, PassphraseCost, ProviderKind, RootKeyProvider, Shamir, Share,
     UnsealError, Unsealed,
@@ -14,6 +12,7 @@ use storage::backup::BackupHeader;
 use types::report::with_causes;
 
 use crate::seal::args::TokenArgs;
+use crate::unseal_input::{self, AttendedArgs, ShareReader};
 
 /// The root key providers to unseal a backup with.
 #[derive(Clone, Debug, Args)]
@@ -47,7 +46,7 @@ impl BackupUnsealArgs {
             providers.push(Box::new(keyfile(path)?));
         }
         if self.attended.with_passphrase > 0 {
-            let typed = (0..self.attended.with_passphrase).map(|_| prompt::passphrase());
+            let typed = (0..self.attended.with_passphrase).map(|_| unseal_input::passphrase());
             let candidates = Candidates::from(typed.collect::<anyhow::Result<Vec<_>>>()?);
             for name in keyring.providers().filter(|name| name.kind == ProviderKind::Passphrase) {
                 let created = Passphrase::any_of(name.id.clone(), candidates.clone(), PassphraseCost::default())?;

@@ -109,10 +109,10 @@ pub(crate) fn resolve_location(address: &str, options: &StoreArgs) -> anyhow::Re
         endpoint: endpoint_url.or(defaults.endpoint),
         region: s3_region.or(defaults.region),
         authorities: s3_ca.or(defaults.ca).as_deref().map(cli::input::read_certificates).transpose()?,
-        addressing_style: match s3_addressing_style.as_deref() {
-            Some("virtual") => AddressingStyle::Virtual,
-            Some(_) => AddressingStyle::Path,
-            None => defaults.addressing_style,
+        addressing_style: match s3_addressing_style.map(|style| style == "virtual").or(defaults.is_virtual_hosted) {
+            Some(true) => AddressingStyle::Virtual,
+            Some(false) => AddressingStyle::Path,
+            None => AddressingStyle::Auto,
         },
         proxies: net::Proxies::from_env(),
     };

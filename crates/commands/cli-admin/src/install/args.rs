@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use backup_store::describe_providers;
 use clap::Args;
-use cli::connection::unseal_credentials::AttendedArgs;
 use cli::input::read_token;
 use cli::operator_dir::OperatorDir;
 use cli::prompt;
@@ -25,6 +24,7 @@ use crate::operator::{
 };
 use crate::seal::args::{ProviderChoice, TokenArgs};
 use crate::seal::write_shares;
+use crate::unseal_input::AttendedArgs;
 
 /// The number of blank lines that may precede a token on stdin.
 const MAX_BLANK_LINES: usize = 8;

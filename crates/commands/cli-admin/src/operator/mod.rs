@@ -19,7 +19,6 @@ use std::path::PathBuf;
 
 use cli::operator_dir::{OperatorDir, issue_client};
 use cli::output::Output;
-use cli::prompt;
 use key_service::passphrase_cost;
 use types::edit_distance::edit_distance;
 use types::report::Usage;
@@ -28,6 +27,7 @@ use types::{AccountId, shell};
 use self::args::{ClusterArgs, OperatorCommand, ensure_distinct_ports};
 use crate::seal::args::ProviderChoice;
 use crate::seal::write_shares;
+use crate::unseal_input;
 
 pub(crate) use self::authorities::Authorities;
 pub(crate) use self::external_keys::{ExternalKeyfile, ExternalKeys, KeyfileProtection};
@@ -54,7 +54,7 @@ impl ClusterArgs {
             ProviderChoice::Keyfile => InitProvider::Keyfile,
             ProviderChoice::Passphrase => {
                 let cost = passphrase_cost(self.passphrase.passphrase_memory_mib).map_err(Usage)?;
-                InitProvider::Passphrase(prompt::new_passphrase()?, cost)
+                InitProvider::Passphrase(unseal_input::new_passphrase()?, cost)
             }
             ProviderChoice::Pkcs11 => {
                 let token = self.token.token()?.ok_or_else(|| Usage(MISSING_TOKEN_OPTIONS.to_owned()))?;

@@ -4,9 +4,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 
 use clap::Args;
-use cli::connection::unseal_credentials::AttendedArgs;
 use cli::period::AgeOrTime;
-use cli::prompt::{self, ShareReader};
 use cli::values::parse_timestamp;
 use key_service::pkcs11::Token;
 use key_service::{Keyring, ProviderKind};
@@ -17,6 +15,7 @@ use crate::backup::store::StoreArgs;
 use crate::install::args::NodeArgs;
 use crate::operator::KeyfileProtection;
 use crate::seal::args::TokenArgs;
+use crate::unseal_input::{self, AttendedArgs, ShareReader};
 
 /// Configuration directory of the packaged system service.
 const SYSTEM_DIR: &str = "/etc/conclave";
@@ -168,7 +167,7 @@ impl RestoreArgs {
     pub(crate) fn prompt_credentials(&self, keyring: &Keyring) -> anyhow::Result<Vec<EnteredCredential>> {
         let mut typed = Vec::new();
         for _ in 0..self.attended.with_passphrase {
-            typed.push(EnteredCredential::Passphrase(prompt::passphrase()?));
+            typed.push(EnteredCredential::Passphrase(unseal_input::passphrase()?));
         }
         if self.attended.with_shares {
             let sets = keyring.providers().filter(|name| name.kind == ProviderKind::Shamir);

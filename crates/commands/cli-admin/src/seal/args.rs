@@ -5,10 +5,11 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
 use cli::connection::Connection;
-use cli::connection::unseal_credentials::AttendedArgs;
 use key_service::PassphraseCost;
 use key_service::pkcs11::{Token, token_timeout_s};
 use types::report::Usage;
+
+use crate::unseal_input::AttendedArgs;
 
 #[derive(Debug, Subcommand)]
 pub enum LiveCommand {

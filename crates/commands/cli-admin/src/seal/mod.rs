@@ -11,9 +11,8 @@ use anyhow::Context;
 use cli::commands::block_on;
 use cli::connection::Connection;
 use cli::connection::nodes::{DEPARTED, NodeSealStatus, Nodes};
-use cli::connection::unseal_credentials::{AttendedArgs, ShareSets, credential, credentials};
 use cli::output::Output;
-use cli::prompt::{self, ShareReader};
+use cli::prompt;
 use proto::cluster::v1 as pb;
 use proto::cluster::v1::change_keyring_request::Change;
 use proto::cluster::v1::credential::Credential;
@@ -23,6 +22,7 @@ use types::report::Usage;
 
 use self::args::{LiveCommand, NewProviderKind, ProviderCommand};
 use self::display::{none_if_empty, provider_json, provider_text, status_json, write_status};
+use crate::unseal_input::{self, AttendedArgs, ShareReader, ShareSets, credential, credentials};
 
 pub(crate) use self::display::write_shares;
 
@@ -104,7 +104,7 @@ async fn provider(command: ProviderCommand, output: Output) -> anyhow::Result<()
             let provider = match kind {
                 NewProviderKind::Keyfile => pb::add_provider::Provider::Keyfile(pb::Keyfile {}),
                 NewProviderKind::Passphrase => {
-                    pb::add_provider::Provider::Passphrase(std::mem::take(&mut *prompt::new_passphrase()?))
+                    pb::add_provider::Provider::Passphrase(std::mem::take(&mut *unseal_input::new_passphrase()?))
                 }
                 NewProviderKind::Shamir => new_shares(shares, threshold),
                 NewProviderKind::Pkcs11 => pb::add_provider::Provider::Pkcs11(pb::Pkcs11 { create_key }),

@@ -8,14 +8,13 @@ use std::io::Write;
 use std::time::{Duration, Instant};
 
 use cli::connection::nodes::{NodeSealStatus, Nodes};
-use cli::connection::unseal_credentials::{AttendedArgs, credential};
 use cli::output::{Output, stdio};
-use cli::prompt::{self, ShareReader};
 use proto::cluster::v1 as pb;
 use proto::cluster::v1::credential::Credential;
 use serde_json::{Value, json};
 
 use super::display;
+use crate::unseal_input::{self, AttendedArgs, ShareReader, credential};
 
 /// How long to wait for a newly unsealed node to start serving, which is when it reports the other members.
 const UNSEAL_TIMEOUT: Duration = Duration::from_secs(20);
@@ -46,7 +45,7 @@ pub(super) async fn unseal(nodes: &mut Nodes, attended: AttendedArgs, output: Ou
     } else if attended.with_shares {
         unsealing.with_shares(replies).await?
     } else if attended.with_passphrase > 0 {
-        let passphrase = prompt::passphrase()?;
+        let passphrase = unseal_input::passphrase()?;
         unsealing.submit(Some(credential(Credential::Passphrase(passphrase.to_vec())))).await?
     } else {
         unsealing.submit(None).await?

@@ -17,7 +17,6 @@ pub mod nodes;
 pub(crate) mod renewal;
 pub mod saved_clusters;
 pub mod sourced_env;
-pub mod unseal_credentials;
 pub(crate) mod warnings;
 pub(crate) mod web_identity;
 
@@ -269,6 +268,7 @@ impl Connection {
     }
 
     fn remembered(name: &str, options: ConnectionOptions, environment: Environment<'_>) -> Self {
+        let name = &saved_clusters::resolve_name(name, environment);
         match saved_clusters::find(name, environment) {
             Ok(cluster) => Self::from_saved(name, cluster, options, environment),
             Err(problem) => Self::default().with_cluster_name(name).with(|details| details.problem = Some(problem)),
@@ -312,7 +312,7 @@ impl Connection {
         };
         Self {
             endpoints: options.endpoints.or(Some(cluster.endpoints)),
-            ca: options.ca.or(Some(cluster.ca)),
+            ca: options.ca.or_else(|| Some(saved_clusters::trusted_ca(name, cluster.ca, environment))),
             cert: options.cert.or(cluster.cert),
             key: options.key.or(cluster.key),
             region,
@@ -400,7 +400,8 @@ impl Connection {
             }
             None => {
                 "Select a cluster: source the file written by `conclave dev` or `conclave init` with `. DIR/env`, \
-                 or save one with `conclave login --cluster NAME`"
+                 or save one with `conclave login --cluster NAME`. A person runs the `conclave login` line from an \
+                 administrator or the console"
             }
         };
         Usage(format!("{} {verb} not set. {advice}", missing.join(" and ")))
@@ -502,6 +503,8 @@ pub(crate) mod tests {
         let home = Home::new(&[(CLUSTER, "prod"), (ENDPOINTS, ""), ("AWS_ENDPOINT_URL", "https://aws:1")]);
         home.remember("prod", "prod:1");
         assert_eq!(endpoints(&home, none()).as_deref(), Some("prod:1"));
+        let by_address = ConnectionOptions { cluster: Some("prod:1".to_owned()), ..none() };
+        assert_eq!(home.connection(by_address).details.cluster.as_deref(), Some("prod"));
         let other = ConnectionOptions { cluster: Some("prdo".to_owned()), ..none() };
         let reason = home.connection(other).endpoints_and_ca().unwrap_err().to_string();
         assert!(reason.contains("prdo") && reason.contains("prod"), "{reason}");

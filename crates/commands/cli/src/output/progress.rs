@@ -5,8 +5,8 @@ use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use backup_store::Meter;
 use kdam::{Bar, BarExt};
+use tasks::Meter;
 
 use super::{Output, note, stdio};
 

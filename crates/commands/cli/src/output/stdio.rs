@@ -70,7 +70,7 @@ pub(crate) fn stderr_is_terminal() -> bool {
 }
 
 /// Writes text that may span several lines, such as a policy, followed by a line feed.
-pub(crate) fn write_document(out: &mut dyn Write, text: &str) -> io::Result<()> {
+pub fn write_document(out: &mut dyn Write, text: &str) -> io::Result<()> {
     out.write_all(text.as_bytes())?;
     out.write_all(b"\n")
 }

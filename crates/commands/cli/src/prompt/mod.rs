@@ -1,25 +1,35 @@
-//! Prompts for passwords, passphrases and unseal shares, which are never accepted as command-line arguments.
+//! Prompts for confirmations, and for secrets, which are never accepted as command-line arguments.
 
 pub(crate) mod password;
-mod shares;
+#[cfg_attr(windows, path = "windows_console.rs")]
 mod terminal;
 
-use std::io::{self, BufRead, IsTerminal};
+use std::fs::OpenOptions;
+use std::io::{self, BufRead, IsTerminal, Write};
 
 use anyhow::Context;
-use key_service::Share;
+use clap::{ArgAction, Args};
 use zeroize::{Zeroize, Zeroizing};
 
-use crate::output::{stdio, warn};
+use crate::output::stdio;
 
-pub use self::shares::ShareReader;
+#[cfg(unix)]
 pub(crate) use self::terminal::{on_continue, on_interrupt};
 
 const MAX_LINE_BYTES: usize = 4 << 10;
-/// The byte-order mark.
-const BYTE_ORDER_MARK: char = '\u{feff}';
-/// The minimum length of a new passphrase, in bytes. Nodes enforce the same limit.
-const MIN_PASSPHRASE_BYTES: usize = 12;
+pub const BYTE_ORDER_MARK: char = '\u{feff}';
+
+/// Credentials that the operator enters at a prompt or passes on stdin, one per line: the passphrase, then the shares,
+/// then any new passphrase. Once enough shares have been entered, an empty line ends the list of shares.
+#[derive(Clone, Copy, Debug, Default, Args)]
+pub struct AttendedArgs {
+    /// Prompt for a passphrase; repeat the option to enter two passphrases.
+    #[arg(long, action = ArgAction::Count)]
+    pub with_passphrase: u8,
+    /// Prompt for unseal shares, one at a time.
+    #[arg(long)]
+    pub with_shares: bool,
+}
 
 /// Reads one line without its line ending, or returns `None` at end of input. On a terminal, shows `prompt` and
 /// disables echo.
@@ -37,12 +47,11 @@ pub(crate) fn read_hidden_line(prompt: &str, max: usize) -> anyhow::Result<Optio
 
 /// Sets the message to print if a signal interrupts the command from now on.
 pub fn set_interrupt_message(message: String) -> anyhow::Result<()> {
-    terminal::set_interrupt_message(Some(message));
-    Ok(crate::interrupt::watch_signals()?)
+    Ok(terminal::set_interrupt_message(Some(message))?)
 }
 
 pub fn clear_interrupt_message() {
-    terminal::set_interrupt_message(None);
+    let _infallible = terminal::set_interrupt_message(None);
 }
 
 /// Restores terminal echo when the command finishes.
@@ -51,7 +60,7 @@ pub fn restore_terminal() {
 }
 
 /// Reads the next line, including its line ending. Returns `None` at end of input.
-fn raw_line(source: impl BufRead) -> anyhow::Result<Option<Zeroizing<Vec<u8>>>> {
+pub fn raw_line(source: impl BufRead) -> anyhow::Result<Option<Zeroizing<Vec<u8>>>> {
     let with_ending = MAX_LINE_BYTES + "\r\n".len();
     let mut bytes = Zeroizing::new(Vec::with_capacity(with_ending));
     let mut source = source.take(u64::try_from(with_ending)?);
@@ -87,7 +96,7 @@ pub fn confirm(question: &str, word: &str) -> anyhow::Result<()> {
     if !is_interactive() {
         return Ok(());
     }
-    terminal::write_prompt(&format!("{question}\nType `{word}` to continue: "))?;
+    write_prompt(&format!("{question}\nType `{word}` to continue: "))?;
     let typed = read_utf8_line(io::stdin().lock())?;
     anyhow::ensure!(typed.is_some_and(|typed| typed.trim() == word), "nothing was changed");
     Ok(())
@@ -96,74 +105,33 @@ pub fn confirm(question: &str, word: &str) -> anyhow::Result<()> {
 /// Prints instructions ahead of a prompt, if stdin is a terminal.
 pub fn print_hint(text: &str) -> anyhow::Result<()> {
     if io::stdin().is_terminal() {
-        terminal::write_prompt(&format!("{text}\n"))?;
+        write_prompt(&format!("{text}\n"))?;
     }
     Ok(())
 }
 
-/// Reads an existing passphrase.
-pub fn passphrase() -> anyhow::Result<Zeroizing<Vec<u8>>> {
-    let typed = line("Passphrase (not shown): ")?.context("no passphrase on stdin")?;
-    anyhow::ensure!(!typed.is_empty(), "the passphrase is empty");
-    if let Some(addition) = invisible_character_warning(&typed) {
-        warn(addition);
-    }
-    Ok(Zeroizing::new(typed.as_bytes().to_vec()))
+/// Tells the user how to end a document that is typed into the terminal.
+pub(crate) fn print_reading_hint(document: &str) -> anyhow::Result<()> {
+    let keys = platform::System::CURRENT.end_of_input();
+    print_hint(&format!("Reading the {document} from the terminal; press {keys} on an empty line to finish"))
 }
 
-/// Returns a warning about invisible characters that an editor may have added. They are never stripped, because that
-/// would change the derived key.
-fn invisible_character_warning(passphrase: &str) -> Option<&'static str> {
-    if passphrase.starts_with(BYTE_ORDER_MARK) {
-        Some(
-            "the passphrase on stdin begins with a byte-order mark, which is treated as part of the passphrase: \
-             save the file without one",
-        )
-    } else if passphrase.contains('\0') {
-        Some("the passphrase on stdin contains NUL characters and may be UTF-16: save the file as UTF-8")
-    } else if passphrase.trim().len() < passphrase.len() {
-        Some("the passphrase begins or ends with a space, which is treated as part of the passphrase")
+/// Writes to the user's terminal, even if stderr is redirected.
+fn write_prompt(prompt: &str) -> io::Result<()> {
+    let mut terminal: Box<dyn Write> = if stdio::stderr_is_terminal() {
+        Box::new(stdio::stderr())
     } else {
-        None
-    }
-}
-
-/// Reads and validates a new passphrase. On a terminal, it must be entered twice.
-pub fn new_passphrase() -> anyhow::Result<Zeroizing<Vec<u8>>> {
-    let prompt = format!("New passphrase, at least {MIN_PASSPHRASE_BYTES} characters (not shown): ");
-    let typed = line(&prompt)?.context("no passphrase on stdin")?;
-    // Such a passphrase could never be typed in later. NUL bytes indicate UTF-16.
-    anyhow::ensure!(
-        !typed.starts_with(BYTE_ORDER_MARK) && !typed.contains('\0'),
-        "stdin is UTF-16 or has a byte-order mark: save the file as UTF-8 without a byte-order mark"
-    );
-    anyhow::ensure!(
-        typed.len() >= MIN_PASSPHRASE_BYTES,
-        "the passphrase must be at least {MIN_PASSPHRASE_BYTES} bytes long; nothing was changed"
-    );
-    anyhow::ensure!(
-        Share::parse(&typed).is_err(),
-        "expected the new passphrase but found a share: remove the empty lines between the shares. Nothing was \
-         changed"
-    );
-    if let Some(addition) = invisible_character_warning(&typed) {
-        warn(addition);
-    }
-    if io::stdin().is_terminal() {
-        let again = line("Repeat the passphrase: ")?;
-        anyhow::ensure!(
-            again.is_some_and(|again| *again == *typed),
-            "the passphrases do not match; nothing was changed"
-        );
-    }
-    Ok(Zeroizing::new(typed.as_bytes().to_vec()))
+        match OpenOptions::new().write(true).open(platform::TERMINAL) {
+            Ok(terminal) => Box::new(stdio::Escaped(terminal)),
+            Err(_) => Box::new(stdio::stderr()),
+        }
+    };
+    terminal.write_all(prompt.as_bytes())?;
+    terminal.flush()
 }
 
 #[cfg(test)]
 mod tests {
-    use key_service::{Keyring, Passphrase, PassphraseCost};
-    use types::{ClusterId, Timestamp};
-
     use super::*;
 
     #[test]
@@ -184,24 +152,6 @@ mod tests {
                 read_utf8_line(line).unwrap_err().to_string(),
                 "stdin is not UTF-8 text: save the file as UTF-8"
             );
-        }
-    }
-
-    #[test]
-    fn minimum_passphrase_length_matches_keyring() {
-        let takes = |bytes: usize| {
-            let passphrase = Zeroizing::new(vec![b'x'; bytes]);
-            let provider = Passphrase::new(Passphrase::generate_id(), passphrase, PassphraseCost::FLOOR).unwrap();
-            Keyring::create(ClusterId([1; 16]), &[&provider], Timestamp::from_millis(1)).is_ok()
-        };
-        assert!(takes(MIN_PASSPHRASE_BYTES) && !takes(MIN_PASSPHRASE_BYTES - 1));
-    }
-
-    #[test]
-    fn invisible_passphrase_characters_are_reported() {
-        assert_eq!(invisible_character_warning("correct horse"), None);
-        for (passphrase, cause) in [("\u{feff}pass", "byte-order"), ("p\0a\0", "UTF-16"), ("pass ", "space")] {
-            assert!(invisible_character_warning(passphrase).unwrap().contains(cause), "{passphrase:?}");
         }
     }
 

@@ -5,10 +5,10 @@ pub(crate) mod resource;
 
 use std::collections::BTreeSet;
 
+use audit_event::CallerForm;
 use types::{AccountId, Timestamp};
 
 use crate::gaps::Gap;
-use crate::query::caller::CallerForm;
 use crate::query::resource::{AliasFilter, name_in};
 use crate::record::Record;
 use crate::record::error_names::{common_substring, matches_error_name};
@@ -125,7 +125,7 @@ impl Search {
 
 impl Attribute {
     /// The maximum number of keys in [`Self::Sessions`].
-    pub const MAX_SESSIONS: usize = 2_000;
+    pub const MAX_SESSIONS: usize = audit_event::MAX_SESSIONS;
 
     /// Returns whether a record has this attribute. Always true for an event ID, which is not stored in the record.
     fn applies_to(&self, record: &Record) -> bool {

@@ -4,12 +4,13 @@
 
 use prost::encoding::{WireType, decode_key, decode_varint, encode_varint};
 
-use crate::query::caller::{CallerForm, SUBJECT_DETAIL};
+use audit_event::{CallerForm, READ_EVENTS};
+
+use crate::query::caller::SUBJECT_DETAIL;
 use crate::query::resource::{SECRET_TYPE, name_in, unresolved_stem};
 use crate::query::{Attribute, Search};
 use crate::record::error_names::{matching_stems, stem};
 use crate::record::schema as pb;
-use crate::record::secret_read::READ_EVENTS;
 
 /// The index version that this release writes.
 pub(crate) const VERSION: u32 = 2;

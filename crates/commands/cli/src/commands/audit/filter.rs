@@ -16,7 +16,7 @@ pub(super) fn search_request(args: &EventArgs, now: Timestamp) -> SearchEventsRe
     let is_folder = !args.is_exact && args.resource.as_ref().is_some_and(|it| it.ends_with('/') && !it.contains(':'));
     let attributes = [
         ("EventName", action.map(|(_, name)| name)),
-        (audit::caller_attribute_key(user.unwrap_or_default()), user),
+        (audit_event::caller_attribute_key(user.unwrap_or_default()), user),
         ("Subject", args.subject.as_deref()),
         ("IdentityProvider", args.provider.as_deref()),
         (if is_folder { "Folder" } else { "ResourceName" }, args.resource.as_deref()),

@@ -62,7 +62,7 @@ impl<'a> Hints<'a> {
 
     /// Returns whether a search by name found the events of a federated subject together with someone else's.
     fn mixes_subjects(&self) -> bool {
-        self.args.user.as_deref().is_some_and(audit::is_named_caller) && self.subjects.len() > 1
+        self.args.user.as_deref().is_some_and(audit_event::is_named_caller) && self.subjects.len() > 1
     }
 }
 

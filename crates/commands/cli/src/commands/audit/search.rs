@@ -135,12 +135,12 @@ pub(super) fn cells(event: &Event, members: &Value, with_account: bool) -> [Stri
     let outcome = if is_abandoned(members) { "abandoned" } else { "-" };
     let error = members["errorCode"].as_str().unwrap_or(outcome).to_owned();
     let account = members["userIdentity"]["accountId"].as_str().filter(|_| with_account);
-    let name = audit::caller_name(members);
+    let name = audit_event::caller_name(members);
     let caller = account.map_or_else(|| name.clone(), |account| format!("{account}:{name}"));
     [time, caller, event.event_name.clone(), object.to_owned(), error]
 }
 
 /// Returns whether an event describes a change that a recovery or a restore has discarded.
 pub(super) fn is_abandoned(event: &Value) -> bool {
-    event["additionalEventData"][audit::ABANDONED_DETAIL] == true
+    event["additionalEventData"][audit_event::ABANDONED_DETAIL] == true
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use audit::Attribute;
+use audit_event::MAX_SESSIONS;
 use client::Client;
 use client::audit::{LookupAttribute, SearchEventsRequest};
 use proto::from_wire_time;
@@ -52,7 +52,7 @@ impl<'a> Sessions<'a> {
 
         let mut trail = ClusterTrail::new(self.client);
         trail.scope = SearchEventsRequest { start_time, error_code: None, ..request.clone() };
-        let user = self.args.user.as_deref().map(|user| (audit::caller_attribute_key(user), user));
+        let user = self.args.user.as_deref().map(|user| (audit_event::caller_attribute_key(user), user));
         let access_key = self.args.access_key.as_deref().map(|key| ("AccessKeyId", key));
         self.found.find(&mut trail, &Vec::from_iter(user.into_iter().chain(access_key))).await?;
         coverage.add_since(trail.coverage, earliest);
@@ -61,10 +61,10 @@ impl<'a> Sessions<'a> {
 
         let keys: Vec<&str> = self.found.iter().map(|(key, _)| key).collect();
         anyhow::ensure!(
-            keys.len() <= Attribute::MAX_SESSIONS,
+            keys.len() <= MAX_SESSIONS,
             "the caller started {} sessions, but one search can follow only {}. Shorten the period with --since and --until",
             keys.len(),
-            Attribute::MAX_SESSIONS
+            MAX_SESSIONS
         );
         if !keys.is_empty() {
             let attribute =

@@ -3,13 +3,13 @@
 use std::path::PathBuf;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use clap::{Args, Subcommand};
+use clap::{ArgGroup, Args, Subcommand};
 use types::{AliasName, KeySpec, SigningAlgorithm};
 
-use crate::commands::key::policy_reset::ResetArgs;
 use crate::commands::secret::policy::DocumentArgs;
 use crate::connection::freshness::FreshnessArgs;
 use crate::input::value::InlineValueArgs;
+use crate::prompt::AttendedArgs;
 
 #[derive(Debug, Subcommand)]
 pub enum KeyCommand {
@@ -359,6 +359,18 @@ pub enum KeyPolicyCommand {
     },
     /// Restore the default policy of a locked key. Requires root and an unseal provider.
     Reset(ResetArgs),
+}
+
+#[derive(Debug, Args)]
+#[command(group(ArgGroup::new("provider").required(true).args(["keyfile", "with_passphrase", "with_shares"])))]
+pub struct ResetArgs {
+    /// ID or ARN of a key in any account.
+    pub key_id: String,
+    /// The cluster's keyfile.
+    #[arg(long, value_name = "FILE")]
+    pub keyfile: Option<PathBuf>,
+    #[command(flatten)]
+    pub attended: AttendedArgs,
 }
 
 #[derive(Debug, Subcommand)]

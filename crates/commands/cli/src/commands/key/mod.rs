@@ -4,7 +4,6 @@ pub mod args;
 mod create;
 mod dependents;
 mod hints;
-mod policy_reset;
 mod shredding;
 mod signing;
 
@@ -398,7 +397,7 @@ async fn policy(command: KeyPolicyCommand, connection: &Connection, output: Outp
             keys(connection)?.put_key_policy(key_id, policy, bypass_policy_lockout_safety_check).await?;
             done(output)
         }
-        KeyPolicyCommand::Reset(args) => policy_reset::reset(args, connection, output).await,
+        KeyPolicyCommand::Reset(_) => unreachable!("`cli-admin` runs this command"),
         KeyPolicyCommand::Get { key_id } => {
             let policy = keys(connection)?.get_key_policy(key_id).await?;
             output

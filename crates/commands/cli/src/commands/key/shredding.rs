@@ -3,7 +3,6 @@
 use std::io::{self, Write};
 
 use anyhow::Context;
-use backup_store::BackupName;
 use client::backups::{DescribeBackupsRequest, ListBackupsRequest, ListBackupsResponse, ListedBackup};
 use client::{Client, Error, KeyRemains, NodeRemains, ShredStatus};
 use jiff::Timestamp;
@@ -75,7 +74,7 @@ fn describe_listing(listing: &ListBackupsResponse, destroyed_index: Option<u64>)
 fn describe(backups: &[ListedBackup], destroyed_index: Option<u64>) -> String {
     let may_have_key = |backup: &&ListedBackup| {
         // Nodes older than release 0.3 report only the backup's name.
-        let from_name = || BackupName::parse(&backup.name).filter(|_| backup.error.is_none()).map(|name| name.index);
+        let from_name = || index_in_name(&backup.name).filter(|_| backup.error.is_none());
         backup.diverged
             || backup
                 .log_index
@@ -90,6 +89,12 @@ fn describe(backups: &[ListedBackup], destroyed_index: Option<u64>) -> String {
         0 => "none of the scheduled backups contains it".to_owned(),
         count => format!("{count} of the scheduled backups may contain it{unreadable}"),
     }
+}
+
+/// Returns the log index in a name such as `conclave-7f0c1c9e-e1-i48211907.backup`.
+fn index_in_name(name: &str) -> Option<u64> {
+    let middle = name.strip_prefix("conclave-")?.strip_suffix(".backup")?;
+    middle.split('-').nth(2)?.strip_prefix('i')?.parse().ok()
 }
 
 fn date(ms: u64) -> anyhow::Result<String> {

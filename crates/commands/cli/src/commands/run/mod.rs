@@ -1,6 +1,7 @@
 //! `conclave run`: starts a program with secrets in its environment.
 
 mod assignments;
+#[cfg(unix)]
 mod children;
 mod cluster;
 mod environment;
@@ -9,8 +10,12 @@ mod launch;
 mod mask;
 mod project;
 mod selection;
+#[cfg(unix)]
 mod signals;
 mod sources;
+#[cfg(unix)]
+mod supervised;
+#[cfg(unix)]
 mod supervisor;
 
 use std::collections::BTreeMap;
@@ -23,13 +28,15 @@ use anyhow::Context;
 use clap::{Args, ValueEnum};
 use inject::variables::Naming;
 use inject::{Reference, listing};
+use platform::System;
 use types::report::Usage;
 
 use self::environment::{Inheritance, Passed, Plan};
-pub use self::launch::exec_if_supervised;
 use self::project::Project;
 use self::selection::Selection;
 use self::sources::Sources;
+#[cfg(unix)]
+pub use self::supervised::exec_if_supervised;
 use super::{block_on, connect};
 use crate::connection::{ConnectionOptions, Environment};
 use crate::error;
@@ -53,7 +60,7 @@ An env file can refer to secrets, and build values from them and from the keys o
 
 Env files override secrets, later files override earlier ones, and all override your shell's variables. To override a variable for yourself, put NAME=value in a listed file whose name ends in .local. That file is optional; do not commit it.
 
-The command replaces this process, so it receives signals directly and its exit code is its own. Exits 125 if the secrets cannot be read, 126 if the command is not executable, and 127 if it is not found."#;
+The command replaces this process, so it receives signals directly and its exit code is its own. On Windows, this process waits for it instead. Exits 125 if the secrets cannot be read, 126 if the command is not executable, and 127 if it is not found."#;
 
 /// Exit codes for failures before the program starts, as used by `env` and `docker run`.
 const NOT_STARTED: u8 = 125;
@@ -129,7 +136,12 @@ pub(crate) struct NamingArgs {
 
 impl From<&NamingArgs> for Naming {
     fn from(args: &NamingArgs) -> Self {
-        Self { prefix: args.env_prefix.clone().unwrap_or_default(), upper: args.upper, allowed: args.allowed.clone() }
+        Self {
+            prefix: args.env_prefix.clone().unwrap_or_default(),
+            upper: args.upper,
+            allowed: args.allowed.clone(),
+            system: System::CURRENT,
+        }
     }
 }
 
@@ -153,6 +165,9 @@ pub fn is_run_command() -> bool {
 }
 
 pub fn run(args: &RunArgs, output: Output) -> ExitCode {
+    if cfg!(windows) && args.on_change.is_some() {
+        return error::report(&Usage("--on-change is not available on Windows".to_owned()).into(), output);
+    }
     let project = match (!args.has_source()).then(find_project).transpose() {
         Ok(Some(None)) => return error::report(&Usage(NO_SOURCE.to_owned()).into(), output),
         Ok(project) => project.flatten(),
@@ -187,10 +202,12 @@ fn start(args: &RunArgs, project: Option<&Project>, output: Output) -> anyhow::R
             note(listing::LIMITED);
         }
         environment.warnings.iter().for_each(|message| warn(message));
-        let Some(action) = args.on_change else {
-            return Ok(launch::exec(args, &environment, output));
-        };
-        Box::pin(supervisor::supervise(args, action, &client, &plan, environment)).await
+        #[cfg(unix)]
+        if let Some(action) = args.on_change {
+            return Box::pin(supervisor::supervise(args, action, &client, &plan, environment)).await;
+        }
+        super::login::members::finish_refresh().await;
+        Ok(launch::exec(args, &environment, output))
     })
 }
 
@@ -230,7 +247,9 @@ fn passed(args: &RunArgs, project: Option<&Project>) -> Passed {
 /// Returns a copy for making decisions. The program inherits the originals, which need not be Unicode.
 fn inherited_variables() -> BTreeMap<String, String> {
     let text = |text: OsString| text.to_string_lossy().into_owned();
-    std::env::vars_os().map(|(name, value)| (text(name), text(value))).collect()
+    std::env::vars_os()
+        .map(|(name, value)| (System::CURRENT.variable_key(&text(name)).into_owned(), text(value)))
+        .collect()
 }
 
 /// Reports an error with an exit code that cannot be mistaken for an ordinary one of the program.

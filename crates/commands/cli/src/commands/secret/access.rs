@@ -131,7 +131,7 @@ async fn count_events(
     coverage: &mut Coverage,
 ) -> anyhow::Result<BTreeMap<String, Reader>> {
     let mut readers = BTreeMap::new();
-    for (event_name, error) in audit::READ_SEARCHES {
+    for (event_name, error) in audit_event::READ_SEARCHES {
         let search = EventArgs {
             event: Some(event_name.to_owned()),
             error: error.map(str::to_owned),
@@ -151,16 +151,16 @@ async fn count_events(
 fn recovers_predecessor(event: &Value, arn: &str) -> bool {
     let source = event["resources"][0]["ARN"].as_str().unwrap_or_default();
     let [one, other] = [source, arn].map(|arn| arn.rsplit_once('-').map(|(stem, _)| stem));
-    event["eventName"] == "RecoverSecret" && one == other && audit::is_read_of(event, source)
+    event["eventName"] == "RecoverSecret" && one == other && audit_event::is_read_of(event, source)
 }
 
 /// Counts an event if it is a read of the secret `arn`. Each search yields events newest first.
 fn count(readers: &mut BTreeMap<String, Reader>, event: &Event, arn: &str) {
     let members = record_fields(event);
-    if !audit::is_read_of(&members, arn) && !recovers_predecessor(&members, arn) {
+    if !audit_event::is_read_of(&members, arn) && !recovers_predecessor(&members, arn) {
         return;
     }
-    let name = audit::caller_name(&members);
+    let name = audit_event::caller_name(&members);
     let details = &members["additionalEventData"];
     let identity = &members["userIdentity"];
     let principal = identity["arn"].as_str().or(identity["principalId"].as_str()).unwrap_or(&name).to_owned();

@@ -13,7 +13,6 @@ use std::path::PathBuf;
 use std::time::SystemTime;
 
 use anyhow::Context;
-use backup_store::AddressingStyle;
 use client::{CredentialProvider, ProvidedCredentials};
 use http::Uri;
 use zeroize::Zeroizing;
@@ -139,7 +138,8 @@ pub struct S3Settings {
     pub endpoint: Option<String>,
     pub region: Option<String>,
     pub ca: Option<PathBuf>,
-    pub addressing_style: AddressingStyle,
+    /// Whether `addressing_style` puts the bucket into the host name or the path. `None` for `auto`.
+    pub is_virtual_hosted: Option<bool>,
 }
 
 impl S3Settings {
@@ -171,7 +171,7 @@ impl S3Settings {
             endpoint: sources.endpoint(&STORE_ENDPOINT, "s3")?,
             region: sources.region()?,
             ca: if is_cluster_ca { sources.profile.text("ca_bundle")?.map(PathBuf::from) } else { sources.ca()? },
-            addressing_style: sources.addressing_style()?,
+            is_virtual_hosted: sources.is_virtual_hosted()?,
             access_key: None,
         })
     }
@@ -217,7 +217,7 @@ fn read_access_key(profile: &str, mode: Mode, environment: Environment<'_>) -> R
 pub(crate) fn uses_login_of(name: &str, environment: Environment<'_>) -> bool {
     let command_line = Sources::read(None, environment).ok().and_then(|sources| sources.profile.process_command_line());
     environment.text(ACCESS_KEY_ID).is_none()
-        && command_line.is_some_and(|line| process::prints_login_session(&line, Some(name)))
+        && command_line.is_some_and(|line| process::prints_login_session(&line, Some(name), platform::System::CURRENT))
 }
 
 /// Returns the access key in the environment.
@@ -292,13 +292,13 @@ impl<'a> Sources<'a> {
         if url.as_ref().is_none_or(is_url) { Ok(url) } else { Err(setting.error(INVALID)) }
     }
 
-    fn addressing_style(&self) -> Result<AddressingStyle, String> {
+    fn is_virtual_hosted(&self) -> Result<Option<bool>, String> {
         let setting = self.profile.setting("s3").and_then(|s3| s3.nested("addressing_style"));
-        let Some(setting) = setting else { return Ok(AddressingStyle::Auto) };
+        let Some(setting) = setting else { return Ok(None) };
         match setting.text()?.as_deref() {
-            None | Some("auto") => Ok(AddressingStyle::Auto),
-            Some("path") => Ok(AddressingStyle::Path),
-            Some("virtual") => Ok(AddressingStyle::Virtual),
+            None | Some("auto") => Ok(None),
+            Some("path") => Ok(Some(false)),
+            Some("virtual") => Ok(Some(true)),
             Some(_) => Err(setting.error("must be auto, path or virtual")),
         }
     }

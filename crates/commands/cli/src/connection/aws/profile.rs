@@ -5,6 +5,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use files::read_text;
+use platform::System;
 use zeroize::Zeroizing;
 
 use super::AccessKey;
@@ -49,7 +50,8 @@ impl File {
 fn expand(path: PathBuf, environment: Environment<'_>) -> PathBuf {
     let components = path.iter().enumerate().map(|(position, component)| {
         let variable = component.to_str().and_then(|text| match text {
-            "~" if position == 0 => Some("HOME"),
+            "~" if position == 0 => Some(System::CURRENT.home_variable()),
+            _ if cfg!(windows) && text.starts_with('%') => Some(text.trim_matches('%')),
             _ => Some(text.strip_prefix('$')?.trim_matches(['{', '}'])),
         });
         variable.and_then(|name| environment.path(name)).unwrap_or_else(|| component.into())
@@ -220,7 +222,7 @@ impl Profile {
         }
         self.reject(&["login_session"])?;
         if let Some((setting, command_line)) = self.setting(PROCESS).zip(self.process_command_line()) {
-            if process::prints_login_session(&command_line, None) {
+            if process::prints_login_session(&command_line, None, System::CURRENT) {
                 return Ok(None);
             }
             return process::run(&command_line, &self.name, mode).map(Some).map_err(|problem| setting.error(&problem));

@@ -168,10 +168,7 @@ fn nested_settings_configure_the_store() {
     let config = "[default]\nservices = x\nendpoint_url = https://cluster.test\ns3 =\n    addressing_style = virtual\n\
            [services \"x\"]\nS3 =\n\tendpoint_url = https://store.test\n";
     let read = store("", config, "default").unwrap();
-    assert_eq!(
-        (read.endpoint.as_deref(), read.addressing_style),
-        (Some("https://store.test"), AddressingStyle::Virtual)
-    );
+    assert_eq!((read.endpoint.as_deref(), read.is_virtual_hosted), (Some("https://store.test"), Some(true)));
     let ignored = store("[default]\nignore_configured_endpoint_urls = True\n", config, "default").unwrap();
     assert_eq!(ignored.endpoint, None);
 }

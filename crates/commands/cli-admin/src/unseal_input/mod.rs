@@ -1,27 +1,19 @@
 //! Prompts for the passphrases and shares that a request to a node needs.
 
-use clap::{ArgAction, Args};
+mod passphrase;
+mod shares;
+
+use cli::connection::nodes::Nodes;
+pub(crate) use cli::prompt::AttendedArgs;
 use proto::cluster::v1 as pb;
 use proto::cluster::v1::credential::Credential;
 
-use super::nodes::Nodes;
-use crate::prompt::{self, ShareReader};
-
-/// Credentials that the operator enters at a prompt or passes on stdin, one per line: the passphrase, then the shares,
-/// then any new passphrase. Once enough shares have been entered, an empty line ends the list of shares.
-#[derive(Clone, Copy, Debug, Default, Args)]
-pub struct AttendedArgs {
-    /// Prompt for a passphrase; repeat the option to enter two passphrases.
-    #[arg(long, action = ArgAction::Count)]
-    pub with_passphrase: u8,
-    /// Prompt for unseal shares, one at a time.
-    #[arg(long)]
-    pub with_shares: bool,
-}
+pub(crate) use self::passphrase::{new_passphrase, passphrase};
+pub(crate) use self::shares::ShareReader;
 
 /// How many share sets to prompt for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ShareSets {
+pub(crate) enum ShareSets {
     /// Any one provider's set, which is enough to unwrap the root key.
     OneSet,
     /// Every provider's set.
@@ -29,14 +21,14 @@ pub enum ShareSets {
 }
 
 /// Prompts for the passphrases and shares that the options ask for.
-pub async fn credentials(
+pub(crate) async fn credentials(
     nodes: &Nodes,
     attended: AttendedArgs,
     wanted: ShareSets,
 ) -> anyhow::Result<Vec<pb::Credential>> {
     let mut credentials = Vec::new();
     for _ in 0..attended.with_passphrase {
-        credentials.push(credential(Credential::Passphrase(std::mem::take(&mut *prompt::passphrase()?))));
+        credentials.push(credential(Credential::Passphrase(std::mem::take(&mut *passphrase()?))));
     }
     if attended.with_shares {
         let providers = nodes.providers().await?;
@@ -52,6 +44,6 @@ pub async fn credentials(
     Ok(credentials)
 }
 
-pub fn credential(credential: Credential) -> pb::Credential {
+pub(crate) fn credential(credential: Credential) -> pb::Credential {
     pb::Credential { credential: Some(credential) }
 }

@@ -26,7 +26,7 @@ impl Meter {
     }
 
     /// Wraps `source` to count the bytes read from it. `size` is 0 if unknown.
-    pub(crate) fn reader(&self, source: impl Read + Send + 'static, size: u64) -> Box<dyn Read + Send> {
+    pub fn reader(&self, source: impl Read + Send + 'static, size: u64) -> Box<dyn Read + Send> {
         self.total.fetch_add(size, Ordering::Relaxed);
         Box::new(Metered { source, meter: self.clone() })
     }

@@ -1,30 +1,22 @@
 //! `conclave key policy reset`, the only key command that needs an unseal provider.
 
-use std::path::PathBuf;
-
-use clap::{ArgGroup, Args};
+use cli::commands::block_on;
+use cli::commands::key::args::ResetArgs;
+use cli::connection::Connection;
+use cli::connection::nodes::Nodes;
+use cli::output::{Output, stdio};
 use key_service::Keyfile;
 use proto::cluster::v1 as pb;
 use serde_json::json;
 
-use crate::connection::Connection;
-use crate::connection::nodes::Nodes;
-use crate::connection::unseal_credentials::{AttendedArgs, ShareSets, credentials};
-use crate::output::{Output, stdio};
+use crate::unseal_input::{ShareSets, credentials};
 
-#[derive(Debug, Args)]
-#[command(group(ArgGroup::new("provider").required(true).args(["keyfile", "with_passphrase", "with_shares"])))]
-pub struct ResetArgs {
-    /// ID or ARN of a key in any account.
-    key_id: String,
-    /// The cluster's keyfile.
-    #[arg(long, value_name = "FILE")]
-    keyfile: Option<PathBuf>,
-    #[command(flatten)]
-    attended: AttendedArgs,
+/// Runs the command. `cli` defines its arguments, because it defines the rest of `conclave key`.
+pub fn run(args: ResetArgs, connection: &Connection, output: Output) -> anyhow::Result<()> {
+    block_on(Box::pin(reset(args, connection, output)))
 }
 
-pub(crate) async fn reset(args: ResetArgs, connection: &Connection, output: Output) -> anyhow::Result<()> {
+async fn reset(args: ResetArgs, connection: &Connection, output: Output) -> anyhow::Result<()> {
     let nodes = Nodes::of(connection)?;
     let credentials = credentials(&nodes, args.attended, ShareSets::OneSet).await?;
     let keyfile_key = match args.keyfile {

@@ -3,10 +3,9 @@
 use std::fmt;
 use std::io::{self, BufRead, IsTerminal};
 
+use cli::prompt::{BYTE_ORDER_MARK, line, print_hint, raw_line};
 use key_service::{Share, ShareSet};
 use zeroize::Zeroizing;
-
-use super::{BYTE_ORDER_MARK, line, raw_line, terminal};
 
 /// Number of consecutive empty lines after which piped input is rejected.
 const MAX_EMPTY_LINES: usize = 100;
@@ -15,7 +14,7 @@ const MAX_EMPTY_LINES: usize = 100;
 ///
 /// On a terminal, each share is validated as it is entered, so a typo means retyping only that share. Piped lines are
 /// passed to the cluster unchecked, until end of input or an empty line after a complete set.
-pub struct ShareReader {
+pub(crate) struct ShareReader {
     /// The acceptable share sets, or empty if they are unknown.
     known: Vec<ShareSet>,
     typed: Vec<EnteredShare>,
@@ -41,13 +40,13 @@ struct EnteredShare {
 
 impl ShareReader {
     /// Creates a reader that expects shares for the given provider IDs.
-    pub fn of<'a>(providers: impl IntoIterator<Item = &'a str>) -> Self {
+    pub(crate) fn of<'a>(providers: impl IntoIterator<Item = &'a str>) -> Self {
         let known = providers.into_iter().filter_map(ShareSet::from_provider_id).collect();
         Self { known, typed: Vec::new(), piped: Vec::new(), may_end: false }
     }
 
     /// Reads the next share, or returns `None` at end of input.
-    pub fn read_share(&mut self) -> anyhow::Result<Option<Zeroizing<String>>> {
+    pub(crate) fn read_share(&mut self) -> anyhow::Result<Option<Zeroizing<String>>> {
         if !io::stdin().is_terminal() {
             return self.next_piped(io::stdin().lock());
         }
@@ -58,7 +57,7 @@ impl ShareReader {
             }
             match self.accept(&text) {
                 Ok(()) => return Ok(Some(text)),
-                Err(reason) => terminal::write_prompt(&format!("{reason}. Try again\n"))?,
+                Err(reason) => print_hint(&format!("{reason}. Try again"))?,
             }
         }
     }
@@ -92,7 +91,7 @@ impl ShareReader {
 
     /// Returns whether at least `sets` share sets are complete. Piped shares are not counted, because piped input marks
     /// its own end.
-    pub fn has_complete_sets(&self, sets: usize) -> bool {
+    pub(crate) fn has_complete_sets(&self, sets: usize) -> bool {
         let first_of =
             |(index, typed): &(usize, &EnteredShare)| !self.typed[..*index].iter().any(|one| one.set == typed.set);
         let firsts = self.typed.iter().enumerate().filter(first_of);
@@ -100,7 +99,7 @@ impl ShareReader {
     }
 
     /// Discards the last share. Called when no node accepted it.
-    pub fn discard_last(&mut self) {
+    pub(crate) fn discard_last(&mut self) {
         self.typed.pop();
     }
 
