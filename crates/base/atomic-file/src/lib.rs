@@ -4,9 +4,8 @@
 //! is decided in one place. After a crash, a file has either its complete old or its complete new contents. The crate
 //! uses only `std::fs`, and does not coordinate writers: those that may run at once need different temporary files.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File};
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 /// The mode of a file that only its owner can access.
@@ -32,7 +31,8 @@ pub fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
 
 /// Syncs the directory that contains `path`, which makes its creation, removal or new name durable.
 pub fn sync_parent(path: &Path) -> io::Result<()> {
-    File::open(path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new(".")))?.sync_all()
+    let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
+    platform::files::sync_directory(parent.unwrap_or(Path::new(".")))
 }
 
 /// The new contents of a file, complete and synced but not yet visible. Dropping it leaves the old file untouched.
@@ -71,7 +71,7 @@ impl Replacement {
 
     /// Replaces the file and returns its path. A crash can undo this until the caller has synced the directory.
     pub fn rename(self) -> io::Result<PathBuf> {
-        fs::rename(&self.temporary.path, &self.path)?;
+        platform::files::rename(&self.temporary.path, &self.path)?;
         self.temporary.keep();
         Ok(self.path)
     }
@@ -86,7 +86,7 @@ struct Partial {
 
 impl Partial {
     fn create(path: PathBuf, mode: u32) -> io::Result<(File, Self)> {
-        let file = OpenOptions::new().write(true).create_new(true).mode(mode).open(&path)?;
+        let file = platform::files::create_new(&path, mode)?;
         Ok((file, Self { path, is_finished: false }))
     }
 

@@ -1,8 +1,7 @@
 //! Durable creation, atomic replacement and removal of small files, and their permissions.
 
-use std::fs::{self, DirBuilder};
+use std::fs;
 use std::io::{self, Write};
-use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::Path;
 
 use anyhow::Context;
@@ -29,10 +28,7 @@ impl Access {
 
 /// Creates a directory with mode 0700. An existing directory keeps its permissions.
 pub fn private_dir(path: &Path) -> anyhow::Result<()> {
-    DirBuilder::new()
-        .recursive(true)
-        .mode(0o700)
-        .create(path)
+    platform::files::create_private_directory(path)
         .with_context(|| format!("cannot create directory {}", path.display()))
 }
 
@@ -60,6 +56,7 @@ pub fn is_out_of_space(error: &anyhow::Error) -> bool {
 }
 
 /// Removes temporary files that [`replace`] left in a directory when its process was killed.
+#[cfg(unix)]
 pub fn remove_leftovers(directory: &Path) {
     let Ok(entries) = fs::read_dir(directory) else { return };
     for entry in entries.flatten() {
@@ -85,7 +82,8 @@ pub fn remove(path: &Path) -> anyhow::Result<()> {
 /// Fails if the file is missing or its mode is too permissive. In the latter case, the message includes the `chmod`
 /// command.
 pub fn ensure_private(path: &Path) -> anyhow::Result<()> {
-    let mode = fs::metadata(path).with_context(|| format!("cannot read {}", path.display()))?.mode() & 0o7777;
+    let metadata = fs::metadata(path).with_context(|| format!("cannot read {}", path.display()))?;
+    let Some(mode) = platform::files::mode(&metadata) else { return Ok(()) };
     anyhow::ensure!(
         mode & 0o077 == 0,
         "{} has mode {mode:04o}, so other users could use the key in it; make it private with `chmod 600 {}`",

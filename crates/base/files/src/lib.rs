@@ -8,14 +8,15 @@ mod atomic;
 mod ca_file;
 mod certificates;
 pub mod confusables;
+#[cfg(unix)]
 pub mod ownership;
 mod text;
 mod toml_file;
 pub mod validity;
 
-pub use crate::atomic::{
-    Access, create, ensure_private, is_out_of_space, private_dir, remove, remove_leftovers, replace,
-};
+#[cfg(unix)]
+pub use crate::atomic::remove_leftovers;
+pub use crate::atomic::{Access, create, ensure_private, is_out_of_space, private_dir, remove, replace};
 pub use crate::ca_file::{CA_FILE, write_ca_file};
 pub use crate::certificates::read_certificates;
 pub use crate::text::{read_bytes, read_text, read_text_from};

@@ -8,8 +8,6 @@ use anyhow::Context;
 use types::text::decode;
 use zeroize::Zeroize;
 
-use crate::ownership;
-
 /// Maximum size of a text file.
 const MAX_FILE_BYTES: usize = 16 << 20;
 
@@ -26,9 +24,12 @@ pub fn read_bytes(path: &Path) -> anyhow::Result<Vec<u8>> {
         // Allocate once, so that reallocation leaves no partial copy of a key in freed memory.
         read_into(Vec::with_capacity(bytes.min(MAX_FILE_BYTES) + 1), file, MAX_FILE_BYTES)
     };
-    read().with_context(|| match ownership::explain_denied_access([path], rustix::fs::Access::READ_OK) {
-        Some(rejection) => format!("cannot read {} ({rejection})", path.display()),
-        None => format!("cannot read {}", path.display()),
+    read().with_context(|| {
+        #[cfg(unix)]
+        if let Some(rejection) = crate::ownership::explain_denied_access([path], rustix::fs::Access::READ_OK) {
+            return format!("cannot read {} ({rejection})", path.display());
+        }
+        format!("cannot read {}", path.display())
     })
 }
 

@@ -1,19 +1,49 @@
-//! Everything that is specific to Linux: its system calls, `/proc` and control groups.
+//! Everything that differs between operating systems.
 //!
-//! The `linux` module defines and documents the interface. `portable` implements it for macOS, where the command line,
-//! the agent and `conclave dev` are meant to work. A protection that is missing there either returns an error, or is
-//! named by a [`Limitation`], which the command must report. Calls that work on both systems do not belong here.
+//! * `linux` defines and documents what a node needs: system calls, `/proc` and control groups. `portable` implements
+//!   that for macOS, where the command line, the agent and `conclave dev` are meant to work. A protection that is missing
+//!   there either returns an error, or is named by a [`Limitation`], which the command must report.
+//! * `unix` defines and documents what the client needs. `windows` implements only that.
+//! * [`System`] has the conventions that need no system call, so that the tests can check those of Windows on Linux.
 
 #[cfg(target_os = "linux")]
 mod linux;
-#[cfg(any(test, not(target_os = "linux")))]
+#[cfg(all(unix, any(test, not(target_os = "linux"))))]
 #[cfg_attr(target_os = "linux", allow(dead_code, unreachable_pub, reason = "Linux compiles it only to test it"))]
 mod portable;
+mod system;
+#[cfg(unix)]
+mod unix;
+#[cfg(windows)]
+mod windows;
 
 #[cfg(target_os = "linux")]
 pub use self::linux::*;
-#[cfg(not(target_os = "linux"))]
+#[cfg(all(unix, not(target_os = "linux")))]
 pub use self::portable::*;
+pub use self::system::System;
+#[cfg(unix)]
+pub use self::unix::*;
+#[cfg(windows)]
+pub use self::windows::*;
+
+/// The mode and ownership of a file. The default is mode 0600, with the owner and group of the file that is replaced.
+/// Windows ignores them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FileOptions {
+    /// The permission bits. The umask does not apply.
+    pub mode: u32,
+    /// The owner's user ID.
+    pub owner: Option<u32>,
+    /// The group ID.
+    pub group: Option<u32>,
+}
+
+impl Default for FileOptions {
+    fn default() -> Self {
+        Self { mode: 0o600, owner: None, group: None }
+    }
+}
 
 /// A group of protections that only Linux provides.
 #[derive(Clone, Copy, Debug)]

@@ -1,51 +1,20 @@
 //! Atomic replacement of files that contain secrets and belong to another program.
 
-use std::fs::{self, File, Metadata, Permissions};
+use std::fs::{self, Metadata};
 use std::hash::{BuildHasher, RandomState};
 use std::io::{self, Write};
-use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
 use atomic_file::{PRIVATE, Replacement};
-use rustix::fs::{XattrFlags, fsetxattr, lgetxattr};
+pub use platform::FileOptions;
 use zeroize::Zeroizing;
-
-/// The extended attributes that decide who can read a file.
-const ACCESS_ATTRIBUTES: [&str; 2] = ["security.selinux", "system.posix_acl_access"];
-/// The kernel's limit for an extended attribute.
-const MAX_ATTRIBUTE_BYTES: usize = 64 << 10;
-
-/// The mode and ownership of a file. The default is mode 0600, with the owner and group of the file that is replaced.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct FileOptions {
-    /// The permission bits. The umask does not apply.
-    pub mode: u32,
-    /// The owner's user ID.
-    pub owner: Option<u32>,
-    /// The group ID.
-    pub group: Option<u32>,
-}
-
-impl Default for FileOptions {
-    fn default() -> Self {
-        Self { mode: PRIVATE, owner: None, group: None }
-    }
-}
-
-impl FileOptions {
-    fn matches(self, metadata: &Metadata) -> bool {
-        metadata.mode() & 0o7777 == self.mode
-            && self.owner.is_none_or(|owner| owner == metadata.uid())
-            && self.group.is_none_or(|group| group == metadata.gid())
-    }
-}
 
 /// The result of bringing a file up to date.
 #[derive(Debug, Default)]
 pub struct Written {
     pub is_changed: bool,
-    /// Set if the file could not keep its owner or group.
+    /// Set if the file could not keep its owner or group, or may not be private.
     pub warning: Option<String>,
 }
 
@@ -76,8 +45,9 @@ pub(crate) fn stage(
     options: FileOptions,
     compare: Compare,
 ) -> anyhow::Result<Option<Staged>> {
-    let is_current =
-        |old: &Metadata| (compare == Compare::Contents || options.matches(old)) && has_contents(path, old, contents);
+    let is_current = |old: &Metadata| {
+        (compare == Compare::Contents || platform::files::is_applied(options, old)) && has_contents(path, old, contents)
+    };
     let stage = || match fs::symlink_metadata(path) {
         // Renaming would replace a symbolic link or a device such as `/dev/null` instead of writing to it.
         Ok(old) if !old.is_file() => bail!("it is not a regular file"),
@@ -95,11 +65,8 @@ impl Staged {
         let mut warning = None;
         let replacement = Replacement::write(path, temporary, PRIVATE, |file| {
             file.write_all(contents)?;
-            fchown(&*file, options.owner, options.group)?;
-            if let Some(old) = old {
-                warning = inherit_access(file, path, old, options)?;
-            }
-            file.set_permissions(Permissions::from_mode(options.mode))
+            warning = platform::files::apply(options, file, path, old)?;
+            Ok(())
         })?;
         Ok(Self { path: path.to_owned(), replacement, warning })
     }
@@ -108,40 +75,6 @@ impl Staged {
         self.replacement.commit().with_context(|| format!("cannot write {}", self.path.display()))?;
         Ok(Written { is_changed: true, warning: self.warning })
     }
-}
-
-/// Gives `file` the ownership of the file at `path`, where the options do not set it, and its security label and ACL.
-/// Returns a warning if the ownership changes nevertheless.
-fn inherit_access(file: &File, path: &Path, old: &Metadata, options: FileOptions) -> io::Result<Option<String>> {
-    let wanted = (options.owner.unwrap_or(old.uid()), options.group.unwrap_or(old.gid()));
-    // In a directory such as `/tmp`, another user could have created the old file in order to receive the secret.
-    let is_shared = fs::metadata(path.with_file_name("."))?.mode() & 0o002 != 0;
-    let is_trusted = !is_shared || old.uid() == file.metadata()?.uid();
-    if is_trusted {
-        // An ordinary user may be able to change only the group. A failure shows in the comparison below.
-        let _ = (fchown(file, None, Some(wanted.1)), fchown(file, Some(wanted.0), None));
-    }
-    // An ACL includes the mode, and would grant the old access until the new mode is set.
-    if is_trusted && old.mode() & 0o7777 == options.mode {
-        let mut value = vec![0; MAX_ATTRIBUTE_BYTES];
-        for name in ACCESS_ATTRIBUTES {
-            // Most files have neither attribute.
-            let _ = lgetxattr(path, name, &mut value[..])
-                .and_then(|length| fsetxattr(file, name, &value[..length], XattrFlags::empty()));
-        }
-    }
-    let new = file.metadata()?;
-    Ok(((new.uid(), new.gid()) != wanted).then(|| {
-        let cause = if is_trusted { "this user cannot assign it" } else { "every user can write to its directory" };
-        format!(
-            "the ownership of {} changed from {}:{} to {}:{}, because {cause}; check that its readers still have access",
-            path.display(),
-            old.uid(),
-            old.gid(),
-            new.uid(),
-            new.gid()
-        )
-    }))
 }
 
 /// Parses an octal file mode, such as `0640`.
@@ -161,6 +94,9 @@ pub fn group_id(name: &str) -> Result<u32, String> {
 }
 
 fn look_up(database: &str, name: &str) -> Result<u32, String> {
+    if cfg!(windows) {
+        return Err("this option is not available on Windows".to_owned());
+    }
     name.parse().or_else(|_| {
         let entries = fs::read_to_string(database).map_err(|error| format!("cannot read {database}: {error}"))?;
         let id = |line: &str| line.strip_prefix(name)?.strip_prefix(':')?.split(':').nth(1)?.parse().ok();
@@ -174,6 +110,9 @@ fn has_contents(path: &Path, metadata: &Metadata, contents: &[u8]) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::fs::{File, Permissions};
+    use std::os::unix::fs::{MetadataExt, PermissionsExt};
+
     use super::*;
 
     #[test]

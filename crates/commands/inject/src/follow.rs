@@ -10,9 +10,7 @@ use std::time::Duration;
 
 use client::Client;
 use futures_util::future::join_all;
-use platform::children;
-use rustix::process::WaitOptions;
-use tokio::signal::unix::Signal;
+use platform::stop::Hangup;
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval};
 
@@ -41,7 +39,7 @@ pub enum Event {
 pub async fn follow(
     client: Client,
     groups: Vec<FileGroup>,
-    mut hangup: Signal,
+    mut hangup: Hangup,
     mut report: impl FnMut(usize, Event),
 ) -> Infallible {
     let mut groups: Vec<Followed> = groups.into_iter().map(Followed::new).collect();
@@ -76,7 +74,9 @@ pub async fn follow(
                     followed.check().await;
                 }
                 // The first process of a container inherits the background processes of the commands.
-                while std::process::id() == 1 && commands.is_empty() && children::next_status(WaitOptions::empty()).is_some() {}
+                if commands.is_empty() {
+                    platform::programs::reap_orphans();
+                }
             }
         }
     }

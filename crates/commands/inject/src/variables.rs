@@ -5,7 +5,7 @@ use std::fmt;
 
 use anyhow::{Context, anyhow, bail, ensure};
 use client::SecretValue;
-use env_file::name;
+use env_file::name::{self, System};
 use zeroize::Zeroizing;
 
 use crate::fetch::relative_name;
@@ -58,6 +58,8 @@ pub struct Naming {
     pub upper: bool,
     /// Names that may be derived although they control which code a program runs.
     pub allowed: Vec<String>,
+    /// The system that will use the variables.
+    pub system: System,
 }
 
 impl Naming {
@@ -105,7 +107,8 @@ impl Naming {
     /// # Errors
     /// Fails if a name is dangerous, invalid or repeated.
     pub fn check(&self, variables: &[Variable]) -> anyhow::Result<()> {
-        let dangerous = variables.iter().filter(|it| name::is_dangerous(&it.name) && !self.allowed.contains(&it.name));
+        let dangerous =
+            variables.iter().filter(|it| name::is_dangerous(&it.name, self.system) && !self.allows(&it.name));
         let dangerous: Vec<String> =
             dangerous.map(|it| format!("{} (from {})", it.name.escape_debug(), it.origin)).collect();
         ensure!(
@@ -121,22 +124,27 @@ impl Naming {
                 "{name:?} (from {origin}) is not a valid variable name: --upper replaces punctuation, and --env-prefix \
                  avoids a leading digit"
             );
-            if let Some(earlier) = origins.insert(name, origin) {
+            if let Some(earlier) = origins.insert(self.system.variable_key(name), origin) {
                 bail!("both {earlier} and {origin} would set the variable {name}");
             }
         }
         Ok(())
     }
+
+    /// Returns whether the user lets secrets set the variable.
+    pub fn allows(&self, name: &str) -> bool {
+        self.allowed.iter().any(|allowed| self.system.is_same_variable(allowed, name))
+    }
 }
 
 /// Returns a warning for each derived variable that lets the secret's writers redirect a program's connections.
-pub fn traffic_warnings<'a>(variables: impl IntoIterator<Item = &'a Variable>) -> Vec<String> {
+pub fn traffic_warnings<'a>(variables: impl IntoIterator<Item = &'a Variable>, system: System) -> Vec<String> {
     let warning = |Variable { name, origin, .. }: &Variable| {
         format!(
             "{name} is set from {origin}, so anyone who can write that secret can redirect or intercept connections"
         )
     };
-    variables.into_iter().filter(|variable| name::redirects_traffic(&variable.name)).map(warning).collect()
+    variables.into_iter().filter(|variable| name::redirects_traffic(&variable.name, system)).map(warning).collect()
 }
 
 /// Returns a warning for each variable that passes a reference to the program as text.
@@ -194,6 +202,15 @@ mod tests {
         let naming = Naming { allowed: vec!["GIT_TOKEN".to_owned()], ..Naming::default() };
         assert_eq!(derive(&naming, "s", &[("s", r#"{"GIT_TOKEN":"t"}"#)]).unwrap(), ["GIT_TOKEN=t"]);
         assert!(derive(&naming, "s", &[("s", r#"{"GIT_SSH":"t"}"#)]).unwrap_err().contains("--allow-variable"));
+    }
+
+    #[test]
+    fn windows_compares_names_without_case() {
+        let naming = Naming { allowed: vec!["GIT_TOKEN".to_owned()], system: System::Windows, ..Naming::default() };
+        let result = |json| derive(&naming, "s", &[("s", json)]);
+        assert_eq!(result(r#"{"git_token":"t"}"#).unwrap(), ["git_token=t"]);
+        assert!(result(r#"{"Path":"t"}"#).unwrap_err().contains("refusing to set Path"));
+        assert!(result(r#"{"key":"1","KEY":"2"}"#).unwrap_err().contains("would set the variable"));
     }
 
     #[test]

@@ -1,10 +1,11 @@
-//! Writers for dotenv, shell and Docker files.
+//! Writers for dotenv, shell, PowerShell and Docker files.
 
 use std::collections::HashSet;
+use std::fmt::Write;
 
 use zeroize::Zeroizing;
 
-use crate::name;
+use crate::name::{self, System};
 use crate::parse::has_interpolation;
 
 /// The longest line that Docker reads from an env file, including the line feed.
@@ -23,6 +24,8 @@ pub enum Format {
     Python,
     /// `export NAME='value'`, for POSIX shells.
     Shell,
+    /// `$env:NAME = 'value'`, for PowerShell.
+    PowerShell,
     /// `NAME=value`, for `docker run --env-file`. Docker has no quoting, so a shell must never source this format.
     Docker,
 }
@@ -48,8 +51,13 @@ impl Format {
     ) -> Result<Zeroizing<String>, FormatError> {
         let mut text = Zeroizing::new(String::new());
         let mut seen = HashSet::new();
+        let system = if self == Self::PowerShell { System::Windows } else { System::Unix };
         for (name, value) in variables {
-            let line = if seen.insert(name) { self.line(name, value) } else { Err("it is defined twice") };
+            let line = if seen.insert(system.variable_key(name)) {
+                self.line(name, value)
+            } else {
+                Err("it is defined twice")
+            };
             text.push_str(&line.map_err(|reason| FormatError { name: name.to_owned(), reason })?);
         }
         Ok(text)
@@ -64,6 +72,7 @@ impl Format {
         }
         Ok(Zeroizing::new(match self {
             Self::Shell => ["export ", name, "=", &shell_quote(value), "\n"].concat(),
+            Self::PowerShell => ["$env:", name, " = ", &powershell_quote(value), "\n"].concat(),
             Self::Dotenv => {
                 let quote = dotenv_quote(value)?;
                 [name, "=", quote, value, quote, "\n"].concat()
@@ -91,6 +100,32 @@ impl Format {
 pub fn shell_quote(value: &str) -> Zeroizing<String> {
     let escaped = Zeroizing::new(value.replace('\'', "'\\''"));
     Zeroizing::new(["'", &escaped, "'"].concat())
+}
+
+/// Quotes a value for PowerShell, as one line of ASCII.
+///
+/// PowerShell takes typographic quotes for quotes, and its version 5 decodes scripts and pipes with a legacy code page,
+/// in which the bytes of other characters become such quotes. It also splits a pipe into lines.
+fn powershell_quote(value: &str) -> Zeroizing<String> {
+    if value.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
+        let escaped = Zeroizing::new(value.replace('\'', "''"));
+        return Zeroizing::new(["'", &escaped, "'"].concat());
+    }
+    let mut quoted = Zeroizing::new(String::with_capacity(value.len() * "$([char]0x0000)".len() + 2));
+    quoted.push('"');
+    for unit in value.encode_utf16() {
+        match u8::try_from(unit).map(char::from) {
+            Ok('\n') => quoted.push_str("`n"),
+            Ok('\r') => quoted.push_str("`r"),
+            Ok(special @ ('`' | '$' | '"')) => quoted.extend(['`', special]),
+            Ok(plain @ ' '..='~') => quoted.push(plain),
+            _ => {
+                let _infallible = write!(quoted, "$([char]0x{unit:04x})");
+            }
+        }
+    }
+    quoted.push('"');
+    quoted
 }
 
 /// Selects the quotation mark within which all readers take `value` literally. They have no escape sequence in common.
@@ -165,6 +200,19 @@ mod tests {
             assert_eq!(Format::Docker.write([("A", value)]).unwrap_err().name, "A");
         }
         assert_eq!(*Format::Docker.write([("A", " 'a' #")]).unwrap(), "A= 'a' #\n");
+    }
+
+    #[test]
+    fn powershell_gets_one_line_of_ascii() {
+        for (value, quoted) in [
+            ("it's $(x) `n \"", "'it''s $(x) `n \"'"),
+            ("\u{2019};x", r#""$([char]0x2019);x""#),
+            ("a\r\n$b`\"'", r#""a`r`n`$b```"'""#),
+            ("🔑", r#""$([char]0xd83d)$([char]0xdd11)""#),
+        ] {
+            assert_eq!(*Format::PowerShell.write([("A", value)]).unwrap(), format!("$env:A = {quoted}\n"));
+        }
+        assert_eq!(Format::PowerShell.write([("A", "1"), ("a", "2")]).unwrap_err().reason, "it is defined twice");
     }
 
     proptest! {

@@ -1,4 +1,4 @@
-//! Environment files: the dotenv parser, the writers for dotenv, shell and Docker files, and variable names.
+//! Environment files: the dotenv parser, the writers for dotenv, shell, PowerShell and Docker files, and variable names.
 //!
 //! Dotenv has no standard, and its readers disagree on many inputs. This crate rejects or flags what it cannot read or
 //! write unambiguously. It does no I/O, and its errors never quote a value.

@@ -1,5 +1,7 @@
 //! Rules for environment variable names.
 
+pub use platform::System;
+
 /// Variables that make a shell, the dynamic linker or a language runtime load or run other code. Bash, ksh and zsh
 /// evaluate assignments to their integer variables, such as `RANDOM`, as expressions that can contain commands.
 const DANGEROUS_NAMES: &str = "\
@@ -25,6 +27,13 @@ const DANGEROUS_PREFIXES: &str = "LD_ DYLD_ BASH_ PYTHON PERL LUA_ GIT_ CORECLR_
 const CASELESS_PREFIXES: &str =
     "NPM_CONFIG_ PNPM_CONFIG_ YARN_YARN_PATH YARN_PLUGINS YARN_RC_FILENAME YARN_SCRIPT_SHELL";
 
+/// Such variables of Windows, PowerShell and .NET, in upper case. Programs load code from the directories among them.
+const WINDOWS_NAMES: &str = "\
+    COMSPEC PATHEXT SYSTEMROOT SYSTEMDRIVE WINDIR USERPROFILE HOMEDRIVE HOMEPATH APPDATA LOCALAPPDATA ALLUSERSPROFILE \
+    PROGRAMDATA PROGRAMFILES PROGRAMW6432 COMMONPROGRAMFILES COMMONPROGRAMW6432 TEMP TMP __COMPAT_LAYER PSMODULEPATH \
+    PSEXECUTIONPOLICYPREFERENCE __PSLOCKDOWNPOLICY DEVPATH DOTNET_ADDITIONAL_DEPS";
+const WINDOWS_PREFIXES: &str = "COR_ COMPLUS_ APPDOMAIN_MANAGER_ DOTNET_ROOT";
+
 /// Plausible keys of a secret that are harmless in an environment, but that zsh evaluates once they are assigned.
 const SHELL_PARAMETERS: &str = "UID EUID GID EGID prompt";
 
@@ -41,8 +50,14 @@ pub fn is_valid(name: &str) -> bool {
 
 /// Returns whether the variable is known to control which code a program runs. If a secret's keys could set it, anyone
 /// who can write the secret could run commands on the machines that read it.
-pub fn is_dangerous(name: &str) -> bool {
-    DANGEROUS_NAMES.split(' ').any(|known| known == name)
+pub fn is_dangerous(name: &str, system: System) -> bool {
+    let name = system.variable_key(name);
+    let is_of_windows = || {
+        WINDOWS_NAMES.split(' ').any(|known| known == name)
+            || WINDOWS_PREFIXES.split(' ').any(|prefix| name.starts_with(prefix))
+    };
+    system == System::Windows && is_of_windows()
+        || DANGEROUS_NAMES.split(' ').any(|known| known == name)
         || DANGEROUS_PREFIXES.split(' ').any(|prefix| name.starts_with(prefix))
         || CASELESS_PREFIXES.split(' ').any(|prefix| name.to_ascii_uppercase().starts_with(prefix))
 }
@@ -53,8 +68,9 @@ pub fn is_shell_parameter(name: &str) -> bool {
 }
 
 /// Returns whether the variable is known to set a program's proxy, endpoint or trusted certificates.
-pub fn redirects_traffic(name: &str) -> bool {
-    name.starts_with("AWS_ENDPOINT_URL") || NETWORK_NAMES.split(' ').any(|known| known.eq_ignore_ascii_case(name))
+pub fn redirects_traffic(name: &str, system: System) -> bool {
+    system.variable_key(name).starts_with("AWS_ENDPOINT_URL")
+        || NETWORK_NAMES.split(' ').any(|known| known.eq_ignore_ascii_case(name))
 }
 
 /// Converts to upper case and replaces ASCII punctuation and spaces with underscores: `db/api-key` becomes `DB_API_KEY`.
@@ -65,6 +81,20 @@ pub fn normalize(name: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn is_dangerous(name: &str) -> bool {
+        super::is_dangerous(name, System::Unix)
+    }
+
+    #[test]
+    fn windows_ignores_case_and_has_more_dangerous_names() {
+        for name in ["Path", "node_options", "git_ssh", "ComSpec", "PATHEXT", "PSModulePath", "USERPROFILE", "windir"] {
+            assert!(super::is_dangerous(name, System::Windows), "{name}");
+            assert!(!is_dangerous(name), "{name}");
+        }
+        assert!(!super::is_dangerous("db_path", System::Windows));
+        assert!(redirects_traffic("aws_endpoint_url", System::Windows));
+    }
 
     #[test]
     fn only_posix_names_are_valid() {
@@ -83,7 +113,11 @@ mod tests {
     fn case_is_ignored_only_where_programs_ignore_it() {
         assert!(["Npm_config_node_options", "npm_config_script_shell", "yarn_yarn_path"].into_iter().all(is_dangerous));
         assert!(!["git_token", "ld_sdk_key", "https_proxy"].into_iter().any(is_dangerous));
-        assert!(["https_proxy", "SSL_CERT_FILE", "AWS_ENDPOINT_URL_S3"].into_iter().all(redirects_traffic));
+        assert!(
+            ["https_proxy", "SSL_CERT_FILE", "AWS_ENDPOINT_URL_S3"]
+                .into_iter()
+                .all(|name| redirects_traffic(name, System::Unix))
+        );
     }
 
     #[test]

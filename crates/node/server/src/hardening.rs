@@ -6,7 +6,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use rustix::process::{Resource, getrlimit};
 use types::limits;
 
 /// Warnings about failed hardening steps, buffered because logging is not yet initialized.
@@ -64,13 +64,7 @@ fn connections_within(open_files: Option<u64>) -> usize {
 
 /// Raises the soft limit on open files, which defaults to 1,024 on most systems. Each connection uses one.
 fn raise_open_file_limit() {
-    let limit = getrlimit(Resource::Nofile);
-    let wanted = u64::try_from(limits::OPEN_FILES).unwrap_or(u64::MAX);
-    if limit.current.is_none_or(|current| current >= wanted) {
-        return;
-    }
-    let allowed = limit.maximum.unwrap_or(platform::MAX_OPEN_FILES).min(wanted).max(limit.current.unwrap_or(0));
-    if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: Some(allowed), maximum: limit.maximum }) {
+    if let Err(error) = platform::raise_open_file_limit(limits::OPEN_FILES as u64) {
         defer_warning(format!("cannot raise the limit on open files: {error}"));
     }
     let connections = client_connections();

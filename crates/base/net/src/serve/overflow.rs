@@ -6,7 +6,6 @@
 
 use std::future::poll_fn;
 use std::io::{self, IoSlice};
-use std::os::fd::AsFd;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -115,7 +114,7 @@ impl MovableStream {
 
 /// Replaces a socket with a duplicate that is registered with the current runtime.
 fn reregister(socket: &mut TcpStream) -> io::Result<()> {
-    *socket = TcpStream::from_std(socket.as_fd().try_clone_to_owned()?.into())?;
+    *socket = TcpStream::from_std(socket2::SockRef::from(&*socket).try_clone()?.into())?;
     Ok(())
 }
 

@@ -7,7 +7,7 @@ use std::io;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
-pub const URL_OPENER: &str = "open";
+pub const URL_OPENER: (&str, &[&str]) = ("open", &[]);
 /// `OPEN_MAX`. macOS reports no hard limit, but can reject a higher soft limit.
 pub const MAX_OPEN_FILES: u64 = 10_240;
 

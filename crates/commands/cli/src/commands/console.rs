@@ -1,6 +1,6 @@
 //! `conclave console`: sign-in links for the web console.
 
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use anyhow::Context;
 use client::console::CreateConsoleLinkRequest;
@@ -40,12 +40,15 @@ pub fn run(connection: &Connection, only_prints: bool, wants_fingerprint: bool, 
 
 /// Opens `link` with `BROWSER` or the desktop's default browser. Returns whether the browser started.
 fn open_browser(link: &str) -> bool {
-    let program = std::env::var_os("BROWSER")
-        .filter(|program| !program.is_empty())
-        .unwrap_or_else(|| platform::URL_OPENER.into());
+    let (opener, options) = platform::URL_OPENER;
+    let (program, options) = match std::env::var_os("BROWSER").filter(|program| !program.is_empty()) {
+        Some(browser) => (browser, &[][..]),
+        None => (opener.into(), options),
+    };
     let is_web = link.starts_with("https://") || link.starts_with("http://");
     is_web
-        && Command::new(program)
+        && platform::programs::command(&program, &[])
+            .args(options)
             .arg(link)
             .stdin(Stdio::null())
             .stdout(Stdio::null())

@@ -10,6 +10,7 @@ use env_file::{Format, name};
 use inject::file::{FileOptions, Written};
 use inject::variables::{self, Naming, Variable};
 use inject::{fetch, listing};
+use platform::System;
 use serde_json::json;
 use types::report::Usage;
 use zeroize::Zeroizing;
@@ -52,6 +53,8 @@ enum ExportFormat {
     Dotenv,
     /// `export` commands for a POSIX shell.
     Shell,
+    /// Assignments for PowerShell.
+    Powershell,
     /// Unquoted variables for `docker run --env-file`; never source this in a shell.
     Docker,
 }
@@ -94,6 +97,7 @@ pub fn run(args: &ExportArgs, output: Output) -> anyhow::Result<()> {
         _ if output == Output::Json && args.out.is_none() => as_json_variables(args, &secrets),
         ExportFormat::Dotenv => as_variables(args, &secrets, dotenv),
         ExportFormat::Shell => as_variables(args, &secrets, Format::Shell),
+        ExportFormat::Powershell => as_variables(args, &secrets, Format::PowerShell),
         ExportFormat::Docker => as_variables(args, &secrets, Format::Docker),
     }?;
     let Some(path) = &args.out else { return print_document(&text) };
@@ -133,13 +137,17 @@ fn as_json_variables(args: &ExportArgs, secrets: &[Secret]) -> anyhow::Result<Ze
 
 fn to_variables(args: &ExportArgs, secrets: &[Secret]) -> anyhow::Result<Vec<Variable>> {
     let values = secrets.iter().map(|secret| (secret.name.as_str(), &secret.value));
-    let naming = Naming::from(&args.naming);
+    let mut naming = Naming::from(&args.naming);
+    // The script may be written here and run on Windows.
+    if args.format == ExportFormat::Powershell {
+        naming.system = System::Windows;
+    }
     let variables = naming.of_path(&args.path, values)?;
     naming.check(&variables)?;
     for message in secrets.iter().filter_map(|secret| variables::dotenv_warning(&secret.name, &secret.value)) {
         warn(&message);
     }
-    for message in variables::traffic_warnings(&variables).iter() {
+    for message in variables::traffic_warnings(&variables, naming.system).iter() {
         warn(message);
     }
     for message in variables::reference_warnings(&variables) {
@@ -150,8 +158,8 @@ fn to_variables(args: &ExportArgs, secrets: &[Secret]) -> anyhow::Result<Vec<Var
 
 fn as_variables(args: &ExportArgs, secrets: &[Secret], format: Format) -> anyhow::Result<Zeroizing<String>> {
     let variables = to_variables(args, secrets)?;
-    let allowed = Naming::from(&args.naming).allowed;
-    let is_special = |name: &String| name::is_shell_parameter(name) && !allowed.contains(name);
+    let naming = Naming::from(&args.naming);
+    let is_special = |name: &String| name::is_shell_parameter(name) && !naming.allows(name);
     let special = variables.iter().find(|it| matches!(format, Format::Shell) && is_special(&it.name));
     if let Some(Variable { name, origin, .. }) = special {
         anyhow::bail!(

@@ -7,7 +7,8 @@ mod tests;
 use std::collections::HashMap;
 
 use client::SecretValue;
-use env_file::{Format, name};
+use env_file::Format;
+use env_file::name::{self, System};
 use inject::json::JsonObject;
 use inject::variables::{Naming, Variable};
 use types::shell::quoted;
@@ -64,7 +65,7 @@ impl VariableCheck {
         }
         for Variable { name, value, .. } in &variables {
             warnings.extend(refusals(name, value));
-            if let Some(other) = self.keys.insert(name.clone(), key.to_owned()) {
+            if let Some(other) = self.keys.insert(System::CURRENT.variable_key(name).into_owned(), key.to_owned()) {
                 warnings.push(format!(
                     "{key} and {other} both set {name}, which `run --path` and `export` refuse: rename one, or import \
                      without --each"
@@ -110,7 +111,7 @@ fn name_refusal(name: &str) -> Option<String> {
         let option =
             if name::is_valid(&upper) { format!(", or pass them --upper to get {upper}") } else { String::new() };
         Some(format!("`run` and `export`, because it is not a valid variable name: rename it{option}"))
-    } else if name::is_dangerous(name) {
+    } else if name::is_dangerous(name, System::CURRENT) {
         Some(format!("`run` and `export`, because it can control which code runs: pass them --allow-variable {name}"))
     } else if name::is_shell_parameter(name) {
         Some(format!("`export --format shell`, because zsh evaluates it: export with --allow-variable {name}"))

@@ -32,6 +32,7 @@ pub(super) struct Plan {
 /// The environment of this process, and what the program gets of it.
 #[derive(Default)]
 pub(super) struct Inheritance {
+    /// The values, by [`platform::System::variable_key`].
     pub(super) variables: BTreeMap<String, String>,
     /// Conclave's own connection settings and credentials among the variables.
     pub(super) own: BTreeSet<String>,
@@ -141,14 +142,17 @@ impl Plan {
         mut groups: Vec<Vec<Variable>>,
         read: &dyn Fn(&str, &Reference) -> anyhow::Result<Variable>,
     ) -> anyhow::Result<Environment> {
+        let system = self.naming.system;
+        let assigned: BTreeSet<_> = self.assignments.names().map(|name| system.variable_key(name)).collect();
+        let is_assigned = |variable: &Variable| assigned.contains(system.variable_key(&variable.name).as_ref());
         for group in &mut groups {
             // A dangerous key is harmless if the user's own assignment replaces it.
-            group.retain(|variable| !(name::is_dangerous(&variable.name) && self.assignments.contains(&variable.name)));
+            group.retain(|variable| !(name::is_dangerous(&variable.name, system) && is_assigned(variable)));
             self.naming.check(group)?;
         }
         let derived = || groups.iter().flatten();
         let by_name: Derived<'_> = derived().map(|it| (it.name.as_str(), it.value.as_str())).collect();
-        let mut warnings = variables::traffic_warnings(derived().filter(|it| !self.assignments.contains(&it.name)));
+        let mut warnings = variables::traffic_warnings(derived().filter(|it| !is_assigned(it)), system);
         warnings.extend(self.assignments.ignored_values(&by_name, &self.inheritance.variables));
         let named = self.assignments.evaluate(&by_name, read, &mut warnings)?;
 
@@ -160,14 +164,15 @@ impl Plan {
         let unnamed = derived().map(|variable| Named { variable: variable.clone(), is_local: false, is_secret: true });
         for later in unnamed.chain(named) {
             let Variable { name, value, origin } = &later.variable;
-            let earlier = winners.get(name).map(|earlier| &earlier.variable.origin);
+            let key = system.variable_key(name).into_owned();
+            let earlier = winners.get(&key).map(|earlier| &earlier.variable.origin);
             if let Some(earlier) = earlier.filter(|earlier| *earlier != origin && !later.is_local) {
                 warnings.push(format!("{name} from {origin} overrides the value from {earlier}"));
             }
             if later.is_secret {
                 secret_values.push(value.clone());
             }
-            winners.insert(name.clone(), later);
+            winners.insert(key, later);
         }
         warnings.extend(variables::reference_warnings(winners.values().map(|winner| &winner.variable)));
         if self.inheritance.passed == Passed::All {
@@ -175,7 +180,7 @@ impl Plan {
             let from_secrets = winners.iter().filter(|(_, winner)| winner.is_secret).map(|(name, _)| name);
             warnings.extend(isolation::redirection_warning(inherited_own, from_secrets));
         }
-        let variables = winners.into_iter().map(|(name, winner)| (name, winner.variable.value)).collect();
+        let variables = winners.into_values().map(|winner| (winner.variable.name, winner.variable.value)).collect();
         let mut environment =
             Environment { variables, secret_values, warnings, derived: groups, ..Environment::default() };
         self.adjust_inherited(&mut environment);
@@ -189,8 +194,10 @@ impl Plan {
         }
         // The program must not see the name of an environment that --environment has overridden.
         let is_inherited = *passed != Passed::Nothing && variables.contains_key(selection::VARIABLE);
-        if let Some(selected) = self.selection.as_ref().filter(|_| is_inherited) {
-            environment.variables.entry(selection::VARIABLE.to_owned()).or_insert_with(|| selected.name.clone().into());
+        let is_set =
+            environment.variables.keys().any(|name| self.naming.system.is_same_variable(name, selection::VARIABLE));
+        if let Some(selected) = self.selection.as_ref().filter(|_| is_inherited && !is_set) {
+            environment.variables.insert(selection::VARIABLE.to_owned(), selected.name.clone().into());
         }
     }
 
@@ -324,6 +331,22 @@ mod tests {
         assert_eq!(*environment.variables["A"], "named");
         assert_eq!(environment.warnings.len(), 2);
         assert_eq!(combine(derived, "A=named", true, Passed::All).unwrap().warnings.len(), 1);
+    }
+
+    #[test]
+    fn later_source_wins_on_windows_whatever_its_case() {
+        let entries = env_file::deferred("KEY=named\nPATH=named").unwrap();
+        let file = EnvFile { name: "file".to_owned(), entries, is_local: false };
+        let sources = Sources { env_files: vec![file], ..Sources::default() };
+        let naming = Naming { system: platform::System::Windows, ..Naming::default() };
+        let plan = Plan::new(sources, None, false, naming, Inheritance::default()).unwrap();
+
+        let derived = vec![vec![variable("key", "secret"), variable("Path", "secret")]];
+        let environment = plan.combine(derived, &|name, _| Ok(variable(name, "referenced"))).unwrap();
+
+        let variables = environment.variables.iter().map(|(name, value)| format!("{name}={}", value.as_str()));
+        assert_eq!(variables.collect::<Vec<_>>(), ["KEY=named", "PATH=named"]);
+        assert_eq!(environment.warnings, ["KEY from file:1 overrides the value from secret"]);
     }
 
     #[test]

@@ -1,9 +1,8 @@
 //! Finds and parses `.conclave.toml`, in which a repository lists its secrets.
 
+use std::fs;
 use std::io::ErrorKind;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::{fs, io};
 
 use anyhow::{Context, anyhow, ensure};
 use serde::Deserialize;
@@ -12,9 +11,6 @@ use super::selection::{self, Selection};
 use crate::output::{stdio, warn};
 
 pub(super) const FILE_NAME: &str = ".conclave.toml";
-const ROOT: u32 = 0;
-const GROUP_WRITABLE: u32 = 0o020;
-const WORLD_WRITABLE: u32 = 0o002;
 
 /// A project file and the directory that its paths are relative to.
 #[derive(Debug)]
@@ -83,7 +79,7 @@ impl Project {
                 Err(error) if error.kind() == ErrorKind::NotFound => continue,
                 result => result.with_context(cannot_read)?,
             };
-            if let Some(reason) = distrust(directory, &path).with_context(cannot_read)? {
+            if let Some(reason) = platform::files::distrust(directory, &path).with_context(cannot_read)? {
                 warn(&stdio::escape(&format!("ignoring {}, because {reason}", path.display())));
                 continue;
             }
@@ -110,44 +106,6 @@ fn parse(text: &str) -> anyhow::Result<Settings> {
     Ok(settings)
 }
 
-/// Returns why someone else may have chosen the file's content.
-fn distrust(directory: &Path, file: &Path) -> io::Result<Option<String>> {
-    let user = User { id: rustix::process::geteuid().as_raw(), group: rustix::process::getegid().as_raw() };
-    if !user.trusts(fs::symlink_metadata(file)?.uid()) {
-        return Ok(Some("it belongs to another user".to_owned()));
-    }
-    for (subject, path) in [("its directory", directory), ("it", file)] {
-        let metadata = fs::metadata(path)?;
-        if let Some(problem) = user.objection(metadata.uid(), metadata.gid(), metadata.mode()) {
-            return Ok(Some(format!("{subject} {problem}")));
-        }
-    }
-    Ok(None)
-}
-
-#[derive(Clone, Copy)]
-struct User {
-    id: u32,
-    group: u32,
-}
-
-impl User {
-    const fn trusts(self, owner: u32) -> bool {
-        owner == self.id || owner == ROOT
-    }
-
-    /// The user's own group may write, because many systems give each user a group and a umask of 002.
-    const fn objection(self, owner: u32, group: u32, mode: u32) -> Option<&'static str> {
-        if !self.trusts(owner) {
-            Some("belongs to another user")
-        } else if mode & WORLD_WRITABLE != 0 || mode & GROUP_WRITABLE != 0 && group != self.group {
-            Some("is writable by other users: remove that permission with `chmod go-w`")
-        } else {
-            None
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::os::unix::fs::PermissionsExt;
@@ -169,21 +127,6 @@ mod tests {
         ] {
             let error = parse(&format!("secrets = ['a']\n{line}\n")).unwrap_err().to_string();
             assert!(error.starts_with("line 2: "), "{line}: {error}");
-        }
-    }
-
-    #[test]
-    fn only_the_user_and_root_may_write() {
-        let user = User { id: 1000, group: 1000 };
-        for (owner, group, mode, is_trusted) in [
-            (1000, 1000, 0o664, true),
-            (0, 0, 0o755, true),
-            (1000, 50, 0o644, true),
-            (1001, 1000, 0o644, false),
-            (1000, 50, 0o664, false),
-            (0, 0, 0o1777, false),
-        ] {
-            assert_eq!(user.objection(owner, group, mode).is_none(), is_trusted, "{owner}:{group} {mode:o}");
         }
     }
 

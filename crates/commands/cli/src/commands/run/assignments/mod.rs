@@ -112,8 +112,8 @@ impl Assignments {
         Ok(assignments)
     }
 
-    pub(super) fn contains(&self, name: &str) -> bool {
-        self.positions.contains_key(name)
+    pub(super) fn names(&self) -> impl Iterator<Item = &str> {
+        self.positions.keys().map(String::as_str)
     }
 
     pub(super) fn references(&self) -> impl Iterator<Item = &Reference> {
