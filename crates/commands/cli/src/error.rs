@@ -22,7 +22,7 @@ use types::report::Usage;
 
 use self::grant::Need;
 use crate::output::redact::redacted;
-use crate::output::{Output, note, stdio};
+use crate::output::{Output, full_binary, note, stdio};
 use crate::tls_failure::TlsFailure;
 
 const REFUSED: u8 = 1;
@@ -281,6 +281,11 @@ impl ErrorReport {
             None if refusal.is_some() => None,
             None => TlsFailure::from_description(&text)?.hint().map(str::to_owned),
         });
+        let explanation = full_binary::explanation_for(&format!("{text} {}", hint.as_deref().unwrap_or_default()));
+        let hint = match (hint, explanation.filter(|explanation| *explanation != text)) {
+            (Some(hint), Some(explanation)) => Some(format!("{hint}. {explanation}")),
+            (hint, explanation) => hint.or(explanation),
+        };
         Self {
             text,
             reason,

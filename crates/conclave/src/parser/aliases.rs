@@ -3,11 +3,12 @@
 //! AWS-style options such as `--secret-id prod/db` are accepted in place of positional arguments.
 
 use std::ffi::OsString;
+use std::io::Write;
 
 use clap::error::ErrorKind;
 use clap::{Error, FromArgMatches};
-use cli::output::note;
 use cli::output::redact::redacted;
+use cli::output::{full_binary, note, stdio};
 
 use super::{Cli, groups, help, positionals, suggestions, tree};
 
@@ -22,6 +23,10 @@ fn exit(error: &Error) -> ! {
     let text = error.to_string();
     if error.use_stderr() && redacted(&text) != text {
         note(text.trim_end());
+        std::process::exit(error.exit_code());
+    }
+    if let Some(explanation) = full_binary::explanation_for(&text) {
+        let _closed = error.print().and_then(|()| writeln!(stdio::stderr(), "note: {explanation}"));
         std::process::exit(error.exit_code());
     }
     error.exit()

@@ -209,7 +209,12 @@ const FAULT: Groups = &[
     ("Status and recovery", &["status", "resume", "heal"]),
 ];
 
-const MANUAL: &str = "Run `conclave manual --out manual.html` for the manual.";
+const FOOTER: &str = if cfg!(feature = "server") {
+    "Run `conclave manual --out manual.html` for the manual."
+} else {
+    "This is the client. The commands that run and administer a cluster, such as `dev`, `server` and `cluster`, need the \
+     full binary.\nThe web console serves the manual at /manual."
+};
 const EXIT_CODES: &str =
     "Exit codes: 0 success, 1 failed, 2 usage error, 3 difference found, 4 not found, 5 sealed, 6 inconclusive.";
 
@@ -237,6 +242,8 @@ pub(super) fn grouped<'a>(parent: &'a Command, words: &str) -> Vec<(&'static str
     if let Some((_, last)) = groups.last_mut() {
         last.extend(ungrouped(parent, groups_of(words)));
     }
+    // The client lacks whole groups.
+    groups.retain(|(_, commands)| !commands.is_empty());
     groups
 }
 
@@ -250,7 +257,7 @@ fn template(parent: &Command, words: &str) -> String {
     let examples = examples_section(words);
     let commands = command_list(parent, words);
     let (path, footer) = match words {
-        "" => (String::new(), format!("\n{MANUAL}\n{EXIT_CODES}")),
+        "" => (String::new(), format!("\n{FOOTER}\n{EXIT_CODES}")),
         _ => (format!("{words} "), String::new()),
     };
     format!(

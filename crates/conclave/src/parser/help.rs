@@ -4,6 +4,7 @@ use clap::builder::styling::{AnsiColor, Styles};
 use clap::{Arg, Args, Command};
 use clap_complete::{ArgValueCandidates, ArgValueCompleter};
 use cli::connection::{ConnectionOptions, HEADING};
+use cli::output::full_binary;
 
 use super::tree;
 use crate::completions::names;
@@ -292,11 +293,12 @@ const EXAMPLES: &[(&str, &[&str])] = &[
     (
         "login",
         &[
+            "conclave login secrets.example.com --user anna \\\n      --ca-fingerprint \
+             sha256:4f0c6e1d8a7b3c5f9e2d4a6b8c0f1e3d5a7b9c2e4f6a8b0d1c3e5f7a9b2d4c6e",
+            "conclave login                                      # the next session",
             "conclave login --cluster prod --endpoints node-1:7400,node-2:7400 \\\n      --ca ca.pem --cert anna.pem \
              --key anna.key",
             "conclave login --cluster prod                       # uses the `aws` access key or the `env` settings",
-            "conclave login --cluster prod --endpoints node-1:7400 --ca ca.pem --user anna",
-            "conclave login --cluster prod --endpoints node-1:7400 --ca ca.pem --sso",
             "conclave login --role-arn arn:aws:iam::123456789012:role/admin \\\n      --mfa-serial \
              arn:aws:iam::123456789012:mfa/anna",
         ],
@@ -473,7 +475,9 @@ fn decorate(command: Command, words: &str, inherits_connection: bool) -> Command
 /// and paste.
 pub(super) fn examples_section(words: &str) -> String {
     let header = *STYLES.get_header();
-    match examples(words) {
+    let mut lines = examples(words).to_vec();
+    lines.retain(|line| full_binary::explanation_for(line).is_none());
+    match &lines[..] {
         [] => String::new(),
         lines => format!("\n\n{header}Examples:{header:#}\n  {}", lines.join("\n  ")),
     }

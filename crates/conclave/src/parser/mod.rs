@@ -3,6 +3,7 @@
 pub(crate) mod aliases;
 mod groups;
 pub(crate) mod help;
+#[cfg(feature = "server")]
 pub(crate) mod man;
 mod positionals;
 #[cfg(test)]
@@ -11,15 +12,19 @@ mod reference;
 mod released;
 mod suggestions;
 mod synonyms;
+pub(crate) mod unavailable;
 
+#[cfg(feature = "server")]
 use std::path::PathBuf;
 
 use clap::{Args, CommandFactory, Parser, Subcommand};
 use clap_complete::Shell;
 use cli::commands::access::args::AccessCommand;
+#[cfg(unix)]
 use cli::commands::agent::AgentArgs;
 use cli::commands::alarm::args::AlarmCommand;
 use cli::commands::audit::args::EventCommand;
+use cli::commands::env::Syntax;
 use cli::commands::export::ExportArgs;
 use cli::commands::iam::args::IamCommand;
 use cli::commands::iam::sessions::args::StsCommand;
@@ -34,28 +39,39 @@ use cli::commands::secret::args::SecretCommand;
 use cli::commands::usage::args::UsageCommand;
 use cli::connection::{Connection, ConnectionOptions, HEADING};
 use cli::output::Output;
-use cli_admin::account::args::AccountCommand;
-use cli_admin::audit::TrailCommand;
-use cli_admin::backup::args::BackupCommand;
-use cli_admin::chaos::args::ChaosCommand;
-use cli_admin::cluster::args::ClusterCommand;
-use cli_admin::dev::args::DevArgs;
-use cli_admin::install::args::{InitArgs, JoinArgs};
-use cli_admin::operator::args::OperatorCommand;
-use cli_admin::probe::ProbeArgs;
-use cli_admin::provision::args::ProvisionArgs;
-use cli_admin::restore::args::RestoreArgs;
-use cli_admin::server::ServerArgs;
-use cli_admin::support_bundle::SupportBundleArgs;
+#[cfg(feature = "server")]
+use cli_admin::{
+    account::args::AccountCommand,
+    audit::TrailCommand,
+    backup::args::BackupCommand,
+    chaos::args::ChaosCommand,
+    cluster::args::ClusterCommand,
+    dev::args::DevArgs,
+    install::args::{InitArgs, JoinArgs},
+    operator::args::OperatorCommand,
+    probe::ProbeArgs,
+    provision::args::ProvisionArgs,
+    restore::args::RestoreArgs,
+    server::ServerArgs,
+    support_bundle::SupportBundleArgs,
+};
+#[cfg(feature = "server")]
 use key_service::pkcs11::PKCS11_HELPER;
+#[cfg(feature = "server")]
 use types::rotation::ROTATOR_HELPER;
 use version::VERSION;
 
+#[cfg(feature = "server")]
 use crate::manual_file::ManualArgs;
 
 /// Builds the command tree, including the synonyms of commands and the positional forms of options.
 fn tree() -> clap::Command {
-    synonyms::add(positionals::add(Cli::command(), ""), "")
+    let root = synonyms::add(positionals::add(Cli::command(), ""), "");
+    if cfg!(feature = "server") {
+        return root;
+    }
+    let hide_reset = |policy: clap::Command| policy.mut_subcommand("reset", |reset| reset.hide(true));
+    root.mut_subcommand("key", |key| key.mut_subcommand("policy", hide_reset))
 }
 
 /// A replicated secrets store, compatible with the AWS Secrets Manager API.
@@ -72,47 +88,59 @@ pub(crate) struct Cli {
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Run a node.
+    #[cfg(feature = "server")]
     Server(ServerArgs),
     /// Run a local cluster for development and testing.
+    #[cfg(feature = "server")]
     Dev(DevArgs),
     /// Test fault tolerance and check the cluster's guarantees.
     #[command(subcommand)]
+    #[cfg(feature = "server")]
     Chaos(Box<ChaosCommand>),
     /// Initialize, seal and unseal a cluster, and issue certificates.
     #[command(subcommand)]
+    #[cfg(feature = "server")]
     Operator(OperatorCommand),
     /// Create a cluster and its first node on this machine.
     ///
     /// Starts the systemd unit if there is one. Add the other nodes with `cluster join-token create` and `join`.
+    #[cfg(feature = "server")]
     Init(Box<InitArgs>),
     /// Add this machine to a cluster, using a join token.
     ///
     /// Besides the token, the machine needs the cluster's keyfile, passphrase, shares or PKCS#11 token. The data of a
     /// former node is moved aside. If the command is interrupted, run it again with the same token.
+    #[cfg(feature = "server")]
     Join(Box<JoinArgs>),
     /// Prepare a container's volume: create or join a cluster, or replace a lost node.
     ///
     /// Run it before every start of the node, as the Helm chart and the Compose file do. It waits until it can act. It
     /// creates a cluster only if both stores are empty and every peer confirms that it has no data.
+    #[cfg(feature = "server")]
     Provision(Box<ProvisionArgs>),
     /// Check whether a node is ready to serve requests. Exits 1 if it is not.
     ///
     /// Needs no credentials. Use it as a container's health check.
+    #[cfg(feature = "server")]
     Probe(ProbeArgs),
     /// Restore a cluster from a backup.
     ///
     /// Creates the cluster's first node. Add the other nodes with `join`.
+    #[cfg(feature = "server")]
     Restore(Box<RestoreArgs>),
     /// Inspect the cluster and manage membership, upgrades and CAs.
     #[command(subcommand)]
+    #[cfg(feature = "server")]
     Cluster(ClusterCommand),
     /// Create, verify and schedule backups.
     #[command(subcommand)]
+    #[cfg(feature = "server")]
     Backup(BackupCommand),
     /// Collect diagnostics into an archive that you can review and send to support.
     ///
     /// The archive contains plain text, and no keys, secret values or secret names. The command works without a quorum.
     /// With `--config`, it also covers the node on this machine, even if that node is stopped.
+    #[cfg(feature = "server")]
     SupportBundle(Box<SupportBundleArgs>),
     /// Read and write secrets.
     Secret(Box<Group<SecretCommand>>),
@@ -134,10 +162,12 @@ pub(crate) enum Command {
     ///
     /// The agent fails over between nodes, follows changes, and serves the last values during an outage. It runs until
     /// SIGINT or SIGTERM.
+    #[cfg(unix)]
     Agent(Box<AgentArgs>),
     /// Manage and use KMS keys.
     Key(Box<Group<KeyCommand>>),
     /// Manage tenant accounts.
+    #[cfg(feature = "server")]
     Account(Box<Group<AccountCommand>>),
     /// Search and verify the audit trail.
     #[command(subcommand)]
@@ -180,11 +210,14 @@ pub(crate) enum Command {
     },
     /// Print shell commands that point `conclave` and the AWS tools at other endpoints.
     ///
-    /// Pass the output to `eval`. Credentials stay as they are. To print secrets as variables, use `conclave export`.
+    /// Pass the output to `eval` or `Invoke-Expression`. Credentials stay as they are. To print secrets as variables, use `conclave export`.
     Env {
         /// Comma-separated client addresses. The AWS tools use the first.
         #[arg(long, value_name = "HOST:PORT,...")]
         endpoints: String,
+        /// Syntax of the commands.
+        #[arg(long, value_enum, default_value_t)]
+        format: Syntax,
     },
     /// Open the web console, signed in with your current identity.
     ///
@@ -208,6 +241,7 @@ pub(crate) enum Command {
     ///
     /// Needs no cluster. The packages install the same file as `/usr/share/doc/conclave/manual.html`, and the console
     /// serves it at `/manual`.
+    #[cfg(feature = "server")]
     Manual(ManualArgs),
     /// Print a shell completion script.
     Completions {
@@ -216,15 +250,18 @@ pub(crate) enum Command {
     },
     /// Write the man pages into a directory, for packaging.
     #[command(hide = true)]
+    #[cfg(feature = "server")]
     ManPages {
         /// The output directory.
         dir: PathBuf,
     },
     /// Load a PKCS#11 library and serve the parent process over pipes.
     #[command(name = PKCS11_HELPER, hide = true)]
+    #[cfg(feature = "server")]
     Pkcs11Helper,
     /// Run a rotation step, communicating with the parent process over pipes.
     #[command(name = ROTATOR_HELPER, hide = true)]
+    #[cfg(feature = "server")]
     RotatorHelper,
 }
 
@@ -234,6 +271,7 @@ pub(crate) enum AuditCommand {
     #[command(flatten)]
     Events(Box<EventCommand>),
     #[command(flatten)]
+    #[cfg(feature = "server")]
     Trail(TrailCommand),
 }
 

@@ -71,6 +71,11 @@ pub(super) fn add(command: Command, words: &str) -> Command {
     })
 }
 
+/// Returns the top-level command that `word` is a synonym of, or else `word`.
+pub(super) fn top_level_name(word: &str) -> &str {
+    SPECIFIC.iter().find(|(of, synonyms)| !of.contains(' ') && synonyms.contains(&word)).map_or(word, |(of, _)| of)
+}
+
 fn look_up(table: &[(&str, &'static [&'static str])], key: &str) -> &'static [&'static str] {
     table.iter().find(|(of, _)| *of == key).map_or(&[], |(_, synonyms)| synonyms)
 }

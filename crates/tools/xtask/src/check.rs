@@ -28,6 +28,9 @@ pub(crate) fn run(args: &CheckArgs) -> Result<()> {
     Step::cargo("clippy")
         .args(["clippy", "--workspace", "--locked", "--all-targets", "--", "--deny=warnings"])
         .run()?;
+    Step::cargo("clippy for the client")
+        .args(["clippy", "--package=conclave", "--no-default-features", "--locked", "--", "--deny=warnings"])
+        .run()?;
     // With the examples, Cargo resolves the same features as for clippy, and reuses the checked dependencies.
     Step::cargo("rustdoc")
         .args([

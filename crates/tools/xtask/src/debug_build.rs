@@ -33,6 +33,15 @@ pub(crate) fn server() -> Result<PathBuf> {
     server_path()
 }
 
+/// Returns a step that compiles the client, and tests that it refuses exactly the commands that it lacks.
+///
+/// The step recompiles only the `conclave` crate. It builds that as a test, which leaves the debug binary in place.
+pub(crate) fn client_test() -> Step {
+    let step = Step::cargo("client").args(["test", "--locked", "--no-default-features", "--bin=conclave"]);
+    // The other packages keep enabling the features that their dependencies have in the debug build.
+    step.args(["--workspace", "parser::unavailable"])
+}
+
 /// Returns the Cargo arguments that select the test targets of `packages`.
 pub(crate) fn test_targets(packages: &[String]) -> Result<Vec<String>> {
     let metadata = metadata()?;
@@ -65,6 +74,14 @@ mod tests {
     fn feature_roots_enable_all_workspace_features() {
         let lacking = &resolve(&FEATURE_ROOTS) - &resolve(&["--workspace"]);
         assert!(lacking.is_empty(), "enable the workspace's other features of {lacking:#?} in tests/Cargo.toml");
+    }
+
+    #[test]
+    fn client_test_reuses_the_debug_build() {
+        let client = resolve(&["--workspace", "--no-default-features"]);
+        let mut recompiled = &client - &resolve(&["--workspace"]);
+        recompiled.retain(|package| !package.starts_with("conclave "));
+        assert!(recompiled.is_empty(), "only the `server` feature enables some features of {recompiled:#?}");
     }
 
     #[test]

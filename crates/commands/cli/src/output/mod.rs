@@ -6,6 +6,7 @@
 pub(crate) mod client_log;
 pub(crate) mod fields;
 pub mod format;
+pub mod full_binary;
 pub mod live;
 pub mod progress;
 pub mod redact;
@@ -169,6 +170,9 @@ pub fn note(text: &str) {
 fn print_to_stderr(what: &str, text: &str) {
     // A closed stderr must not fail the command.
     let _unread = stdio::write_document(&mut stdio::stderr(), &format!("{what}{}", redact::redacted(text)));
+    if let Some(explanation) = full_binary::explanation_for(text) {
+        let _unread = writeln!(stdio::stderr(), "note: {explanation}");
+    }
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ use anyhow::Result;
 
 use super::{Plan, nextest};
 use crate::ci::Report;
+use crate::debug_build;
 
 impl Plan {
     /// Builds and runs the tests, and stops after the first stage that fails.
@@ -18,6 +19,7 @@ impl Plan {
         let step = self.nextest(&program, &tools, &contracts)?;
         report.test_stage("contracts", &junit, || step.args(["--run-ignored=all"]).run())?;
 
+        report.stage("client", || self.with_compiler(debug_build::client_test()).run())?;
         report.stage("doctests", || self.run_doctests())?;
         let step = self.nextest(&program, &tools, &format!("({}) and not ({contracts})", self.selected_filterset()))?;
         report.test_stage("unit", &junit, || step.run())?;
