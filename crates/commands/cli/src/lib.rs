@@ -7,6 +7,7 @@ pub mod commands;
 pub mod connection;
 pub mod error;
 pub mod input;
+#[cfg(unix)]
 pub mod interrupt;
 pub mod operator_dir;
 pub mod output;

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use clap::ValueEnum;
+use env_file::Format;
 use http::uri::Authority;
 use types::report::Usage;
 use types::shell::quoted;
@@ -14,11 +16,27 @@ use crate::output::Output;
 const SERVICE_ENDPOINTS: [&str; 3] =
     ["AWS_ENDPOINT_URL_SECRETS_MANAGER", "AWS_ENDPOINT_URL_KMS", "AWS_ENDPOINT_URL_IAM"];
 
-pub fn run(endpoints: &str, output: Output) -> anyhow::Result<()> {
+#[derive(Clone, Copy, Debug, Default, ValueEnum)]
+pub enum Syntax {
+    /// For a POSIX shell.
+    #[default]
+    Shell,
+    /// For PowerShell.
+    Powershell,
+}
+
+pub fn run(endpoints: &str, syntax: Syntax, output: Output) -> anyhow::Result<()> {
     let variables = variables(endpoints, Environment::from_process())?;
-    output.print(&variables, |out| {
-        variables.iter().try_for_each(|(name, value)| writeln!(out, "export {name}={}", quoted(value)))?;
-        writeln!(out, "unset {SOURCED_ENDPOINTS}")
+    output.print(&variables, |out| match syntax {
+        Syntax::Shell => {
+            variables.iter().try_for_each(|(name, value)| writeln!(out, "export {name}={}", quoted(value)))?;
+            writeln!(out, "unset {SOURCED_ENDPOINTS}")
+        }
+        Syntax::Powershell => {
+            let script = Format::PowerShell.write(variables.iter().map(|(name, value)| (*name, value.as_str())));
+            out.write_all(script.map_err(std::io::Error::other)?.as_bytes())?;
+            writeln!(out, "$env:{SOURCED_ENDPOINTS} = $null")
+        }
     })
 }
 

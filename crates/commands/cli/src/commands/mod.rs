@@ -1,6 +1,7 @@
 //! The CLI commands, including their arguments, implementations and shared client setup.
 
 pub mod access;
+#[cfg(unix)]
 pub mod agent;
 pub mod alarm;
 pub mod audit;
@@ -15,6 +16,7 @@ pub mod login;
 pub mod policy;
 pub mod render;
 pub mod rotator;
+#[cfg_attr(windows, allow(dead_code, reason = "Windows has no supervisor"))]
 pub mod run;
 pub mod secret;
 pub mod usage;
@@ -28,7 +30,11 @@ pub use self::clients::connect_in;
 
 /// Runs a command to completion on a single-threaded runtime.
 pub fn block_on<T>(work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
-    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(work)
+    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
+        let result = work.await;
+        login::members::finish_refresh().await;
+        result
+    })
 }
 
 /// Parses the arguments that follow the name of a command group.

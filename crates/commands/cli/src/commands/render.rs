@@ -8,8 +8,8 @@ use inject::file::{self, FileOptions};
 use inject::follow::{self, Event};
 use inject::group::{FileGroup, RenderedFile};
 use inject::{Reload, Rendered, Snapshot, Template};
+use platform::stop;
 use serde_json::json;
-use tokio::signal::unix::{SignalKind, signal};
 use types::report::Usage;
 
 use super::export::print_document;
@@ -17,6 +17,8 @@ use super::{block_on, connect};
 use crate::connection::Connection;
 use crate::error::suggest_grant;
 use crate::output::{Output, note, stdio, warn};
+
+const UNIX_OPTIONS: &str = "--mode, --owner, --group and --on-change are not available on Windows";
 
 #[derive(Debug, Args)]
 pub struct RenderArgs {
@@ -45,6 +47,10 @@ pub struct RenderArgs {
 }
 
 pub fn run(args: &RenderArgs, output: Output) -> anyhow::Result<()> {
+    let has_unix_option = args.mode.or(args.owner).or(args.group).is_some() || args.on_change.is_some();
+    if cfg!(windows) && has_unix_option {
+        return Err(Usage(UNIX_OPTIONS.to_owned()).into());
+    }
     let template = Template::read(&args.template)?;
     let reload = args.on_change.as_deref().map(Reload::shell).transpose()?;
     let original = args.template.canonicalize().ok();
@@ -101,10 +107,10 @@ async fn keep_current(client: Client, group: FileGroup, path: &Path) -> anyhow::
         }
         Event::Written(_) | Event::Delivered | Event::TemplateRead(Ok(())) => {}
     };
-    let mut interrupt = signal(SignalKind::interrupt())?;
-    let mut terminate = signal(SignalKind::terminate())?;
+    let mut interrupt = stop::interrupt()?;
+    let mut terminate = stop::terminate()?;
     tokio::select! {
-        _ = Box::pin(follow::follow(client, vec![group], signal(SignalKind::hangup())?, report)) => {}
+        _ = Box::pin(follow::follow(client, vec![group], stop::hangup()?, report)) => {}
         _ = interrupt.recv() => {}
         _ = terminate.recv() => {}
     }

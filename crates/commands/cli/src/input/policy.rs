@@ -53,7 +53,7 @@ fn read(path: Option<&Path>, charset: Charset) -> anyhow::Result<String> {
     // A larger policy would not fit in a request.
     let max = limits::REQUEST_BODY_BYTES;
     let Some(path) = path.filter(|path| path.as_os_str() != STDIN) else {
-        prompt::print_hint("Reading the policy from the terminal; press Ctrl-D on an empty line to finish")?;
+        prompt::print_reading_hint("policy")?;
         let text = read_text_from(io::stdin().lock(), max).and_then(|text| checked_policy(&text, charset));
         return text.context("cannot read the policy from stdin");
     };

@@ -3,15 +3,14 @@
 //! Echo stays off between prompts because pasted text arrives while the command is still processing the previous line.
 //! Unread input is discarded on exit; otherwise the shell would display it, run it and save it in its history.
 
-use std::fs::OpenOptions;
-use std::io::{self, Write};
+use std::io;
 
 use parking_lot::{Mutex, MutexGuard};
 use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcsetattr};
 use zeroize::{Zeroize, Zeroizing};
 
+use super::write_prompt;
 use crate::interrupt::watch_signals;
-use crate::output::stdio;
 
 /// The terminal settings from before the first prompt, or `None` while echo is enabled.
 static SAVED_SETTINGS: Mutex<Option<Termios>> = Mutex::new(None);
@@ -52,8 +51,10 @@ pub(super) fn restore_echo() {
     }
 }
 
-pub(super) fn set_interrupt_message(words: Option<String>) {
+pub(super) fn set_interrupt_message(words: Option<String>) -> io::Result<()> {
+    let needs_handler = words.is_some();
     *INTERRUPT_MESSAGE.lock() = words;
+    if needs_handler { watch_signals() } else { Ok(()) }
 }
 
 fn lock() -> MutexGuard<'static, Option<Termios>> {
@@ -95,20 +96,6 @@ pub(super) fn read_hidden(prompt: &str, max: usize) -> io::Result<Option<Zeroizi
     });
     write_prompt("\n")?;
     line
-}
-
-/// Writes to the user's terminal, even if stderr is redirected.
-pub(super) fn write_prompt(prompt: &str) -> io::Result<()> {
-    let mut terminal: Box<dyn Write> = if stdio::stderr_is_terminal() {
-        Box::new(stdio::stderr())
-    } else {
-        match OpenOptions::new().write(true).open("/dev/tty") {
-            Ok(terminal) => Box::new(stdio::Escaped(terminal)),
-            Err(_) => Box::new(stdio::stderr()),
-        }
-    };
-    terminal.write_all(prompt.as_bytes())?;
-    terminal.flush()
 }
 
 /// Reads a line from the bytes that `next` returns, handling the line editing keys.

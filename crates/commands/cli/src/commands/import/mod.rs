@@ -17,7 +17,7 @@ use client::Client;
 use import::source::Server;
 use import::source::file::Document;
 use import::{Action, Entry, Layout, Naming, Options, Plan, Report};
-use tokio::signal::unix::{SignalKind, signal};
+use platform::stop;
 use types::report::Usage;
 use zeroize::Zeroizing;
 
@@ -108,8 +108,8 @@ async fn import_entries(
 /// Applies the plan. The first SIGINT or SIGTERM lets the secrets in progress finish, so that none is left with an
 /// outdated current version.
 async fn apply(plan: Plan, client: &Client, progress: &import::Progress) -> anyhow::Result<Report> {
-    let mut interrupt = signal(SignalKind::interrupt())?;
-    let mut terminate = signal(SignalKind::terminate())?;
+    let mut interrupt = stop::interrupt()?;
+    let mut terminate = stop::terminate()?;
     let stop = AtomicBool::new(false);
     let mut writes = pin!(plan.apply(client, progress, &stop));
     loop {

@@ -30,7 +30,7 @@ pub(super) async fn read(args: &VaultArgs) -> anyhow::Result<Vec<Entry>> {
     let variables = Variables::new(args.address.as_deref(), &|name| environment.text(name));
     let server = variables.server(args.address.as_deref())?;
     warn_if_insecure(&server);
-    let token = variables.token(environment.path("HOME"))?;
+    let token = variables.token(environment.path(platform::System::CURRENT.home_variable()))?;
     let vault = Vault::new(&server, token.trim(), variables.text("NAMESPACE").as_deref())?;
     let prefix = args.scope.prefix.as_deref().unwrap_or_default();
     let selection = Selection { mount: &args.mount, prefix, versions: args.versions.into() };

@@ -107,7 +107,7 @@ fn is_prehashed(algorithm: SigningAlgorithm) -> bool {
 /// Opens a file or stdin, and returns it with its name.
 fn open(path: Option<&Path>) -> anyhow::Result<(Box<dyn Read + Send>, String)> {
     let Some(path) = path.filter(|path| !is_stdin(path)) else {
-        prompt::print_hint("Reading the message from the terminal; press Ctrl-D on an empty line to finish")?;
+        prompt::print_reading_hint("message")?;
         return Ok((Box::new(io::stdin()), "stdin".to_owned()));
     };
     let file = File::open(path).with_context(|| format!("cannot open {}", path.display()))?;

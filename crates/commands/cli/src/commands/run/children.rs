@@ -10,7 +10,7 @@ use rustix::process::{self, Pid, Signal, WaitOptions};
 
 use super::environment::Environment;
 use super::signals::{JOB_CONTROL, Received};
-use super::{RunArgs, launch};
+use super::{RunArgs, supervised};
 
 /// By shell convention, a process killed by a signal exits with this value plus the signal number.
 const SIGNAL_EXIT_BASE: i32 = 128;
@@ -45,7 +45,7 @@ impl Children {
 
     /// Starts the program. Call this on the main thread: the program is killed when the calling thread exits.
     pub(super) fn start(&mut self, args: &RunArgs, environment: &Environment) -> anyhow::Result<()> {
-        let child = launch::supervised(args, environment).spawn().context("cannot start the program")?;
+        let child = supervised::command(args, environment).spawn().context("cannot start the program")?;
         self.program = Some(Program { pid: Pid::from_child(&child), suspend_request: None, suspended_by: None });
         Ok(())
     }

@@ -6,7 +6,6 @@ use std::io::Write;
 use anyhow::{Context, ensure};
 use clap::ValueEnum;
 use inject::json::JsonObject;
-use rustix::fs::{FileType, fstat};
 use zeroize::Zeroizing;
 
 use crate::output::stdio;
@@ -27,7 +26,7 @@ pub(super) fn ensure_runner(inherited: &BTreeMap<String, String>) -> anyhow::Res
     let is_other_system =
         !inherited.contains_key("GITHUB_ACTIONS") && CI_MARKERS.iter().any(|name| inherited.contains_key(*name));
     ensure!(!is_other_system, "--mask github would print the values into this log, because GITHUB_ACTIONS is not set");
-    let is_file = fstat(stdio::raw_stdout()).is_ok_and(|it| FileType::from_raw_mode(it.st_mode).is_file());
+    let is_file = platform::is_redirected_to_file(stdio::raw_stdout());
     ensure!(
         !is_file && !stdio::stdout_is_terminal(),
         "--mask github prints the values for the runner, so standard output cannot be a terminal or a file"

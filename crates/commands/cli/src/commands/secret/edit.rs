@@ -6,7 +6,7 @@ use anyhow::{Context, anyhow, bail, ensure};
 use clap::Args;
 use client::{Client, SecretVersion};
 use inject::json::JsonObject;
-use tokio::signal::unix::{SignalKind, signal};
+use platform::stop;
 use tokio::sync::oneshot;
 use types::limits;
 use types::shell::{path_text, quoted};
@@ -41,10 +41,10 @@ pub(super) async fn edit(args: EditArgs, connection: &Connection, output: Output
     let base = Base::read(&client, &args.secret_id).await?;
     let text = base.text()?.unwrap_or_default();
     // From here on, no signal may end the process before the draft is wiped.
-    let mut terminate = signal(SignalKind::terminate())?;
-    let mut hangup = signal(SignalKind::hangup())?;
-    let _quit = signal(SignalKind::quit())?;
-    let _interrupt = signal(SignalKind::interrupt())?;
+    let mut terminate = stop::terminate()?;
+    let mut hangup = stop::hangup()?;
+    let _quit = stop::quit()?;
+    let _interrupt = stop::interrupt()?;
     let is_json = JsonObject::parse(text).is_ok();
     let draft = Draft::create(text, is_json, args.on_disk)?;
     let mut session = Session { client, base, draft, is_json, confirms: !args.yes && prompt::is_interactive() };
@@ -160,7 +160,7 @@ fn show_changes(before: &str, after: &str) {
 
 /// Asks until the reply starts with one of `choices`. Fails on Ctrl-C and at the end of input.
 async fn ask(question: &str, choices: &str) -> anyhow::Result<char> {
-    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut interrupt = stop::interrupt()?;
     loop {
         stdio::stderr().write_all(question.as_bytes())?;
         let (sender, receiver) = oneshot::channel();

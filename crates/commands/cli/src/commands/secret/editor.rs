@@ -1,12 +1,12 @@
 //! Runs the user's editor on a private file in memory.
 
 use std::ffi::OsString;
-use std::fs::{self, OpenOptions, Permissions};
+use std::fs::{self, OpenOptions};
 use std::io::{self, Read};
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
+use platform::{System, programs};
 use tempfile::TempDir;
 use tokio::process::Command;
 use zeroize::Zeroizing;
@@ -23,6 +23,11 @@ const EMACS_OPTIONS: &[&str] = &[
 ];
 /// Nano writes backups and history only if its configuration says so.
 const NANO_OPTIONS: &[&str] = &["--ignorercfiles"];
+const NO_DIRECTORY: &str = if cfg!(target_os = "linux") {
+    "neither XDG_RUNTIME_DIR nor /dev/shm is a writable tmpfs: pass --on-disk to use the temporary directory"
+} else {
+    "this system cannot keep the editor's file in memory: pass --on-disk to use the temporary directory"
+};
 
 /// A file in a private directory. The directory is wiped on drop, including anything that the editor put there.
 pub(super) struct Draft {
@@ -36,11 +41,12 @@ impl Draft {
         let candidates = Environment::from_process().path("XDG_RUNTIME_DIR").into_iter().chain(["/dev/shm".into()]);
         let in_memory = candidates.filter(|path| platform::fs::is_in_memory(path));
         let mut builder = tempfile::Builder::new();
-        builder.prefix("conclave-edit-").permissions(Permissions::from_mode(0o700));
+        builder.prefix("conclave-edit-");
+        if let Some(permissions) = platform::files::private_directory_permissions() {
+            builder.permissions(permissions);
+        }
         let mut parents = in_memory.chain(on_disk.then(std::env::temp_dir));
-        let directory = parents.find_map(|parent| builder.tempdir_in(parent).ok()).context(
-            "neither XDG_RUNTIME_DIR nor /dev/shm is a writable tmpfs: pass --on-disk to use the temporary directory",
-        )?;
+        let directory = parents.find_map(|parent| builder.tempdir_in(parent).ok()).context(NO_DIRECTORY)?;
         let path = directory.path().join(if is_json { "secret.json" } else { "secret.txt" });
         let draft = Self { directory, path, is_kept: false };
         files::create(&draft.path, files::Access::Private, text.as_bytes())?;
@@ -60,13 +66,21 @@ impl Draft {
     /// Runs the editor until it exits. It is killed if the future is dropped.
     pub(super) async fn open_editor(&self) -> anyhow::Result<()> {
         let environment = Environment::from_process();
-        let editor = environment.text("VISUAL").or_else(|| environment.text("EDITOR")).unwrap_or_else(|| "vi".into());
-        let words = shlex::split(&editor).unwrap_or_default();
+        let editor = environment.text("VISUAL").or_else(|| environment.text("EDITOR"));
+        let editor = editor.unwrap_or_else(|| System::CURRENT.default_editor().to_owned());
+        // Windows users rarely quote a path in a variable, even one in `Program Files`.
+        let words = if cfg!(windows) && Path::new(&editor).is_file() {
+            vec![editor]
+        } else {
+            System::CURRENT.split_command(&editor).unwrap_or_default()
+        };
         let (program, arguments) = words.split_first().context("VISUAL or EDITOR is not a valid command")?;
-        let mut command = Command::new(program);
+        let mut command = Command::from(programs::command(program.as_ref(), &[]));
         command.args(arguments).args(privacy_options(&real_name(program))).arg(&self.path).kill_on_drop(true);
         // Other editors keep their recovery files and history in these directories.
-        command.envs(["TMPDIR", "XDG_STATE_HOME", "XDG_CACHE_HOME"].map(|name| (name, self.directory.path())));
+        command.envs(
+            ["TMPDIR", "TEMP", "TMP", "XDG_STATE_HOME", "XDG_CACHE_HOME"].map(|name| (name, self.directory.path())),
+        );
         let status = command.status().await.with_context(|| format!("cannot run {program}; set VISUAL or EDITOR"))?;
         ensure!(status.success(), "the editor failed ({status}); nothing was saved");
         Ok(())
@@ -104,12 +118,8 @@ fn overwrite_files(directory: &Path) -> io::Result<()> {
 
 /// Returns a program's file name after following links, because `vi` and `editor` are usually links.
 fn real_name(program: &str) -> String {
-    let search_path = std::env::var_os("PATH").unwrap_or_default();
-    let found = match program.contains('/') {
-        true => Some(PathBuf::from(program)),
-        false => std::env::split_paths(&search_path).map(|dir| dir.join(program)).find(|path| path.is_file()),
-    };
-    let name = found.and_then(|path| path.canonicalize().ok()?.file_name().map(OsString::from));
+    let name =
+        programs::find(program.as_ref()).and_then(|path| path.canonicalize().ok()?.file_name().map(OsString::from));
     name.map_or_else(|| program.to_owned(), |name| name.to_string_lossy().into_owned())
 }
 

@@ -1,8 +1,6 @@
 //! `credential_process`: a program that prints credentials as JSON.
 
 use std::io::{self, IsTerminal, Read};
-use std::os::unix::process::CommandExt;
-use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
@@ -11,8 +9,7 @@ use std::time::{Duration, SystemTime};
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
-use rustix::io::Errno;
-use rustix::process::{Pid, Signal, kill_process_group};
+use platform::{System, programs};
 use serde::Deserialize;
 use zeroize::Zeroizing;
 
@@ -47,8 +44,8 @@ struct Output {
 
 /// Returns whether the command line is `conclave credential-process` for the saved `cluster`, or without one, for the
 /// current cluster.
-pub(super) fn prints_login_session(command_line: &str, cluster: Option<&str>) -> bool {
-    let words = shlex::split(command_line).unwrap_or_default();
+pub(super) fn prints_login_session(command_line: &str, cluster: Option<&str>, system: System) -> bool {
+    let words = system.split_command(command_line).unwrap_or_default();
     let [program, command, options @ ..] = words.as_slice() else { return false };
     let selects_cluster = match (options, cluster) {
         ([], None) => true,
@@ -56,7 +53,7 @@ pub(super) fn prints_login_session(command_line: &str, cluster: Option<&str>) ->
         ([option, value], Some(name)) => option == "--cluster" && value == name,
         _ => false,
     };
-    Path::new(program).ends_with("conclave") && command == "credential-process" && selects_cluster
+    system.program_name(program) == "conclave" && command == "credential-process" && selects_cluster
 }
 
 /// Runs a command line without a shell. Errors never quote the arguments or the output, which may contain secrets.
@@ -64,9 +61,9 @@ pub(super) fn run(command_line: &str, profile: &str, mode: Mode) -> Result<Acces
     if std::env::var_os(RUNNING_FOR).is_some_and(|running| running == profile) {
         return Err("runs a `conclave` command that needs the credentials of the same profile".to_owned());
     }
-    let words = shlex::split(command_line).ok_or("has an unbalanced quote")?;
+    let words = System::CURRENT.split_command(command_line).ok_or("has an unbalanced quote")?;
     let (program, arguments) = words.split_first().ok_or("does not specify a program")?;
-    let mut command = Command::new(program);
+    let mut command = programs::command(program.as_ref(), &[]);
     command.args(arguments).env(RUNNING_FOR, profile).stdout(Stdio::piped());
     // Piped stdin carries a secret value for this command, so the child must not consume it.
     command.stdin(if mode == Mode::Interactive && io::stdin().is_terminal() {
@@ -114,7 +111,7 @@ fn finish(mut child: Child) -> io::Result<Finished> {
     // Dropping the pipe stops a program that writes more than the limit.
     let read = child.stdout.take().map(|pipe| pipe.take(MAX_OUTPUT_BYTES as u64 + 1).read_to_end(&mut output));
     let status = match child.wait() {
-        Err(error) if Errno::from_io_error(&error) == Some(Errno::CHILD) => None,
+        Err(error) if programs::is_already_reaped(&error) => None,
         status => Some(status?),
     };
     read.transpose()?;
@@ -123,8 +120,8 @@ fn finish(mut child: Child) -> io::Result<Finished> {
 
 /// Runs the program in its own process group, and kills the group after `timeout`.
 fn finish_within(command: &mut Command, timeout: Duration) -> io::Result<Finished> {
-    let child = command.process_group(0).spawn()?;
-    let group = Pid::from_child(&child);
+    let child = programs::in_new_group(command).spawn()?;
+    let group = child.id();
     let (sender, receiver) = mpsc::channel();
     let waiter = thread::Builder::new().spawn(move || drop(sender.send(finish(child))));
     let error = match waiter.map(|_| receiver.recv_timeout(timeout)) {
@@ -135,7 +132,7 @@ fn finish_within(command: &mut Command, timeout: Duration) -> io::Result<Finishe
         Ok(Err(error)) => io::Error::other(error),
         Err(error) => error,
     };
-    let _already_exited = kill_process_group(group, Signal::KILL);
+    let _already_exited = programs::kill_group(group);
     Err(error)
 }
 
@@ -152,12 +149,17 @@ mod tests {
             ("conclave credential-process --cluster=prod", Some("prod")),
         ] {
             for requested in [None, Some("prod"), Some("test")] {
-                assert_eq!(prints_login_session(line, requested), requested == cluster, "{line} {requested:?}");
+                assert_eq!(
+                    prints_login_session(line, requested, System::Unix),
+                    requested == cluster,
+                    "{line} {requested:?}"
+                );
             }
         }
         for other in ["other credential-process", "conclave", "'"] {
-            assert!(!prints_login_session(other, None), "{other}");
+            assert!(!prints_login_session(other, None, System::Unix), "{other}");
         }
+        assert!(prints_login_session(r"C:\Tools\Conclave.EXE credential-process", None, System::Windows));
     }
 
     #[test]
