@@ -66,6 +66,8 @@ impl Renewer {
         let renewer = Self::new(Source::Provider { provider, signs });
         if let Some(credentials) = initial {
             renewer.record(Ok(renewer.source.provided(credentials)?), Instant::now()).ok()?;
+            // The provider has not been called yet, and may already have a successor.
+            renewer.lock().retry_at = None;
         }
         Some(renewer)
     }
@@ -310,6 +312,14 @@ mod tests {
             sleep(BACKOFF.max).await;
             assert_eq!(renewer.replace(Some(&rejected)).await.unwrap().generation, 1);
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn rejected_initial_credential_is_replaced_at_once() {
+        let (script, renewer) = Script::start(&temporary("A"));
+        let rejected = renewer.current().await.unwrap();
+        script.respond(Ok(temporary("B")));
+        assert_eq!(renewer.replace(Some(&rejected)).await.unwrap().generation, 1);
     }
 
     #[tokio::test(start_paused = true)]
