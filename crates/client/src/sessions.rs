@@ -24,7 +24,7 @@
 pub use proto::identity::v1::{
     AddClientIdToOidcProviderRequest, AddClientIdToOidcProviderResponse, AssumeRoleRequest, AssumeRoleResponse,
     AssumeRoleWithWebIdentityRequest, AssumeRoleWithWebIdentityResponse, AssumedRoleUser, CheckOidcProviderKeysRequest,
-    CheckOidcProviderKeysResponse, CreateOidcProviderRequest, CreateOidcProviderResponse,
+    CheckOidcProviderKeysResponse, ClusterInfo, CreateOidcProviderRequest, CreateOidcProviderResponse,
     CreateVirtualMfaDeviceRequest, CreateVirtualMfaDeviceResponse, Credentials, DeactivateMfaDeviceRequest,
     DeactivateMfaDeviceResponse, DeleteOidcProviderRequest, DeleteOidcProviderResponse, DeleteVirtualMfaDeviceRequest,
     DeleteVirtualMfaDeviceResponse, EnableMfaDeviceRequest, EnableMfaDeviceResponse, GetAccessKeyInfoRequest,

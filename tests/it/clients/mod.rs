@@ -14,6 +14,7 @@ mod dotenv;
 mod edit;
 mod expiry;
 mod failover;
+mod first_login;
 mod go_library;
 mod grants;
 mod import;

@@ -20,6 +20,7 @@ switch_to() {
     mkdir -p ~ && cd
 }
 add_person() { conclave access add-person "$@" > $homes/invitation && cat $homes/invitation; }
+printed_server() { grep -oP 'conclave login \K.*(?= --user)' $homes/invitation | tr -d '"'; }
 type_passwords() { sed -n 's/^One-time password: //p' $homes/invitation; echo 'correct horse'; }
 "#;
 
@@ -42,7 +43,7 @@ pub(super) fn follow_pages(cluster: &Cluster) {
         let command = command
             .replace("conclave access add-person", "add_person")
             .replace("conclave login", "type_passwords | conclave login")
-            .replace("node1.example.com:7400", cluster.variable("CONCLAVE_ENDPOINTS").unwrap())
+            .replace("secrets.example.com --ca-fingerprint sha256:4f0c...", "$(printed_server)")
             // With stored keys, the nodes never contact an issuer.
             .replace("--issuer", "--jwks $homes/jwks --issuer")
             .replace("/home/", "$homes/")

@@ -10,6 +10,7 @@
 //! evaluate. Body sizes are limited by the APIs that read them.
 
 mod client_cert;
+mod client_clock;
 pub mod connect;
 mod http_client;
 pub mod identity;
@@ -19,6 +20,7 @@ mod liveness;
 pub mod outdated_server;
 pub mod peer_handshake;
 mod peer_tls;
+pub mod pinned_ca;
 pub mod pki;
 pub mod serve;
 mod server_cert_error;
@@ -30,6 +32,7 @@ mod transport;
 
 pub use client_cert::expiring_soon::{ExpiringCertificate, Renewals, SeenClients};
 pub use client_cert::rejected::LogThrottle;
+pub use client_clock::{ClientClock, ClientSleep, ClientTimedOut};
 pub use http_client::client::{HttpClient, StreamingResponse, send_request};
 pub use http_client::connector::{Connector, EgressFilter, Route, Stream, connect_tls};
 pub use http_client::documents::{FetchRequest, PostRequest, fetch, post, post_and_read};

@@ -32,11 +32,13 @@ impl TlsFailure {
         Some(match self {
             Self::ServerOfOtherCluster => {
                 "the CA in CONCLAVE_CA (--ca) does not belong to this cluster: source the cluster's `env` file again, \
-                 or run `conclave login --cluster NAME` for a saved cluster"
+                 or run `conclave login --cluster NAME` for a saved cluster. After a rotation of the server CA, add the \
+                 new --ca-fingerprint or --ca"
             }
             Self::UnknownServerIssuer => {
                 "the server's certificate is not trusted: check that CONCLAVE_ENDPOINTS (--endpoints) lists client \
-                 ports (7400 by default) rather than peer ports, and that CONCLAVE_CA (--ca) belongs to this cluster"
+                 ports (7400 by default) rather than peer ports, and that CONCLAVE_CA (--ca) belongs to this cluster. \
+                 After a rotation of the server CA, a saved login needs the new --ca-fingerprint or --ca"
             }
             Self::ClientNotTrusted => {
                 "the certificate in CONCLAVE_CERT (--cert) is not trusted by this cluster: source the cluster's `env` \

@@ -2,19 +2,27 @@
 
 use std::path::PathBuf;
 
-use types::shell::{path_text, quoted};
+use types::shell::path_text;
 
-/// The name under which the login command saves the cluster, unless the administrator uses another.
+/// The name under which a first login saves the cluster.
 pub const DEFAULT_CLUSTER_NAME: &str = "default";
+/// The client port that a login assumes.
+pub const DEFAULT_PORT: u16 = 7400;
 
 /// How a client reaches the cluster.
 #[derive(Debug)]
 pub struct Connection {
     pub account: String,
+    pub is_first_account: bool,
     pub region: String,
-    /// Separated by commas.
+    pub is_default_region: bool,
+    /// A service's endpoints, separated by commas.
     pub endpoints: String,
+    /// The endpoints of a first login, which learns the others.
+    pub login_endpoints: String,
     pub ca_file: PathBuf,
+    /// `None` if a login needs `ca_file`, because the nodes may not present their CA.
+    pub ca_fingerprint: Option<String>,
     /// The single endpoint that AWS SDKs accept.
     pub aws_url: String,
 }
@@ -30,23 +38,39 @@ pub enum Login<'a> {
 }
 
 impl Connection {
-    /// Returns the command that logs in, and saves the settings under the name `cluster`.
-    pub fn login_command(&self, cluster: Option<&str>, login: Login<'_>) -> String {
-        let ca = path_text(&self.ca_file);
-        let options = [
-            ("cluster", cluster.unwrap_or(DEFAULT_CLUSTER_NAME)),
-            ("endpoints", &self.endpoints),
-            ("ca", &ca),
-            ("region", &self.region),
-        ];
-        let options = options.map(|(option, value)| format!("--{option} {}", quoted(value))).join(" ");
-        match login {
-            Login::Password(user) => {
-                format!("conclave login {options} --account {} --user {}", self.account, quoted(user))
-            }
-            Login::SingleSignOn => format!("conclave login {options} --account {} --sso", self.account),
-            Login::AccessKey => format!("conclave login {options}"),
+    /// Returns the command for a first login. It works in POSIX shells, `cmd` and PowerShell.
+    pub fn login_command(&self, login: Login<'_>) -> String {
+        let mut words = vec!["conclave login".to_owned()];
+        if matches!(login, Login::AccessKey) {
+            words.push(format!("--cluster {DEFAULT_CLUSTER_NAME} --endpoints {}", quoted(&self.login_endpoints)));
+        } else {
+            words.push(quoted(&self.login_hosts().join(",")));
         }
+        words.push(match &self.ca_fingerprint {
+            Some(fingerprint) => format!("--ca-fingerprint {fingerprint}"),
+            None => format!("--ca {}", quoted(&path_text(&self.ca_file))),
+        });
+        if !self.is_default_region {
+            words.push(format!("--region {}", self.region));
+        }
+        if !self.is_first_account && !matches!(login, Login::AccessKey) {
+            words.push(format!("--account {}", self.account));
+        }
+        if let Login::Password(user) = login {
+            let separator = if user.starts_with('-') { '=' } else { ' ' };
+            words.push(format!("--user{separator}{}", quoted(user)));
+        }
+        words.join(" ")
+    }
+
+    /// Returns the option that selects the saved login, whatever name it has.
+    pub fn cluster_option(&self) -> String {
+        format!("--cluster {}", quoted(self.login_hosts()[0]))
+    }
+
+    fn login_hosts(&self) -> Vec<&str> {
+        let suffix = format!(":{DEFAULT_PORT}");
+        self.login_endpoints.split(',').map(|address| address.strip_suffix(&suffix).unwrap_or(address)).collect()
     }
 
     /// Returns a service's variables, except for its credential. `ca` is the path of its copy of the CA certificate.
@@ -66,5 +90,49 @@ impl Connection {
             ("AWS_MAX_ATTEMPTS", "10"),
             ("AWS_EC2_METADATA_DISABLED", "true"),
         ]
+    }
+}
+
+/// Uses double quotes where possible, because `cmd` has no others. PowerShell interprets commas and a leading `@`.
+fn quoted(word: &str) -> String {
+    if word.contains(['"', '$', '`', '!']) {
+        return types::shell::quoted(word);
+    }
+    let is_plain = word.chars().all(|character| character.is_ascii_alphanumeric() || "-_./:@".contains(character));
+    if is_plain && !word.starts_with('@') { word.to_owned() } else { format!("\"{word}\"") }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn login_command_names_only_what_differs_from_the_defaults() {
+        let cluster = Connection {
+            account: "210987654321".to_owned(),
+            is_first_account: true,
+            region: "eu-1".to_owned(),
+            is_default_region: true,
+            endpoints: String::new(),
+            login_endpoints: "secrets.example.com:7400".to_owned(),
+            ca_file: "ca.pem".into(),
+            ca_fingerprint: Some("sha256:4f0c".to_owned()),
+            aws_url: String::new(),
+        };
+        let line = "conclave login secrets.example.com --ca-fingerprint sha256:4f0c";
+        assert_eq!(cluster.login_command(Login::SingleSignOn), line);
+        assert_eq!(cluster.login_command(Login::Password("anna")), format!("{line} --user anna"));
+
+        let tenant = Connection {
+            is_first_account: false,
+            is_default_region: false,
+            login_endpoints: "[::1]:7400,b:1".to_owned(),
+            ca_fingerprint: None,
+            ..cluster
+        };
+        assert_eq!(
+            tenant.login_command(Login::Password("@a")),
+            r#"conclave login "[::1],b:1" --ca ca.pem --region eu-1 --account 210987654321 --user "@a""#
+        );
     }
 }

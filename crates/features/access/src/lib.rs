@@ -17,7 +17,7 @@ pub mod trail;
 
 pub use policy::is_wide_subject;
 
-pub use crate::connection::{Connection, DEFAULT_CLUSTER_NAME, Login};
+pub use crate::connection::{Connection, DEFAULT_CLUSTER_NAME, DEFAULT_PORT, Login};
 pub use crate::identity::{claim_condition, one_time_password, own_credentials_policy};
 
 #[cfg(test)]

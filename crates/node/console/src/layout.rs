@@ -4,8 +4,9 @@ use access::Connection;
 use askama::Template;
 use axum::response::{Html, IntoResponse, Response};
 use http::StatusCode;
+use net::pinned_ca::CaFingerprint;
 use service::Visitor;
-use types::{ApiError, ErrorCode, Principal};
+use types::{AccountId, ApiError, ErrorCode, Principal};
 
 use crate::navigation::mfa_url;
 use crate::request::Visit;
@@ -48,15 +49,28 @@ impl Visit<'_> {
         if self.regions().first() == Some(&self.region) { String::new() } else { format!(" --region {}", self.region) }
     }
 
-    /// Returns how a client reaches this node, once it has downloaded the CA certificate.
-    pub(crate) fn connection(&self) -> Connection {
+    /// Returns how a client in `account` reaches the cluster.
+    pub(crate) fn connection(&self, account: AccountId) -> Connection {
+        let cluster = self.service.cluster_info(account);
+        let own = self.settings.endpoint.trim_start_matches("https://");
+        let members =
+            if cluster.member_addresses.is_empty() { own.to_owned() } else { cluster.member_addresses.join(",") };
+        let shared = cluster.shared_address.as_deref();
         Connection {
-            account: self.visitor.account.to_string(),
+            account: account.to_string(),
+            is_first_account: cluster.first_account,
             region: self.region.to_string(),
-            endpoints: self.settings.endpoint.trim_start_matches("https://").to_owned(),
+            is_default_region: self.region.as_str() == cluster.default_region,
+            endpoints: shared.map_or_else(|| members.clone(), |shared| format!("{shared},{members}")),
+            login_endpoints: shared.map_or(members, str::to_owned),
             ca_file: "conclave-ca.pem".into(),
-            aws_url: self.settings.endpoint.clone(),
+            ca_fingerprint: cluster.server_ca.as_deref().and_then(CaFingerprint::of).map(|it| it.to_string()),
+            aws_url: format!("https://{}", shared.unwrap_or(own)),
         }
+    }
+
+    pub(crate) fn aws_url(&self) -> String {
+        self.connection(self.visitor.account).aws_url
     }
 
     /// Renders a page. If the form submission failed, the HTTP status reflects the error.

@@ -102,5 +102,6 @@ pub use secrets::watch::{WatchStream, WatchUsage};
 pub use service::{Clock, Service};
 pub use sign_in::{ConsoleEndpoint, Permission, Permissions, SessionTimeouts, SignIn, Visitor};
 pub use sign_in::{SsoCallback, SsoGrant, SsoProvider, SsoRedirect, SsoRequest, SsoRole};
+pub use sts::cluster_info::ClusterInfo;
 #[cfg(any(test, fuzzing))]
 pub use sts::fuzz;

@@ -1,7 +1,7 @@
 // A part of personas.cjs: an administrator imports and aligns environments, then adds and removes a team member.
 
 const { execFileSync } = require("node:child_process");
-const { copyFileSync, mkdtempSync, rmSync } = require("node:fs");
+const { mkdtempSync, rmSync } = require("node:fs");
 const { tmpdir } = require("node:os");
 const { join } = require("node:path");
 const { CANARY, PASSWORD, assert, axe, conclave, open, secrets, shots, signIn, valueOf: read } = require("./kit.cjs");
@@ -88,7 +88,6 @@ async function runCommands(page) {
   const { CONCLAVE_BIN: BIN, AWS_ENDPOINT_URL } = process.env;
   const env = { HOME: home, PATH: "/usr/bin:/bin", BIN, AWS_ENDPOINT_URL, AWS_EC2_METADATA_DISABLED: "true" };
   try {
-    copyFileSync(process.env.AWS_CA_BUNDLE, join(home, "conclave-ca.pem"));
     return execFileSync("sh", ["-c", script], { cwd: home, env, input: PASSWORD, encoding: "utf8" });
   } finally {
     rmSync(home, { recursive: true });

@@ -163,7 +163,7 @@ async fn create(args: CreateArgs, replaces: Option<u64>, standby: bool, output: 
             warn_of_external_certificate(&client, old).await;
         }
     }
-    super::saved_members::refresh(&client, &connection).await;
+    cli::commands::login::members::refresh(&client, &connection).await;
     if let Some((operator, listed)) = operator.zip(listed) {
         sync(&client, &operator, &listed, output).await;
     }
@@ -226,7 +226,7 @@ fn time(time: Option<&prost_types::Timestamp>) -> Option<String> {
 
 /// Updates the members in the saved cluster or the operator directory that the connection uses.
 pub(super) async fn refresh_env(client: &Client, connection: &Connection, output: Output) {
-    super::saved_members::refresh(client, connection).await;
+    cli::commands::login::members::refresh(client, connection).await;
     if let Some(operator) = tracking_operator(connection)
         && let Some(listed) = fetch(client).await
     {

@@ -11,7 +11,6 @@ mod node_ref;
 pub(crate) mod recover;
 mod restart_check;
 pub(crate) mod resume;
-mod saved_members;
 mod server_ca;
 mod set_voters;
 mod unfence;
@@ -81,7 +80,7 @@ pub fn run(command: ClusterCommand, output: Output) -> anyhow::Result<()> {
                 let same_cluster = check_operator_dir(&client, &connection).await;
                 let voters = diagnose_failure(remove_node(id, &client, output).await, &client).await?;
                 let env = remove_from_env_file(id, &connection, same_cluster);
-                saved_members::refresh(&client, &connection).await;
+                cli::commands::login::members::refresh(&client, &connection).await;
                 output.print(&json!({ "voters": voters, "was_member": was_member }), |out| {
                     if was_member == Some(false) {
                         writeln!(out, "node {id} was not a member; its ID can no longer be used")?;

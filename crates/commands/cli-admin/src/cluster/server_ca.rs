@@ -80,6 +80,12 @@ pub(super) async fn finish(
     };
     output.print(&json, |out| {
         writeln!(out, "the cluster uses server CA {}", status.number)?;
+        if let Some(fingerprint) = net::pinned_ca::CaFingerprint::of(&status.certificate) {
+            writeln!(
+                out,
+                "people who logged in with a fingerprint must run `conclave login --ca-fingerprint {fingerprint}`"
+            )?;
+        }
         match &bundle {
             Bundle::Current(path) => writeln!(
                 out,

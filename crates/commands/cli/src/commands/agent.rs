@@ -83,6 +83,7 @@ fn serve(mut config: Config, options: ConnectionOptions, output: Output) -> anyh
         let mut terminate = signal(SignalKind::terminate())?;
         let connection = Connection::find(with_config(options, &config), Environment::from_process());
         let client = connect(&connection, &config).map_err(|error| Usage(format!("{error:#}")))?;
+        super::login::members::start_refresh(&client, &connection);
         config.region = connection.region;
         let token_file = config.token_file.to_string_lossy().into_owned();
         let agent = Agent::bind(config, client)?;

@@ -7,7 +7,7 @@ use types::report::Usage;
 use zeroize::Zeroizing;
 
 use super::login::session::{self, Session};
-use super::login::{identity_mismatch, renewal};
+use super::login::{identity_mismatch, members, renewal};
 use crate::connection::aws::AccessKey;
 use crate::connection::freshness::FreshnessArgs;
 use crate::connection::warnings::{warn_certificate_validity, warn_ignored_env};
@@ -32,7 +32,9 @@ fn build_client(connection: &Connection, consistency: Consistency) -> anyhow::Re
     let session = Session::of(connection)?;
     identity_mismatch::warn_on_mismatch(connection);
     print_renewal_warnings();
-    connect_in(session.as_ref(), connection, |builder| builder.consistency(consistency))
+    let client = connect_in(session.as_ref(), connection, |builder| builder.consistency(consistency))?;
+    members::start_refresh(&client, connection);
+    Ok(client)
 }
 
 /// Returns a client builder that has the cluster's settings, but no credentials yet.
@@ -44,6 +46,8 @@ pub fn builder_for(connection: &Connection) -> anyhow::Result<Builder> {
     }
     let builder =
         Client::builder().endpoints(endpoints.split(',').map(str::trim).filter(|endpoint| !endpoint.is_empty()));
+    // A saved cluster lists what the user typed before the members that it learned, which may be unreachable.
+    let builder = if connection.details.cluster.is_some() { builder.in_order() } else { builder };
     let certificates = read_certificates(ca)?;
     // A pipe can be read only once.
     let builder = if ca.is_file() { builder.ca_file(ca).map_err(usage)? } else { builder.ca_pem(certificates) };

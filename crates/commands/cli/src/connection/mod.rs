@@ -216,6 +216,7 @@ impl Connection {
     }
 
     /// Returns the same connection with a web identity as its only credential.
+    #[cfg(unix)]
     pub(crate) fn with_web_identity(self, identity: WebIdentity) -> Self {
         self.without_credentials().with(|details| details.web_identity = Some(identity))
     }

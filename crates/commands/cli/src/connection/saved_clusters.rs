@@ -1,24 +1,28 @@
 //! Clusters saved by `conclave login`, stored as one file per cluster in the configuration directory.
 //!
 //! Each file refers to a certificate and key, or to an AWS profile, and contains no secrets. A renewed certificate
-//! therefore takes effect immediately.
+//! therefore takes effect immediately. Earlier releases reject unknown keys, so the copy of the CA and the known members
+//! are in files of their own.
 
 use std::fmt;
 use std::fs;
 use std::io::{self, ErrorKind};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use files::Access;
+use net::pki;
 use serde::{Deserialize, Serialize};
 use types::edit_distance;
 
 use super::Environment;
 use super::aws::{self, AccessKey};
 
-const MAX_NAME_BYTES: usize = 64;
+pub(crate) const MAX_NAME_BYTES: usize = 64;
+const CA_EXTENSION: &str = "pem";
+const MEMBERS_EXTENSION: &str = "members";
 
 /// A saved cluster's endpoints, CA and credential references.
-#[derive(Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct SavedCluster {
     pub endpoints: String,
@@ -83,7 +87,17 @@ impl SavedCluster {
     /// Returns whether `other` has the same caller and shares an endpoint. The saved ones follow the membership.
     pub(crate) fn is_same(&self, other: &Self) -> bool {
         let caller = |it: &Self| (it.cert.clone(), it.aws_profile.clone(), it.access_key_id.clone());
-        self.addresses().any(|own| other.addresses().any(|address| address == own)) && caller(self) == caller(other)
+        self.lists_any(&other.endpoints) && caller(self) == caller(other)
+    }
+
+    /// Returns whether one of the comma-separated `endpoints` is saved.
+    pub(crate) fn lists_any(&self, endpoints: &str) -> bool {
+        self.addresses().any(|own| endpoints.split(',').any(|address| address.trim() == own))
+    }
+
+    /// Returns whether the caller logs in without a certificate or an access key.
+    pub(crate) const fn is_standalone(&self) -> bool {
+        self.user.is_some() || self.sso.is_some()
     }
 
     pub fn addresses(&self) -> impl Iterator<Item = &str> {
@@ -105,11 +119,9 @@ impl SavedCluster {
     }
 }
 
-/// Returns `$XDG_CONFIG_HOME/conclave` or `~/.config/conclave`. A relative path is ignored, as the XDG specification
-/// requires.
+/// Returns the directory for the user's settings and sessions, such as `~/.config/conclave`.
 pub(crate) fn directory(environment: Environment<'_>) -> Option<PathBuf> {
-    let base = environment.path("XDG_CONFIG_HOME").filter(|path| path.is_absolute());
-    Some(base.or_else(|| Some(environment.path("HOME")?.join(".config")))?.join("conclave"))
+    Some(platform::System::CURRENT.config_directory(|name| environment.path(name))?.join("conclave"))
 }
 
 fn file(name: &str, environment: Environment<'_>) -> Result<PathBuf, String> {
@@ -119,9 +131,60 @@ fn file(name: &str, environment: Environment<'_>) -> Result<PathBuf, String> {
             "a cluster name must be 1 to {MAX_NAME_BYTES} letters, digits, `-`, `_` or `.`, and must not start with `.`"
         ));
     }
-    let directory =
-        directory(environment).ok_or("cannot locate the configuration directory: set HOME or XDG_CONFIG_HOME")?;
+    let directory = directory(environment).ok_or(platform::System::CURRENT.no_config_directory())?;
     Ok(directory.join("clusters").join(format!("{name}.toml")))
+}
+
+/// Returns the file with a saved cluster's own copy of its CA certificates.
+pub(crate) fn ca_copy(name: &str, environment: Environment<'_>) -> Result<PathBuf, String> {
+    Ok(file(name, environment)?.with_extension(CA_EXTENSION))
+}
+
+/// Returns the file with the members that a saved cluster last reported.
+pub(crate) fn members_file(name: &str, environment: Environment<'_>) -> Result<PathBuf, String> {
+    Ok(file(name, environment)?.with_extension(MEMBERS_EXTENSION))
+}
+
+/// Returns the CA file for a cluster that was saved with the file `original`. That file stays in use while it shares a
+/// CA with the copy, so that it can deliver a rotation. Once it is gone or belongs to another cluster, the copy is used.
+pub(crate) fn trusted_ca(name: &str, original: PathBuf, environment: Environment<'_>) -> PathBuf {
+    let Ok(copy) = ca_copy(name, environment) else { return original };
+    let given = read_ca(&original).ok();
+    let copied = read_ca(&copy).ok();
+    match (given, copied) {
+        (None, Some(_)) => copy,
+        (Some(given), Some(copied)) if given == copied => original,
+        (Some(given), Some(copied)) if !share_a_key(&given, &copied) => copy,
+        (Some(given), _) => {
+            // The configuration directory may be read-only.
+            let _optional = files::replace(&copy, Access::Private, &given);
+            original
+        }
+        (None, None) => original,
+    }
+}
+
+/// Replaces a cluster's copy of its CA certificates with the file `ca`.
+pub(crate) fn copy_ca(name: &str, ca: &Path, environment: Environment<'_>) -> anyhow::Result<()> {
+    let copy = ca_copy(name, environment).map_err(anyhow::Error::msg)?;
+    files::replace(&copy, Access::Private, &read_ca(ca)?)
+}
+
+/// Returns the exact bytes, which select the session file, unless they include a private key.
+fn read_ca(path: &Path) -> anyhow::Result<Vec<u8>> {
+    anyhow::ensure!(path.is_file(), "{} is not a regular file", path.display());
+    let bytes = files::read_bytes(path)?;
+    let text = String::from_utf8_lossy(&bytes);
+    if text.contains("PRIVATE KEY") { Ok(pki::certificates(&text)?.concat().into_bytes()) } else { Ok(bytes) }
+}
+
+fn share_a_key(one: &[u8], other: &[u8]) -> bool {
+    let keys = |pem: &[u8]| {
+        let certificates = types::pem::certificates(pem).unwrap_or_default();
+        certificates.iter().filter_map(|certificate| pki::key_digest(certificate)).collect::<Vec<_>>()
+    };
+    let known = keys(other);
+    keys(one).iter().any(|key| known.contains(key))
 }
 
 /// Returns the sorted names of all saved clusters.
@@ -131,6 +194,20 @@ pub fn names(environment: Environment<'_>) -> Vec<String> {
     let mut names: Vec<String> = entries.into_iter().flatten().flatten().filter_map(name).collect();
     names.sort_unstable();
     names
+}
+
+/// Returns the name that `given` stands for. The console does not know the names, and refers to a cluster by address.
+pub(crate) fn resolve_name(given: &str, environment: Environment<'_>) -> String {
+    if matches!(look_up(given, environment), Ok(Some(_))) {
+        return given.to_owned();
+    }
+    let addresses = format!("{given},{given}:{}", access::DEFAULT_PORT);
+    let mut matching = names(environment);
+    matching.retain(|name| find(name, environment).is_ok_and(|cluster| cluster.lists_any(&addresses)));
+    match &matching[..] {
+        [only] => only.clone(),
+        _ => given.to_owned(),
+    }
 }
 
 /// Loads a saved cluster.
@@ -179,8 +256,10 @@ pub fn save_cluster(name: &str, cluster: &SavedCluster, environment: Environment
 pub(crate) fn delete_cluster(name: &str, environment: Environment<'_>) -> anyhow::Result<bool> {
     let path = file(name, environment).map_err(anyhow::Error::msg)?;
     let is_there = path.exists();
-    if is_there {
-        files::remove(&path)?;
+    for path in [path.clone(), path.with_extension(CA_EXTENSION), path.with_extension(MEMBERS_EXTENSION)] {
+        if path.exists() {
+            files::remove(&path)?;
+        }
     }
     Ok(is_there)
 }
@@ -189,6 +268,27 @@ pub(crate) fn delete_cluster(name: &str, environment: Environment<'_>) -> anyhow
 mod tests {
     use super::*;
     use crate::connection::tests::Home;
+
+    #[test]
+    fn ca_file_is_followed_only_while_it_belongs_to_the_cluster() {
+        let create = |_| pki::CertificateAuthority::create("ca", std::time::SystemTime::now()).unwrap();
+        let [old, new, foreign] = [(); 3].map(create).map(|ca| ca.to_pem().0.to_owned());
+        let home = Home::new(&[]);
+        let original = home.dir.path().join("ca.pem");
+        home.with(|environment| {
+            save_cluster("prod", &SavedCluster::default(), environment).unwrap();
+            let trusted = || fs::read_to_string(trusted_ca("prod", original.clone(), environment)).unwrap();
+            for rotation in [old.clone(), format!("# Both\n{old}{new}"), new.clone()] {
+                home.file("ca.pem", &rotation);
+                assert_eq!(trusted(), rotation);
+            }
+
+            home.file("ca.pem", &foreign);
+            assert_eq!(trusted(), new);
+            fs::remove_file(&original).unwrap();
+            assert_eq!(trusted(), new);
+        });
+    }
 
     #[test]
     fn saved_cluster_persists_until_deleted() {

@@ -61,6 +61,8 @@ pub(crate) struct TlsFiles {
     client_ca: CaFile,
     /// The client CAs that are currently trusted.
     of_clients: Authorities,
+    /// The cluster's server CAs in PEM, once the node is unsealed.
+    server_cas: String,
 }
 
 /// A CA bundle on disk.
@@ -117,7 +119,7 @@ impl TlsFiles {
         let node_ca = CaFile::read(&config.peer.node_ca)?.log_skipped();
         let client_ca = CaFile::read(&config.client.client_ca)?.log_skipped();
         let of_clients = client_ca.authorities.clone();
-        let client_tls = Arc::new(client_port(&of_clients, client.pair()).context("[client]")?);
+        let client_tls = Arc::new(client_port(&of_clients, client.pair(), "").context("[client]")?);
         let dialer_with = |KeyPair { certificate, key, .. }: &KeyPair| {
             PeerDialer::new(&pem_bundle(&node_ca.authorities), certificate, key, config.cluster.id)
         };
@@ -137,7 +139,8 @@ impl TlsFiles {
             tracing::warn!(%error, "cannot use the saved node CAs");
         }
         let console = ActiveKeyPair::for_console(config)?;
-        let own = console.as_ref().map(|own| client_port(&of_clients, own.pair())).transpose().context("[console]")?;
+        let own =
+            console.as_ref().map(|own| client_port(&of_clients, own.pair(), "")).transpose().context("[console]")?;
         let mut console_hosts = pki::hosts(&console.as_ref().unwrap_or(&client).pair().certificate).unwrap_or_default();
         if console.is_none() {
             // The node adds these names to its certificate once it is unsealed.
@@ -152,7 +155,7 @@ impl TlsFiles {
             peer: Arc::new(dialer.server().context("[peer]")?),
             dialer,
         };
-        Ok(Self { tls, client, peer, console, node_ca, client_ca, of_clients })
+        Ok(Self { tls, client, peer, console, node_ca, client_ca, of_clients, server_cas: String::new() })
     }
 
     pub(crate) fn tls(&self) -> &Tls {
@@ -230,7 +233,8 @@ impl TlsFiles {
 
     fn reload_client(&mut self, now: SystemTime) -> anyhow::Result<()> {
         if let Some(pair) = self.client.changed(now)? {
-            let port = client_port(&self.of_clients, &pair).with_context(|| pair.path.display().to_string())?;
+            let port = client_port(&self.of_clients, &pair, &self.server_cas)
+                .with_context(|| pair.path.display().to_string())?;
             self.tls.client.renew(&port);
             log_reloaded(&pair.path);
             self.client.use_configured(pair);
@@ -242,7 +246,7 @@ impl TlsFiles {
         if let Some(used) = &mut self.console
             && let Some(pair) = used.changed(now)?
         {
-            let port = client_port(&self.of_clients, &pair).with_context(|| pair.path.display().to_string())?;
+            let port = client_port(&self.of_clients, &pair, "").with_context(|| pair.path.display().to_string())?;
             self.tls.console.renew(&port);
             log_reloaded(&pair.path);
             used.use_configured(pair);
@@ -256,9 +260,19 @@ impl TlsFiles {
     /// Fails without changing anything if the set is empty or a CA is unusable.
     pub(crate) fn set_client_cas(&mut self, authorities: Authorities) -> anyhow::Result<()> {
         if authorities != self.of_clients {
-            let port = client_port(&authorities, self.client.pair()).context("cannot use the client CAs")?;
+            let port =
+                client_port(&authorities, self.client.pair(), &self.server_cas).context("cannot use the client CAs")?;
             self.tls.client.renew(&port);
             self.of_clients = authorities;
+        }
+        Ok(())
+    }
+
+    /// Sets the server CAs, among which the client port finds the issuer of its certificate.
+    pub(crate) fn set_server_cas(&mut self, bundle: String) -> anyhow::Result<()> {
+        if bundle != self.server_cas {
+            self.tls.client.renew(&client_port(&self.of_clients, self.client.pair(), &bundle)?);
+            self.server_cas = bundle;
         }
         Ok(())
     }
@@ -276,15 +290,24 @@ impl TlsFiles {
             }
             AuthorityRole::Server => {
                 self.client.use_renewed(issued)?;
-                self.tls.client.renew(&client_port(&self.of_clients, self.client.pair())?);
+                self.tls.client.renew(&client_port(&self.of_clients, self.client.pair(), &self.server_cas)?);
             }
         }
         Ok(())
     }
 }
 
-fn client_port(authorities: &Authorities, pair: &KeyPair) -> Result<ServerTls, TlsError> {
-    client_port_server_config(&pem_bundle(authorities), &pair.certificate, &pair.key)
+/// `conclave login --ca-fingerprint` takes the CA from the handshake, so the chain includes the certificate's issuer. A
+/// cross-certificate serves that purpose too, and is not joined by a second one, because OpenSSL tries only one path.
+fn client_port(authorities: &Authorities, pair: &KeyPair, server_cas: &str) -> Result<ServerTls, TlsError> {
+    let mut chain = pair.certificate.clone();
+    if !pki::is_signed_by(&chain, &chain) {
+        let candidates = pki::certificates(server_cas).unwrap_or_default();
+        if let Some(issuer) = candidates.iter().find(|ca| pki::is_signed_by(&chain, ca)) {
+            chain = format!("{}\n{issuer}", chain.trim_end());
+        }
+    }
+    client_port_server_config(&pem_bundle(authorities), &chain, &pair.key)
 }
 
 /// Concatenates the certificates into a PEM bundle.

@@ -164,6 +164,8 @@ impl CertificateRenewer {
     fn check_locally(&mut self, now: SystemTime) -> Vec<String> {
         let mut unusable = self.files.reload(now);
         unusable.extend(self.trust_clients().err());
+        let server_cas = self.state().map(|state| trusted_authorities(&state, AuthorityRole::Server));
+        unusable.extend(self.files.set_server_cas(server_cas.unwrap_or_default()).err());
         let reload_failed = !unusable.is_empty();
         let unusable = unusable.into_iter().map(Err);
         let mut failures: Vec<String> = unusable

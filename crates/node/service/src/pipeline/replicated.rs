@@ -36,6 +36,11 @@ pub(crate) trait Replicated: Send + Sync {
         }
     }
 
+    /// Returns whether this node sees another history of its cluster, after a restore or a recovery.
+    fn sees_other_history(&self) -> bool {
+        false
+    }
+
     /// Returns a recent count of the stored bytes. The default implementation has counted nothing yet.
     fn storage_status(&self) -> StorageStatus {
         StorageStatus::default()
@@ -70,6 +75,7 @@ pub(crate) trait Replicated: Send + Sync {
 pub(crate) trait Members: Sync {
     fn ids(&self) -> Vec<NodeId>;
     fn roster(&self) -> Roster;
+    fn has_history_conflict(&self) -> bool;
     fn storage(&self) -> StorageStatus;
 }
 
@@ -80,6 +86,10 @@ impl<R: Replicated> Members for R {
 
     fn roster(&self) -> Roster {
         self.member_roster()
+    }
+
+    fn has_history_conflict(&self) -> bool {
+        self.sees_other_history()
     }
 
     fn storage(&self) -> StorageStatus {
@@ -112,6 +122,10 @@ impl Replicated for Replica {
 
     fn member_roster(&self) -> Roster {
         Self::roster(self)
+    }
+
+    fn sees_other_history(&self) -> bool {
+        self.history_conflict().is_some()
     }
 
     fn storage_status(&self) -> StorageStatus {

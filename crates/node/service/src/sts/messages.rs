@@ -4,6 +4,8 @@ pub use api::sessions::*;
 use api::{Value, responses};
 use types::{AccessKeyId, AccountId, Plaintext, Timestamp};
 
+use super::cluster_info::ClusterInfo;
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GetCallerIdentityOutput {
     /// A user's ID, a role's ID followed by the session name, or the account ID for root.
@@ -12,6 +14,7 @@ pub struct GetCallerIdentityOutput {
     /// The ARN that appears in policies and audit records.
     pub arn: String,
     pub region: String,
+    pub cluster: Option<ClusterInfo>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -74,6 +77,7 @@ responses! {
         "UserId": caller.user_id,
         "Account": caller.account,
         ours "Region": caller.region,
+        ours "Cluster": caller.cluster,
     }
     GetAccessKeyInfoOutput: |key| {
         "Account": key.account,

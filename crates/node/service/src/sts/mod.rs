@@ -2,6 +2,7 @@
 //!
 //! Session tokens are verified in [`crate::pipeline::authenticate::session`].
 
+pub(crate) mod cluster_info;
 mod credentials;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;

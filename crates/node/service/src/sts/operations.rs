@@ -5,6 +5,7 @@ use std::sync::Arc;
 use state::{Applied, IdentityRefusal, Owner, PolicyRef, Role};
 use types::{ApiError, ErrorCode, IdentityKind, Principal, SessionName, Tag, limits};
 
+use super::cluster_info::ClusterInfo;
 use super::credentials::{IssuedSession, SessionParams, issue_to_caller};
 use super::messages::{
     AssumeRoleInput, AssumeRoleOutput, AssumedRoleUser, GetAccessKeyInfoInput, GetAccessKeyInfoOutput,
@@ -52,7 +53,9 @@ impl Read for GetCallerIdentity {
             Principal::Root(_) | Principal::System => account.to_string(),
         };
         let region = ctx.namespace.region.to_string();
-        Ok(GetCallerIdentityOutput { user_id, account, arn: ctx.principal.arn(), region })
+        let cluster =
+            ClusterInfo::new(ctx.barrier.cluster(), ctx.state(), ctx.members, &ctx.regions(), account, ctx.now);
+        Ok(GetCallerIdentityOutput { user_id, account, arn: ctx.principal.arn(), region, cluster: Some(cluster) })
     }
 }
 

@@ -60,13 +60,14 @@ pub(super) async fn add(args: &PersonArgs, connection: &Connection, output: Outp
     if let Err(error) = allow_own_credentials(&client, name, &cluster.account).await {
         warn(&format!("after the first login, {name} cannot change the password or add an MFA device: {error}"));
     }
-    let login = cluster.login_command(connection.details.cluster.as_deref(), Login::Password(name));
+    let login = cluster.login_command(Login::Password(name));
     let json = json!({
         "identity": format!("user/{name}"),
         "groups": args.groups,
         "operator": args.operator,
         "password": password.as_str(),
         "login_command": login,
+        "ca_fingerprint": cluster.ca_fingerprint,
         "ca_file": path_text(&cluster.ca_file),
         "certificate_uri": certificate_uri,
         "directory": certificate_uri.as_ref().map(|_| path_text(&certificate_dir)),
@@ -81,7 +82,12 @@ pub(super) async fn add(args: &PersonArgs, connection: &Connection, output: Outp
         writeln!(out)?;
         writeln!(out, "One-time password: {}", password.as_str())?;
         writeln!(out)?;
-        writeln!(out, "Send it to {name} with this command and a copy of the CA file. Change --ca to that copy.")?;
+        let file = if cluster.ca_fingerprint.is_some() {
+            ":"
+        } else {
+            " and a copy of the CA file. Change --ca to that copy."
+        };
+        writeln!(out, "Send it to {name} with this command{file}")?;
         writeln!(out)?;
         writeln!(out, "  {login}")?;
         match &certificate_uri {

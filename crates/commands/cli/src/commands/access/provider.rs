@@ -60,7 +60,8 @@ impl Provider {
         );
 
         // A name is never reused, because the roles of a deleted provider would trust its successor.
-        let unique_url = || format!("{}/{}", issuer.trim_end_matches('/'), hex::encode(key_service::random::<4>()));
+        let unique_url =
+            || format!("{}/{}", issuer.trim_end_matches('/'), hex::encode(&uuid::Uuid::new_v4().as_bytes()[..4]));
         let url = if candidates.is_empty() { issuer.to_owned() } else { unique_url() };
         let arn = arn_of(&url);
         let registration = CreateOidcProviderRequest {

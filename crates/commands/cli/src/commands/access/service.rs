@@ -15,14 +15,15 @@ use super::args::ServiceArgs;
 use super::certificate::{CERTIFICATE_FILE, Issuer, KEY_FILE};
 use super::created::Created;
 use super::job;
-use super::settings::{self, CA_FILE, Variables, needs_quotes};
+use super::settings::{self, CA_FILE, Variables, has_drive, needs_quotes};
 use crate::commands::connect;
 use crate::connection::{Connection, web_identity};
 use crate::input::read_certificates;
 use crate::operator_dir::{discard, ensure_empty_dir};
-use crate::output::{Output, stdio};
+use crate::output::{Output, stdio, warn};
 
 const ENV_FILE: &str = "env";
+const POWERSHELL_FILE: &str = "env.ps1";
 const TOKEN_FILE: &str = "oidc-token";
 
 pub(super) async fn add(args: &ServiceArgs, connection: &Connection, output: Output) -> anyhow::Result<()> {
@@ -51,13 +52,14 @@ pub(super) async fn add(args: &ServiceArgs, connection: &Connection, output: Out
 /// Returns the directory that the settings refer to. By default, a job keeps its files in its working directory.
 fn installed_directory(args: &ServiceArgs) -> anyhow::Result<PathBuf> {
     let directory = match (&args.installed_at, &args.out) {
-        (Some(path), _) if path.is_relative() => {
+        (Some(path), _) if !path.has_root() && !has_drive(path) => {
             return Err(Usage("--installed-at must be an absolute path".to_owned()).into());
         }
         (Some(path), _) => path.clone(),
         (None, Some(out)) => std::path::absolute(out)?,
         (None, None) => PathBuf::new(),
     };
+    let directory = PathBuf::from(settings::portable_path(&directory));
     if needs_quotes(&path_text(&directory)) {
         let message = format!(
             "the path {} would need quotes in `env`, which Docker does not read. Use --installed-at or --out with a \
@@ -98,6 +100,12 @@ impl Service<'_> {
         if let Some(out) = &args.out {
             files::replace(&out.join(CA_FILE), Access::Public, ca.as_bytes())?;
             files::create(&out.join(ENV_FILE), Access::Private, self.variables.text().as_bytes())?;
+            let assignments = self.variables.text().lines().filter_map(|line| line.split_once('='));
+            let script = env_file::Format::PowerShell.write(assignments)?;
+            files::create(&out.join(POWERSHELL_FILE), Access::Private, script.as_bytes())?;
+            if let Some(warning) = platform::files::privacy_warning(&out.join(ENV_FILE)) {
+                warn(&warning);
+            }
         }
         Ok(credential)
     }
@@ -130,7 +138,7 @@ impl Service<'_> {
     }
 
     fn installed(&self, file: &str) -> String {
-        path_text(&self.directory.join(file))
+        settings::portable_path(&self.directory.join(file))
     }
 
     fn report(&self, credential: &Credential, output: Output) -> anyhow::Result<()> {
@@ -186,6 +194,7 @@ impl Service<'_> {
         writeln!(out, "  shell:    {unset}set -a; . {env}; set +a")?;
         writeln!(out, "  systemd:  EnvironmentFile={env}")?;
         writeln!(out, "  Docker:   --env-file {env} --volume {installed}:{installed}:ro")?;
+        writeln!(out, "  Windows:  . {}", self.installed(POWERSHELL_FILE))?;
         writeln!(out)
     }
 }

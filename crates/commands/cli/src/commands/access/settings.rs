@@ -1,37 +1,62 @@
 //! The connection settings that a new person or service needs.
 
+use std::net::IpAddr;
 use std::path::Path;
 
 use client::Client;
-use client::sessions::GetCallerIdentityRequest;
+use client::sessions::{ClusterInfo, GetCallerIdentityRequest};
+use net::pinned_ca::CaFingerprint;
 use types::report::Usage;
 use types::shell::path_text;
 use zeroize::Zeroizing;
 
+use crate::commands::login::members;
 use crate::connection::{Connection, Environment};
 
 pub(super) const CA_FILE: &str = "ca.pem";
 
-/// Returns how the administrator reaches the cluster.
+/// Returns how others reach the cluster: as the administrator does, and at the addresses that the cluster reports.
 pub(super) async fn find(client: &Client, connection: &Connection) -> anyhow::Result<access::Connection> {
     let (given, ca) = connection.endpoints_and_ca()?;
     let addresses = given.split(',').map(|address| address.trim().trim_start_matches("https://").trim_end_matches('/'));
     let addresses: Vec<_> = addresses.filter(|address| !address.is_empty()).collect();
     let caller = client.sessions().get_caller_identity(GetCallerIdentityRequest {}).await?;
     let region = caller.region.or_else(|| connection.region.clone());
-    let first_node = || format!("https://{}", addresses.first().unwrap_or(&given));
+    let region = region.ok_or_else(|| Usage("this node does not report its region: pass --region".to_owned()))?;
+    let cluster = caller.cluster.unwrap_or_default();
+    let entrance = addresses.iter().copied().find(|address| is_entrance(address, &cluster));
+    let entrance = entrance.or(cluster.shared_address.as_deref());
+    let mut endpoints = members::complete(addresses.clone(), &cluster, connection).await;
+    if let Some(entrance) = entrance {
+        endpoints.retain(|address| address != entrance);
+        endpoints.insert(0, entrance.to_owned());
+    }
+    let nodes = if cluster.member_addresses.is_empty() { &endpoints } else { &cluster.member_addresses };
+    let first = || format!("https://{}", endpoints.first().map_or(given, String::as_str));
     Ok(access::Connection {
         account: caller.account,
-        region: region.ok_or_else(|| Usage("this node does not report its region: pass --region".to_owned()))?,
-        endpoints: addresses.join(","),
+        is_first_account: cluster.first_account,
+        is_default_region: region == cluster.default_region,
+        region,
+        endpoints: endpoints.join(","),
+        login_endpoints: entrance.map_or_else(|| nodes.join(","), str::to_owned),
         ca_file: std::path::absolute(ca)?,
-        aws_url: configured_aws_url(given, ca).unwrap_or_else(first_node),
+        ca_fingerprint: cluster.server_ca.as_deref().and_then(CaFingerprint::of).map(|it| it.to_string()),
+        aws_url: configured_aws_url(given, ca).unwrap_or_else(first),
     })
+}
+
+/// Returns whether `address` looks like a load balancer: it is neither a node, nor the local end of a tunnel.
+fn is_entrance(address: &str, cluster: &ClusterInfo) -> bool {
+    let host = net::pki::host_of(address);
+    let is_local = host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback());
+    let is_node = cluster.member_addresses.iter().chain(&cluster.joining_addresses).any(|node| node == address);
+    !cluster.member_addresses.is_empty() && !is_local && !is_node
 }
 
 /// Returns the variables of a service whose files are in `directory`, except for its credential.
 pub(super) fn variables(cluster: &access::Connection, directory: &Path) -> Result<Variables, Usage> {
-    let ca = path_text(&directory.join(CA_FILE));
+    let ca = portable_path(&directory.join(CA_FILE));
     let mut variables = Variables::default();
     for (name, value) in cluster.service_variables(&ca) {
         variables.set(name, value)?;
@@ -63,6 +88,16 @@ impl Variables {
     pub(super) fn text(&self) -> &str {
         &self.0
     }
+}
+
+/// Returns whether a path starts like `C:\`. The service's machine may run another system than this one.
+pub(super) fn has_drive(path: &Path) -> bool {
+    matches!(path.as_os_str().as_encoded_bytes(), [letter, b':', b'/' | b'\\', ..] if letter.is_ascii_alphabetic())
+}
+
+/// Writes a Windows path with forward slashes, which Windows accepts too and which need no quotes.
+pub(super) fn portable_path(path: &Path) -> String {
+    if cfg!(windows) || has_drive(path) { path_text(path).replace('\\', "/") } else { path_text(path) }
 }
 
 pub(super) fn needs_quotes(value: &str) -> bool {

@@ -1,6 +1,7 @@
 //! The arguments of `conclave login`.
 
 use clap::{ArgGroup, Args};
+use net::pinned_ca::CaFingerprint;
 
 use crate::connection::ConnectionOptions;
 use crate::prompt::password::InlinePassword;
@@ -8,7 +9,14 @@ use crate::prompt::password::InlinePassword;
 /// Save a cluster's connection settings or start a session.
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("person").args(["user", "sso"])))]
+#[command(group(ArgGroup::new("sign_in").args(["user", "sso", "server"]).multiple(true)))]
 pub struct LoginArgs {
+    /// The cluster's address, for a first login. The default port is 7400. Without `--user`, uses single sign-on.
+    #[arg(value_name = "HOST[:PORT]", conflicts_with = "endpoints")]
+    pub(crate) server: Option<String>,
+    /// Fetch the CA certificate from the server, and trust it only if its public key has this fingerprint.
+    #[arg(long, value_name = "sha256:HEX", conflicts_with = "ca")]
+    pub(crate) ca_fingerprint: Option<CaFingerprint>,
     /// Read defaults from this profile, defined in `config.toml` in your Conclave configuration directory.
     #[arg(long, env = "CONCLAVE_PROFILE", value_name = "NAME")]
     pub(crate) profile: Option<String>,
@@ -19,7 +27,7 @@ pub struct LoginArgs {
     #[arg(long, conflicts_with_all = ["mfa_serial", "cert", "key", "role_session_name", "external_id"])]
     pub(crate) sso: bool,
     /// The account to log in to, by ID or name [default: the cluster's first account].
-    #[arg(long, value_name = "ACCOUNT", requires = "person")]
+    #[arg(long, value_name = "ACCOUNT", requires = "sign_in")]
     pub(crate) account: Option<String>,
     #[command(flatten)]
     pub(crate) refused: InlinePassword,

@@ -11,6 +11,7 @@ use files::Access;
 use serde::Serialize;
 use types::report::Usage;
 
+use super::members;
 use super::session::{Session, check_path, login_command};
 use crate::commands::{block_on, builder_for};
 use crate::connection::Connection;
@@ -37,13 +38,17 @@ struct Credentials<'a> {
 /// Prints the saved session. Never starts a login, because the AWS tools hide the prompts of this process.
 pub fn run(connection: &Connection) -> anyhow::Result<()> {
     connection.endpoints_and_ca()?;
-    let session = Session::of(connection)?.ok_or_else(|| {
+    let mut session = Session::of(connection)?.ok_or_else(|| {
         Usage(format!("no active session: run `{}`, with `--sso` for single sign-on", login_command(connection)))
     })?;
     let is_expiring = session.expires_at().is_some_and(|end| end <= SystemTime::now() + SDK_REFRESH_WINDOW);
     let record = check_path(connection).filter(|_| is_expiring);
     if !record.as_deref().is_some_and(|record| was_checked_recently(record, &session)) {
-        check_accepted(&session, connection)?;
+        if let Err(error) = check_accepted(&session, connection) {
+            // A login in another terminal may have replaced the session in the meantime.
+            let successor = Session::of(connection)?.filter(|saved| saved.access_key_id != session.access_key_id);
+            session = successor.ok_or(error)?;
+        }
         // If this fails, the next run checks again.
         let _recorded = record.map(|record| record_check(&record, &session));
     }
@@ -75,8 +80,13 @@ fn record_check(record: &Path, session: &Session) -> anyhow::Result<()> {
 fn check_accepted(session: &Session, connection: &Connection) -> anyhow::Result<()> {
     let builder = builder_for(connection)?.deadline(CHECK_TIMEOUT);
     let builder = builder.access_key(&session.access_key_id, &session.secret_access_key, Some(&session.session_token));
-    let result =
-        block_on(async { Ok(builder.connect()?.sessions().get_caller_identity(GetCallerIdentityRequest {}).await) })?;
+    let result = block_on(async {
+        let caller = builder.connect()?.sessions().get_caller_identity(GetCallerIdentityRequest {}).await;
+        if let Ok(caller) = &caller {
+            members::record(caller, connection, false).await;
+        }
+        Ok(caller)
+    })?;
     let Err(error) = result else { return Ok(()) };
     let reason = match error.code() {
         Some(ErrorCode::UnrecognizedClient) => "was revoked or predates a restore",

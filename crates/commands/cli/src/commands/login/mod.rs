@@ -3,22 +3,28 @@
 pub mod args;
 pub mod credential_process;
 pub(crate) mod identity_mismatch;
+pub mod members;
 mod password;
 pub(crate) mod renewal;
 pub mod session;
 mod sso;
 mod standalone;
+mod target;
 
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use client::sessions::{AssumeRoleRequest, GetCallerIdentityRequest, GetSessionTokenRequest};
+use client::sessions::{
+    AssumeRoleRequest, GetCallerIdentityRequest, GetCallerIdentityResponse, GetSessionTokenRequest,
+};
 use serde::Deserialize;
 use serde_json::json;
 use types::report::Usage;
 
 use self::args::LoginArgs;
 use self::session::Session;
+use self::standalone::Revocation;
+use self::target::FetchedCa;
 use super::iam::sessions::prompt_mfa_code;
 use super::{block_on, connect, connect_in};
 use crate::connection::saved_clusters::{self, PasswordUser, SavedCluster, SsoAccount};
@@ -49,63 +55,110 @@ struct Config {
 
 /// Starts and saves a session.
 ///
-/// With `--cluster`, saves the cluster's connection settings instead. In that case, a session is started only if one is
-/// requested or if the access key comes from the environment, since the secret access key is not saved.
-pub fn login(args: LoginArgs, output: Output) -> anyhow::Result<()> {
+/// With an address or `--cluster`, also saves the cluster's connection settings. With a certificate or an AWS profile,
+/// a session is then started only if one is requested.
+///
+/// The new session is saved before the previous one is revoked, so that running commands can switch to it.
+pub fn login(mut args: LoginArgs, output: Output) -> anyhow::Result<()> {
     args.refused.refuse()?;
     let environment = Environment::from_process();
-    let mut wanted = SessionOptions::of(&args)?;
-    let has_certificate = args.connection.cert.is_some();
-    let Some(name) = args.connection.cluster.clone() else {
-        let connection = Connection::find(args.connection, environment);
-        warn_ignored_env(&connection);
-        warn_certificate_validity(&connection);
-        if !wanted.is_standalone() && !has_certificate {
-            (wanted.user, wanted.sso) = previous_login(&connection, environment);
-        }
-        let mut session = start_session(wanted, &connection, output)?;
-        let arn = caller_arn(Some(&session), &connection)?;
-        session.arn = Some(arn.clone());
-        revoke_previous(Some(&session), &connection)?;
-        session.save(&connection)?;
-        if session.sso.is_some() {
-            // The person and the role were chosen elsewhere, so show them.
-            let until = whole_seconds(&session.expiration);
-            let response = json!({ "Arn": arn, "Expiration": session.expiration });
-            return output.print(&response, |out| writeln!(out, "logged in as {arn} until {until}"));
-        }
-        let text = format!("logged in until {}", whole_seconds(&session.expiration));
-        return output.print(&json!({ "Expiration": session.expiration }), |out| writeln!(out, "{text}"));
-    };
-
-    if wanted.user.is_none() && !has_certificate && args.connection.endpoints.is_none() {
-        let saved = saved_clusters::look_up(&name, environment).map_err(Usage)?.unwrap_or_default();
-        match &mut wanted.sso {
-            Some(sso) => sso.account = sso.account.take().or_else(|| saved.sso?.account),
-            None => (wanted.user, wanted.sso) = (saved.user, saved.sso),
-        }
+    if let Some(server) = &args.server {
+        args.connection.endpoints = Some(target::endpoints(server)?);
     }
-    let connection = match wanted.is_standalone() {
-        true => resolve_for_standalone(&name, args.connection, environment)?,
-        false => resolve_named_cluster(&name, args.connection, environment)?,
-    };
+    let wanted = SessionOptions::of(&args)?;
+    match args.connection.cluster.clone().or_else(|| implied_name(&args, environment)) {
+        Some(name) => log_in_and_save(name, wanted, args, output),
+        None => log_in_without_saving(wanted, args.connection, output),
+    }
+}
+
+/// Returns the name for a login that has no `--cluster`, but whose settings later commands need.
+fn implied_name(args: &LoginArgs, environment: Environment<'_>) -> Option<String> {
+    if args.server.is_some() {
+        return Some(target::name(args.connection.endpoints.as_ref()?, args.ca_fingerprint, environment));
+    }
+    if args.ca_fingerprint.is_none() && args.connection.ca.is_none() {
+        return None;
+    }
+    let current = Connection::find(args.connection.clone(), environment);
+    if args.ca_fingerprint.is_none() {
+        return current
+            .details
+            .cluster
+            .filter(|name| saved_clusters::find(name, environment).is_ok_and(|it| it.is_standalone()));
+    }
+    current
+        .details
+        .cluster
+        .or_else(|| Some(target::name(current.endpoints.as_ref()?, args.ca_fingerprint, environment)))
+}
+
+fn log_in_without_saving(mut wanted: SessionOptions, options: ConnectionOptions, output: Output) -> anyhow::Result<()> {
+    let environment = Environment::from_process();
+    let has_certificate = options.cert.is_some();
+    let connection = Connection::find(options, environment);
+    warn_ignored_env(&connection);
     warn_certificate_validity(&connection);
-    let cluster = entry(&connection, &wanted)?;
+    if !wanted.is_standalone() && !has_certificate {
+        (wanted.user, wanted.sso) = previous_login(&connection, environment);
+    }
+    let mut session = start_session(wanted, &connection, output)?;
+    let caller = caller_identity(Some(&session), &connection)?;
+    session.arn = Some(caller.arn.clone());
+    let previous = Revocation::of(&connection, &connection)?;
+    session.save(&connection)?;
+    revoke_replaced(previous, Some(&session), &connection)?;
+    learn_members(&caller, &connection)?;
+    let until = whole_seconds(&session.expiration);
+    if session.sso.is_some() {
+        // The person and the role were chosen elsewhere, so show them.
+        let response = json!({ "Arn": caller.arn, "Expiration": session.expiration });
+        return output.print(&response, |out| writeln!(out, "logged in as {} until {until}", caller.arn));
+    }
+    output.print(&json!({ "Expiration": session.expiration }), |out| writeln!(out, "logged in until {until}"))
+}
+
+fn log_in_and_save(
+    mut name: String,
+    mut wanted: SessionOptions,
+    args: LoginArgs,
+    output: Output,
+) -> anyhow::Result<()> {
+    let environment = Environment::from_process();
+    let mut connection = resolve(&name, &mut wanted, &args, environment)?;
+    let fetched = match args.ca_fingerprint.zip(connection.endpoints.as_ref()) {
+        Some((fingerprint, endpoints)) => Some(FetchedCa::fetch(fingerprint, endpoints)?),
+        None => None,
+    };
+    connection.ca = fetched.as_ref().map(FetchedCa::path).or(connection.ca);
+    if args.server.is_some() && connection.ca.is_none() {
+        let text = "cannot verify the server: pass the --ca-fingerprint from an administrator or the console, or --ca";
+        return Err(Usage(text.to_owned()).into());
+    }
+    warn_certificate_validity(&connection);
+    let mut cluster = entry(&connection, &wanted)?;
     let mut session = match wanted.is_requested() || cluster.access_key_id.is_some() {
         true => Some(start_session(wanted, &connection, output)?),
         false => None,
     };
-    let arn = caller_arn(session.as_ref(), &connection)?;
-    revoke_previous(session.as_ref(), &connection)?;
-    revoke_displaced(&name, &cluster, environment)?;
-    saved_clusters::save_cluster(&name, &cluster, environment)?;
-    match &mut session {
-        Some(session) => {
-            session.arn = Some(arn.clone());
-            session.save(&connection)?;
+    let caller = caller_identity(session.as_ref(), &connection)?;
+    let arn = &caller.arn;
+    if args.server.is_some() {
+        cluster.region.clone_from(&caller.region);
+        if args.connection.cluster.is_none() && caller.cluster.as_ref().is_some_and(|cluster| cluster.drill) {
+            target::DRILL_NAME.clone_into(&mut name);
+            connection = connection.with_cluster_name(&name);
         }
-        None => drop(session::delete_session(&connection)?),
     }
+    if let Some(fetched) = &fetched {
+        fetched.prefer_root(caller.cluster.as_ref())?;
+        cluster.ca = saved_clusters::ca_copy(&name, environment).map_err(Usage)?;
+    }
+    if let Some(session) = &mut session {
+        session.arn = Some(arn.clone());
+    }
+    save(&name, &cluster, session.as_ref(), &connection)?;
+    learn_members(&caller, &connection)?;
     if !aws::uses_login_of(&name, environment)
         && Connection::find(ConnectionOptions::default(), environment).details.cluster.as_ref() != Some(&name)
     {
@@ -124,37 +177,99 @@ pub fn login(args: LoginArgs, output: Output) -> anyhow::Result<()> {
     })
 }
 
-/// Revokes the session that a login replaces, because `logout` could no longer reach it.
-fn revoke_previous(new: Option<&Session>, connection: &Connection) -> anyhow::Result<()> {
-    if standalone::sign_out(connection)? {
-        session::delete_session(connection)?;
-        // If the sign-out list is full, the cluster revokes all of the person's sessions.
-        caller_arn(new, connection)
-            .context("cannot use the new session after revoking the previous one: log in again")?;
-    }
-    Ok(())
-}
-
-/// Revokes the session of a saved cluster whose new entry has another CA or credential, and so another session file.
-/// The previous cluster may no longer exist, so a failure only causes a warning.
-fn revoke_displaced(name: &str, new: &SavedCluster, environment: Environment<'_>) -> anyhow::Result<()> {
-    let is_standalone = |saved: &SavedCluster| saved.user.is_some() || saved.sso.is_some();
-    let old = saved_clusters::look_up(name, environment).map_err(Usage)?;
-    if let Some(old) = old.filter(|old| is_standalone(old) && (!is_standalone(new) || old.ca != new.ca)) {
-        let connection =
-            Connection::from_saved(name, old, ConnectionOptions::default(), environment).without_credentials();
-        if let Err(error) = standalone::sign_out(&connection) {
-            warn(&stdio::escape(&format!("{error:#}")));
+/// Returns the connection to save as `name`, and completes `wanted` with the method of the previous login.
+fn resolve(
+    name: &str,
+    wanted: &mut SessionOptions,
+    args: &LoginArgs,
+    environment: Environment<'_>,
+) -> anyhow::Result<Connection> {
+    let options = ConnectionOptions { cluster: Some(name.to_owned()), ..args.connection.clone() };
+    let is_short = args.server.is_some();
+    if wanted.user.is_none() && options.cert.is_none() && (is_short || options.endpoints.is_none()) {
+        let saved = saved_clusters::look_up(name, environment).map_err(Usage)?.unwrap_or_default();
+        match &mut wanted.sso {
+            Some(_) if is_short => {}
+            Some(sso) => sso.account = sso.account.take().or_else(|| saved.sso?.account),
+            None if is_short && (saved.user.is_none() || args.account.is_some()) => {
+                wanted.sso = Some(SsoAccount { account: args.account.clone() });
+            }
+            None => (wanted.user, wanted.sso) = (saved.user, saved.sso),
         }
-        session::delete_session(&connection)?;
     }
-    Ok(())
+    let mut connection = match wanted.is_standalone() {
+        true => resolve_for_standalone(name, options, environment)?,
+        false => resolve_named_cluster(name, options, environment)?,
+    };
+    if is_short {
+        // The command is the same for everyone, whatever region their shell has selected for AWS.
+        connection.region.clone_from(&args.connection.region);
+    }
+    Ok(connection)
 }
 
-fn caller_arn(session: Option<&Session>, connection: &Connection) -> anyhow::Result<String> {
+/// Saves a cluster and its session, and then revokes the sessions that they replace.
+fn save(name: &str, cluster: &SavedCluster, session: Option<&Session>, connection: &Connection) -> anyhow::Result<()> {
+    let environment = Environment::from_process();
+    let old = saved_clusters::look_up(name, environment).map_err(Usage)?;
+    let is_same_place = old.as_ref().is_some_and(|old| old.endpoints == cluster.endpoints);
+    let previous = Revocation::of(connection, connection)?;
+    // Another CA or credential selects another session file.
+    let mut displaced = None;
+    let mut displaced_file = None;
+    if let Some(old) = old.filter(SavedCluster::is_standalone) {
+        let is_same_cluster = old.lists_any(&cluster.endpoints);
+        let old = Connection::from_saved(name, old, ConnectionOptions::default(), environment).without_credentials();
+        displaced_file =
+            session::session_path(&old).filter(|path| Some(path) != session::session_path(connection).as_ref());
+        if displaced_file.is_some() {
+            displaced = Revocation::of(&old, if is_same_cluster { connection } else { &old })?;
+        }
+    }
+
+    session.map(|session| session.save(connection)).transpose()?;
+    saved_clusters::save_cluster(name, cluster, environment)?;
+    if let Some(ca) = connection.ca.as_ref().filter(|ca| ca.is_file()) {
+        saved_clusters::copy_ca(name, ca, environment)?;
+    }
+    if session.is_none() {
+        session::delete_session(connection)?;
+    }
+    if !is_same_place {
+        members::forget(name, environment)?;
+    }
+
+    revoke_replaced(previous, session, connection)?;
+    revoke_replaced(displaced, session, connection)?;
+    displaced_file.filter(|path| path.exists()).map_or(Ok(()), |path| files::remove(&path))
+}
+
+/// Revokes a session that `logout` could no longer reach. Its cluster may be gone, so a failure only causes a warning.
+fn revoke_replaced(old: Option<Revocation>, new: Option<&Session>, connection: &Connection) -> anyhow::Result<()> {
+    match old.map_or(Ok(false), Revocation::run) {
+        // If the sign-out list is full, the cluster revokes all of the person's sessions.
+        Ok(true) => caller_identity(new, connection)
+            .map(drop)
+            .context("cannot use the new session after revoking the previous one: log in again"),
+        Ok(false) => Ok(()),
+        Err(error) => {
+            warn(&stdio::escape(&format!("{error:#}")));
+            Ok(())
+        }
+    }
+}
+
+fn learn_members(caller: &GetCallerIdentityResponse, connection: &Connection) -> anyhow::Result<()> {
+    block_on(async {
+        members::record(caller, connection, true).await;
+        Ok(())
+    })
+}
+
+fn caller_identity(session: Option<&Session>, connection: &Connection) -> anyhow::Result<GetCallerIdentityResponse> {
     block_on(async {
         let client = connect_in(session, connection, |builder| builder)?;
-        Ok(client.sessions().get_caller_identity(GetCallerIdentityRequest {}).await?.arn)
+        Ok(client.sessions().get_caller_identity(GetCallerIdentityRequest {}).await?)
     })
 }
 
@@ -187,8 +302,8 @@ fn resolve_named_cluster(
     Ok(given.with_cluster_name(name))
 }
 
-/// Returns the connection to save as `name` for a password or single sign-on login. Only `--endpoints` can move a saved
-/// name to another cluster, so the environment never decides where a password is sent.
+/// Returns the connection to save as `name` for a password or single sign-on login. Only a typed address can move a
+/// saved name to another cluster, so the environment never decides where a password is sent.
 fn resolve_for_standalone(
     name: &str,
     options: ConnectionOptions,
@@ -324,7 +439,7 @@ pub fn logout(options: ConnectionOptions, output: Output) -> anyhow::Result<()> 
     }
     let connection = Connection::find(options, environment);
     // The local copy is deleted even during an outage.
-    let revoked = standalone::sign_out(&connection);
+    let revoked = Revocation::of(&connection, &connection).and_then(|it| it.map_or(Ok(false), Revocation::run));
     let had_session = session::delete_session(&connection)?;
     let forgotten = match &named {
         Some(name) => saved_clusters::delete_cluster(name, environment)?,
@@ -371,7 +486,7 @@ pub fn whoami(connection: &Connection, output: Output) -> anyhow::Result<()> {
 
 fn profile(name: &str) -> anyhow::Result<Profile> {
     let directory = saved_clusters::directory(Environment::from_process());
-    let path = directory.context("cannot locate the configuration directory: set HOME or XDG_CONFIG_HOME")?;
+    let path = directory.context(platform::System::CURRENT.no_config_directory())?;
     let path = path.join("config.toml");
     let mut config: Config = files::parse_toml(&files::read_text(&path)?)
         .map_err(|error| Usage(format!("cannot parse {}: {error}", path.display())))?;

@@ -7,7 +7,7 @@ use anyhow::{Context, ensure};
 use client::CredentialProvider;
 use parking_lot::Mutex;
 
-use super::caller_arn;
+use super::caller_identity;
 use super::session::{Session, login_command};
 use crate::connection::aws::{self, AccessKey};
 use crate::connection::renewal::blocking_provider;
@@ -31,11 +31,12 @@ pub(crate) fn provider(session: &Session, connection: &Connection) -> Credential
     let current_id = Mutex::new(session.access_key_id.clone());
     blocking_provider(session.credentials(), move || {
         let mut current_id = current_id.lock();
+        let connection = with_current_ca(&connection)?;
         let saved = Session::of(&connection)?.filter(|saved| saved.access_key_id != *current_id);
         let saved = saved.with_context(|| format!("run `{}` to start a new session", login_command(&connection)))?;
         ensure!(saved.is_standalone() == is_standalone, "the new login uses another method: restart this command");
         let arn = arn.as_ref().context("an earlier release saved the first session: restart this command")?;
-        let new_arn = caller_arn(Some(&saved), &connection).context("cannot verify the new login session")?;
+        let new_arn = caller_identity(Some(&saved), &connection).context("cannot verify the new login session")?.arn;
         ensure!(
             new_arn == *arn,
             "the new login session belongs to {new_arn}, but this command runs as {arn}: log in as before, or restart \
@@ -44,4 +45,14 @@ pub(crate) fn provider(session: &Session, connection: &Connection) -> Credential
         current_id.clone_from(&saved.access_key_id);
         Ok(saved.credentials())
     })
+}
+
+/// The CA selects the session file, and a later login may have saved the cluster with another CA file.
+fn with_current_ca(connection: &Connection) -> anyhow::Result<Connection> {
+    let mut current = connection.clone();
+    if connection.details.cluster.is_some() && Session::load(connection)?.is_none() {
+        let options = ConnectionOptions { cluster: connection.details.cluster.clone(), ..Default::default() };
+        current.ca = Connection::find(options, Environment::from_process()).ca.or(current.ca);
+    }
+    Ok(current)
 }

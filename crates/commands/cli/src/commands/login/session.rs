@@ -122,8 +122,7 @@ impl Session {
     }
 
     pub(crate) fn save(&self, connection: &Connection) -> anyhow::Result<()> {
-        let path = session_path(connection)
-            .context("cannot locate the configuration directory: set HOME or XDG_CONFIG_HOME")?;
+        let path = session_path(connection).context(platform::System::CURRENT.no_config_directory())?;
         if let Some(directory) = path.parent() {
             files::private_dir(directory)?;
         }
@@ -184,7 +183,7 @@ pub(super) fn check_path(connection: &Connection) -> Option<PathBuf> {
 }
 
 /// Returns the session file for this caller and cluster, or `None` if there is no configuration directory or no CA.
-fn session_path(connection: &Connection) -> Option<PathBuf> {
+pub(super) fn session_path(connection: &Connection) -> Option<PathBuf> {
     let directory = saved_clusters::directory(Environment::from_process())?;
     let mut digest = Sha256::new();
     digest.update(fs::read(connection.ca.as_ref()?).ok()?);

@@ -2,10 +2,10 @@
 
 use anyhow::Context;
 use client::sessions::SignOutRequest;
-use client::{Client, ErrorCode};
+use client::{Builder, Client, ErrorCode};
 
 use super::session::Session;
-use crate::commands::{block_on, builder_for, connect_in};
+use crate::commands::{block_on, builder_for};
 use crate::connection::Connection;
 use crate::output::format::whole_seconds;
 use crate::output::warn;
@@ -33,29 +33,44 @@ fn is_refused_or_unreachable(error: &client::Error) -> bool {
     matches!(error.code(), None | Some(ErrorCode::InvalidRequest | ErrorCode::ServiceUnavailable))
 }
 
-/// Revokes the saved session if it is standalone. Returns whether the cluster has just revoked it.
-pub(super) fn sign_out(connection: &Connection) -> anyhow::Result<bool> {
-    let unreadable = |_: &anyhow::Error| warn("the saved session cannot be read, so it was not revoked");
-    let Some(session) = Session::load(connection).inspect_err(unreadable).ok().flatten().filter(Session::is_standalone)
-    else {
-        return Ok(false);
-    };
-    let result = block_on(async {
-        let client = connect_in(Some(&session), connection, |builder| builder)?;
-        match client.sessions().sign_out(SignOutRequest {}).await {
-            Ok(_) => Ok(true),
-            Err(error) if matches!(error.code(), Some(ErrorCode::ExpiredToken | ErrorCode::UnrecognizedClient)) => {
-                Ok(false)
+/// A standalone session that is about to be replaced or deleted, and a way to its cluster.
+pub(super) struct Revocation {
+    session: Session,
+    builder: Builder,
+}
+
+impl Revocation {
+    /// Loads the session of `owner`, to be revoked through `route`. Later changes of their files have no effect.
+    pub(super) fn of(owner: &Connection, route: &Connection) -> anyhow::Result<Option<Self>> {
+        let unreadable = |_: &anyhow::Error| warn("the saved session cannot be read, so it was not revoked");
+        let session = Session::load(owner).inspect_err(unreadable).ok().flatten();
+        let Some(session) = session.filter(Session::is_standalone) else { return Ok(None) };
+        let builder = builder_for(route)?.ca_pem(files::read_bytes(route.endpoints_and_ca()?.1)?);
+        // A client that renews its credentials would revoke the session's successor instead.
+        let builder =
+            builder.access_key(&session.access_key_id, &session.secret_access_key, Some(&session.session_token));
+        Ok(Some(Self { session, builder }))
+    }
+
+    /// Returns whether the cluster has just revoked the session.
+    pub(super) fn run(self) -> anyhow::Result<bool> {
+        let Self { session, builder } = self;
+        let result = block_on(async {
+            match builder.connect()?.sessions().sign_out(SignOutRequest {}).await {
+                Ok(_) => Ok(true),
+                Err(error) if matches!(error.code(), Some(ErrorCode::ExpiredToken | ErrorCode::UnrecognizedClient)) => {
+                    Ok(false)
+                }
+                Err(_) if session.is_expired() => Ok(false),
+                Err(error) => Err(error.into()),
             }
-            Err(_) if session.is_expired() => Ok(false),
-            Err(error) => Err(error.into()),
-        }
-    });
-    result.with_context(|| {
-        format!(
-            "cannot revoke the saved session, so any copy stays valid until {} unless an administrator runs `conclave \
-             iam revoke-sessions`",
-            whole_seconds(&session.expiration)
-        )
-    })
+        });
+        result.with_context(|| {
+            format!(
+                "cannot revoke the saved session, so any copy stays valid until {} unless an administrator runs \
+                 `conclave iam revoke-sessions`",
+                whole_seconds(&session.expiration)
+            )
+        })
+    }
 }

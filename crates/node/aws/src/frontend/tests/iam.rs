@@ -59,7 +59,13 @@ pub(super) fn scripted(input: &dyn Any) -> Option<Box<dyn Output>> {
         let account = "123456789012".parse().unwrap();
         let user_id = "AIDA".to_owned();
         let arn = "arn:aws:iam::123456789012:user/anna".to_owned();
-        return Some(Box::new(GetCallerIdentityOutput { user_id, account, arn, region: "us-east-1".to_owned() }));
+        return Some(Box::new(GetCallerIdentityOutput {
+            user_id,
+            account,
+            arn,
+            region: "us-east-1".to_owned(),
+            cluster: None,
+        }));
     }
     if input.is::<DeleteUserInput>() {
         return Some(Box::new(()));

@@ -81,11 +81,11 @@ impl NewUser<'_> {
         self.credential = access::one_time_password();
         let password = Plaintext::copy_from(self.credential.as_bytes());
         call!(visit, CreateLoginProfileInput { user_name: name, password: password, password_reset_required: true })?;
-        let connection = visit.connection();
+        let connection = visit.connection(visit.visitor.account);
         let (policy, document) = access::own_credentials_policy(&connection.account);
         self.warning =
             call!(visit, PutUserPolicyInput { user_name: name, policy_name: policy, policy_document: document }).err();
-        self.login_command = Some(connection.login_command(None, Login::Password(name)));
+        self.login_command = Some(connection.login_command(Login::Password(name)));
         Ok(())
     }
 
@@ -93,7 +93,8 @@ impl NewUser<'_> {
         let created = call!(self.visit, CreateAccessKeyInput { user_name: self.name })?;
         let id = ("AWS_ACCESS_KEY_ID", created["AccessKey"]["AccessKeyId"].text());
         let secret = ("AWS_SECRET_ACCESS_KEY", created["SecretAccessKey"].text());
-        for (name, value) in self.visit.connection().service_variables(INSTALLED_CA).into_iter().chain([id, secret]) {
+        let connection = self.visit.connection(self.visit.visitor.account);
+        for (name, value) in connection.service_variables(INSTALLED_CA).into_iter().chain([id, secret]) {
             self.credential.extend([name, "=", value, "\n"]);
         }
         Ok(())

@@ -93,7 +93,7 @@ fn warnings(entries: &[Entry]) -> Result<Vec<String>, ApiError> {
         if entry.is_reference() {
             warnings.push(format!("Line {line}: {name} is not imported, because it is a reference to a secret."));
         }
-        if env_file::name::is_dangerous(name) {
+        if env_file::name::is_dangerous(name, env_file::name::System::Unix) {
             warnings
                 .push(format!("{name} can control which code runs, so “conclave run” needs --allow-variable {name}."));
         } else if !env_file::name::is_valid(name) {

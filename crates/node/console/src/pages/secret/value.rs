@@ -1,6 +1,6 @@
 //! The Value tab. A GET lists the value's field names; revealing, copying and downloading a value use POST.
 
-use access::{Connection, Login};
+use access::Login;
 use api::secrets::GetSecretValueInput;
 use askama::Template;
 use axum::response::{IntoResponse, Response};
@@ -104,7 +104,7 @@ impl Page<'_> {
         let visit = self.visit;
         let own = visit.original.as_ref().unwrap_or(&visit.visitor);
         let account = own.account.to_string();
-        let cluster = Connection { account: account.clone(), ..visit.connection() };
+        let cluster = visit.connection(own.account);
         let login = match &own.principal {
             Principal::User(user) if visit.original.is_some() || visit.permissions.has_password() => {
                 Login::Password(user.name.as_str())
@@ -112,7 +112,7 @@ impl Page<'_> {
             Principal::Session(_) if !visit.service.sso_providers(&account).is_empty() => Login::SingleSignOn,
             _ => Login::AccessKey,
         };
-        let command = cluster.login_command(None, login);
+        let command = cluster.login_command(login);
         let Principal::Session(session) = &visit.visitor.principal else { return command };
         let role = format!("arn:aws:iam::{}:role{}{}", session.account, session.role_path.as_str(), session.role_name);
         format!("{command} --role-arn {}", quoted(&role))
@@ -120,8 +120,9 @@ impl Page<'_> {
 
     fn run_command(&self) -> String {
         let name = quoted(self.head.secret["Name"].text());
-        // Without the name, a variable such as AWS_ENDPOINT_URL would take precedence over the login.
-        let options = format!("--cluster {}{}", access::DEFAULT_CLUSTER_NAME, self.visit.region_option());
+        // Without it, a variable such as AWS_ENDPOINT_URL would take precedence over the login.
+        let cluster = self.visit.connection(self.visit.visitor.account).cluster_option();
+        let options = format!("{cluster}{}", self.visit.region_option());
         match self.is_binary {
             true => format!("conclave secret get {name} {options} > FILE"),
             false => format!("conclave run --secret {name} {options} -- ./your-program"),
