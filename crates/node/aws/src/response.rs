@@ -1,5 +1,8 @@
 //! Builds HTTP responses: common headers and error bodies.
 
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
 use axum::body::Body;
 use axum::response::Response;
 use bytes::Bytes;
@@ -7,6 +10,7 @@ use http::header::CONTENT_TYPE;
 use http::{HeaderName, HeaderValue, StatusCode};
 use serde::Serialize;
 use service::ServiceResponse;
+use types::backoff::jitter;
 use types::consistency::{AGE_HEADER, APPLIED_INDEX_HEADER};
 use types::{ApiError, ErrorCode};
 
@@ -25,7 +29,8 @@ const AGE: HeaderName = HeaderName::from_static(AGE_HEADER);
 const OUTCOME: HeaderName = HeaderName::from_static("x-conclave-outcome");
 /// The minimum delay before a retry. Without it, an SDK uses up its three attempts within 150 ms.
 const RETRY_AFTER: HeaderName = HeaderName::from_static("x-amz-retry-after");
-const RETRY_AFTER_MS: u32 = 1_000;
+/// SDKs add no jitter to this delay, so a constant would make clients that are refused together return together.
+const RETRY_DELAY: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(2);
 
 /// A JSON error body. The key is `Message` or `message`, matching the AWS service.
 #[derive(Serialize)]
@@ -89,12 +94,19 @@ fn error_response(service: AwsService, format: Format, error: &ApiError, request
     *response.status_mut() =
         StatusCode::from_u16(service.http_status(error.code)).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     if matches!(error.code, ErrorCode::ServiceUnavailable | ErrorCode::OutcomeUnknown) {
-        response.headers_mut().insert(RETRY_AFTER, RETRY_AFTER_MS.into());
+        response.headers_mut().insert(RETRY_AFTER, retry_delay_ms().into());
     }
     if error.code == ErrorCode::OutcomeUnknown {
         response.headers_mut().insert(OUTCOME, HeaderValue::from_static("unknown"));
     }
     response
+}
+
+fn retry_delay_ms() -> u64 {
+    let mut random = [0; 4];
+    // Without randomness, the shortest delay still works.
+    let _filled = aws_lc_rs::rand::fill(&mut random);
+    u64::try_from(jitter(RETRY_DELAY, u32::from_ne_bytes(random)).as_millis()).unwrap_or(u64::MAX)
 }
 
 fn cloudwatch_error_response(format: Format, error: &ApiError) -> Response {
@@ -120,4 +132,20 @@ fn json_error_response(service: AwsService, error: &ApiError) -> Response {
     let mut response = Response::new(Body::from(serde_json::to_vec(&json).unwrap_or_default()));
     response.headers_mut().insert(ERROR_TYPE, HeaderValue::from_static(code));
     response
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn refused_clients_get_different_delays() {
+        let delays = (0..20).map(|_| {
+            let error = Err(ErrorCode::ServiceUnavailable.into());
+            respond(AwsService::CloudWatch, Format::Xml, error, "r").headers()[RETRY_AFTER].clone()
+        });
+        assert!(delays.collect::<BTreeSet<_>>().len() > 3);
+    }
 }

@@ -73,7 +73,8 @@ mod tests {
             let response = refuse(path, sent, header);
             assert_eq!(response.status(), StatusCode::SERVICE_UNAVAILABLE);
             assert_eq!(response.headers()[CONTENT_TYPE], expected);
-            assert_eq!(response.headers()["x-amz-retry-after"], "1000");
+            let delay: u32 = response.headers()["x-amz-retry-after"].to_str().unwrap().parse().unwrap();
+            assert!((1_000..=2_000).contains(&delay), "{delay}");
             let body = axum::body::to_bytes(response.into_body(), usize::MAX).await.unwrap();
             assert!(String::from_utf8_lossy(&body).contains("sealed"), "{body:?}");
         }
