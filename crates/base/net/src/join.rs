@@ -22,11 +22,12 @@ use rustls::{
 };
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 use tokio_rustls::{TlsConnector, client, server};
 use types::ClusterId;
 use zeroize::Zeroizing;
 
+use crate::client_clock::ClientClock;
 use crate::peer_handshake::{BINDING_BYTES, binding};
 use crate::peer_tls::{KeyDigest, key_digest, node_of};
 use crate::tls::{PROVIDER, refused};
@@ -175,7 +176,7 @@ pub async fn fetch_challenge(address: &str) -> io::Result<Challenge> {
 }
 
 async fn within<T>(limit: Duration, work: impl Future<Output = io::Result<T>>) -> io::Result<T> {
-    timeout(limit, work).await.map_err(|_| io::ErrorKind::TimedOut)?
+    ClientClock::default().timeout(limit, work).await.map_err(|_| io::ErrorKind::TimedOut)?
 }
 
 async fn send(stream: &mut (impl AsyncWrite + Unpin), message: &[u8]) -> io::Result<()> {

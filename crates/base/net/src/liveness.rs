@@ -44,8 +44,7 @@ pub(crate) struct Monitor {
 
 impl Monitor {
     pub(crate) fn client(silence_limit: Duration) -> Self {
-        let position = FramePosition { remaining: CLIENT_PREFACE_BYTES, ..FramePosition::default() };
-        Self { position, ..Self::server(silence_limit) }
+        Self { position: FramePosition::of_client(), ..Self::server(silence_limit) }
     }
 
     pub(crate) fn server(silence_limit: Duration) -> Self {
@@ -189,9 +188,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for MonitoredStream<S> {
     }
 }
 
-/// Follows the frames that have been written.
+/// Follows the frames in one direction of a connection.
 #[derive(Default)]
-struct FramePosition {
+pub(crate) struct FramePosition {
     /// The start of the next frame's header.
     header: Vec<u8>,
     /// The number of bytes before that header.
@@ -201,7 +200,12 @@ struct FramePosition {
 }
 
 impl FramePosition {
-    fn advance(&mut self, mut bytes: &[u8]) {
+    /// Returns the position before a client's preface.
+    pub(crate) fn of_client() -> Self {
+        Self { remaining: CLIENT_PREFACE_BYTES, ..Self::default() }
+    }
+
+    pub(crate) fn advance(&mut self, mut bytes: &[u8]) {
         const HEADERS: u8 = 1;
         const CONTINUATION: u8 = 9;
         const END_HEADERS: u8 = 4;
@@ -219,7 +223,7 @@ impl FramePosition {
         }
     }
 
-    fn is_between_frames(&self) -> bool {
+    pub(crate) fn is_between_frames(&self) -> bool {
         self.may_insert && self.remaining == 0 && self.header.is_empty()
     }
 }

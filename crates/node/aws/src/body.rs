@@ -4,8 +4,8 @@
 use axum::body::{Body, HttpBody};
 use bytes::Bytes;
 use http_body_util::BodyExt;
+use net::ClientClock;
 use service::IntakePermit;
-use tokio::time::timeout;
 use types::{ApiError, ErrorCode, limits};
 use zeroize::Zeroizing;
 
@@ -17,8 +17,8 @@ const MAX_INITIAL_CAPACITY: usize = 16 << 10;
 /// # Errors
 /// RequestTooLarge or RequestTimeout if a limit is exceeded, ServiceUnavailable if the node has no memory left for
 /// requests, and Serialization if the client aborts.
-pub(crate) async fn read(body: Body, held: &IntakePermit) -> Result<Zeroizing<Vec<u8>>, ApiError> {
-    match timeout(limits::BODY_TIMEOUT, collect(body, held)).await {
+pub(crate) async fn read(body: Body, held: &IntakePermit, clock: &ClientClock) -> Result<Zeroizing<Vec<u8>>, ApiError> {
+    match clock.timeout(limits::BODY_TIMEOUT, collect(body, held)).await {
         Ok(result) => result,
         Err(_) => Err(ApiError::new(ErrorCode::RequestTimeout, "Timed out waiting for the request body.")),
     }
@@ -84,7 +84,7 @@ mod tests {
     }
 
     async fn read(body: Body) -> Result<Zeroizing<Vec<u8>>, ApiError> {
-        super::read(body, &Intake::default().begin(None, 0).unwrap()).await
+        super::read(body, &Intake::default().begin(None, 0).unwrap(), &ClientClock::default()).await
     }
 
     async fn refusal(body: Body) -> ErrorCode {

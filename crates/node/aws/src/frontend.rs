@@ -191,7 +191,7 @@ impl<A: UseCases> AwsFrontend<A> {
     ) -> Result<(IntakePermit, Caller, Zeroizing<Vec<u8>>), ApiError> {
         let peer = peer(head);
         let held = self.api.intake().begin(peer, body.size_hint().lower())?;
-        let body = body::read(body, &held).await?;
+        let body = body::read(body, &held, &ConnectionInfo::clock_of(&head.extensions)).await?;
         let is_packed_form = requested.protocol() == Protocol::Query && gzip::is_used(&head.headers);
         let (operation, input) = match is_packed_form {
             // The operation name is inside the compressed body, but only PutMetricData requests are ever compressed.

@@ -74,7 +74,7 @@ impl<A: UseCases> SignatureLayer<A> {
     async fn read(&self, head: &Parts, body: Body) -> Result<(SignedRequest, Zeroizing<Vec<u8>>), ApiError> {
         let peer = head.extensions.get::<ConnectionInfo>().map(|connection| connection.peer_addr.ip());
         let held = self.api.intake().begin(peer, body.size_hint().lower())?;
-        let body = body::read(body, &held).await?;
+        let body = body::read(body, &held, &ConnectionInfo::clock_of(&head.extensions)).await?;
         let expected = ExpectedScope { service: SIGNING_NAME, regions: &self.regions, now: self.api.now() };
         let signed = SignedRequest::parse(&ReceivedRequest::new(head, &body), &expected, &self.keys);
         Ok((signed.map_err(|error| self.api.reject_anonymous(peer, error))?, body))

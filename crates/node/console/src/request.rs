@@ -269,6 +269,7 @@ pub(crate) async fn read_form(
         }
         Ok(Zeroizing::new(parts.concat()))
     };
-    let bytes = tokio::time::timeout(FORM_TIMEOUT, read).await.map_err(|_| too_large())??;
+    let clock = ConnectionInfo::clock_of(&head.extensions);
+    let bytes = clock.timeout(FORM_TIMEOUT, read).await.map_err(|_| too_large())??;
     Fields::parse(&multipart::to_url_encoded(&head.headers, bytes)?).ok_or_else(too_large)
 }

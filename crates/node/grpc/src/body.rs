@@ -7,10 +7,10 @@ use std::task::{Context, Poll};
 
 use axum::body::{Body, Bytes, HttpBody};
 use http_body::{Frame, SizeHint};
+use net::{ClientClock, ClientSleep};
 use proto::to_wire_error;
 use proto::tonic::Status;
 use service::IntakePermit;
-use tokio::time::{Instant, Sleep, sleep_until};
 use types::{ApiError, ErrorCode, limits};
 
 use crate::call::RequestId;
@@ -24,14 +24,20 @@ pub(crate) struct BoundedBody {
     /// Maximum message size, in bytes.
     max_bytes: usize,
     left: usize,
-    deadline: Pin<Box<Sleep>>,
+    deadline: ClientSleep,
     request: RequestId,
     held: IntakePermit,
 }
 
 impl BoundedBody {
-    pub(crate) fn new(inner: Body, max_bytes: usize, request: RequestId, held: IntakePermit) -> Self {
-        let deadline = Box::pin(sleep_until(Instant::now() + limits::BODY_TIMEOUT));
+    pub(crate) fn new(
+        inner: Body,
+        max_bytes: usize,
+        request: RequestId,
+        held: IntakePermit,
+        clock: &ClientClock,
+    ) -> Self {
+        let deadline = clock.sleep(limits::BODY_TIMEOUT);
         Self { inner, max_bytes, left: max_bytes + MESSAGE_HEADER_BYTES, deadline, request, held }
     }
 
@@ -59,7 +65,7 @@ impl HttpBody for BoundedBody {
             }
             Poll::Ready(Some(Err(_))) => Poll::Ready(Some(Err(self.error_status(&body_interrupted())))),
             Poll::Ready(None) => Poll::Ready(None),
-            Poll::Pending => match self.deadline.as_mut().poll(cx) {
+            Poll::Pending => match Pin::new(&mut self.deadline).poll(cx) {
                 Poll::Ready(()) => Poll::Ready(Some(Err(self.error_status(&body_timed_out())))),
                 Poll::Pending => Poll::Pending,
             },

@@ -50,8 +50,9 @@ impl<'a, U: UseCases> Guard<'a, U> {
     /// Authentication errors, or ServiceUnavailable if the node has no memory left for requests.
     pub(crate) async fn admit(&mut self, request: &mut Request) -> Result<(), ApiError> {
         let Admitted { held, max_bytes } = admit(self.use_cases, request, &self.id).await?;
+        let clock = ConnectionInfo::clock_of(request.extensions());
         let body = request.body_mut();
-        *body = Body::new(BoundedBody::new(std::mem::take(body), max_bytes, self.id.clone(), held.clone()));
+        *body = Body::new(BoundedBody::new(std::mem::take(body), max_bytes, self.id.clone(), held.clone(), &clock));
         self.held = Some(held);
         Ok(())
     }

@@ -2,8 +2,8 @@
 //!
 //! Tokio runs ready tasks in order, so with thousands of readable connections, every step of Raft would wait behind all
 //! of them. Once tasks wait longer than [`TARGET_DELAY`], connections therefore queue here instead, and only a few are
-//! read in each round of the scheduler. Unread requests stay in the kernel's buffers, where they cost nothing. Responses
-//! are never delayed.
+//! read in each round of the scheduler. Waiting requests are not parsed, so they cost almost nothing. Responses and the
+//! acknowledgements of pings are never delayed.
 //!
 //! Handshakes, new connections and established ones have separate queues. Probes and operators' commands use new
 //! connections, so they overtake the clients that cause the load.
@@ -25,6 +25,8 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tokio_rustls::server::TlsStream;
 
+use super::inbox::Inbox;
+use crate::client_clock::{ClientClock, Stopped};
 use crate::transport::Socket;
 
 /// How long a round of the scheduler may take before connections start to queue.
@@ -37,6 +39,8 @@ const OLDEST_TURN_INTERVAL: usize = 8;
 const NEW_TURNS: u8 = 12;
 /// A wait behind fewer connections is a stall, such as a paused machine, rather than a backlog.
 const MIN_BACKLOG: usize = 64;
+/// The process was paused if a sleep of this length took twice as long.
+const PAUSE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// An extension of the requests that a connection sent while it waited in a long queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,18 +56,45 @@ pub(super) struct Admission {
     handshakes: Arc<Queue>,
     new: Arc<Queue>,
     established: Arc<Queue>,
+    pauses: Mutex<Pauses>,
+}
+
+/// The time for which the process has not run.
+struct Pauses {
+    total: Duration,
+    checked: Instant,
 }
 
 impl Admission {
     /// Creates queues that each admit up to `turns_per_round` connections at a time.
     pub(super) fn new(turns_per_round: usize) -> Self {
         let queue = || Arc::new(Queue { turns_per_round, state: Mutex::default() });
-        Self { handshakes: queue(), new: queue(), established: queue() }
+        let pauses = Mutex::new(Pauses { total: Duration::ZERO, checked: Instant::now() });
+        Self { handshakes: queue(), new: queue(), established: queue(), pauses }
+    }
+
+    /// Keeps [`Self::time_paused`] from counting the time in which the process is merely idle. Never returns.
+    pub(super) async fn detect_pauses(self: Arc<Self>) {
+        loop {
+            self.time_paused();
+            tokio::time::sleep(PAUSE_CHECK_INTERVAL).await;
+        }
+    }
+
+    /// Returns the total length of the pauses so far.
+    fn time_paused(&self) -> Duration {
+        let mut pauses = self.pauses.lock();
+        let now = Instant::now();
+        let gap = now - std::mem::replace(&mut pauses.checked, now);
+        if gap > 2 * PAUSE_CHECK_INTERVAL {
+            pauses.total += gap;
+        }
+        pauses.total
     }
 
     /// Waits until a TLS handshake may start.
-    pub(super) async fn admit_handshake(&self) {
-        if let Some(place) = self.handshakes.join() {
+    pub(super) async fn admit_handshake(&self, clock: &ClientClock) {
+        if let Some(place) = self.handshakes.join(clock) {
             let _stopping = place.admitted.await;
         }
     }
@@ -75,6 +106,11 @@ pub(super) struct Turns {
     phase: Phase,
     new_turns: u8,
     backlog: TurnBacklog,
+    clock: ClientClock,
+    /// `None` for HTTP/1.
+    inbox: Option<Inbox>,
+    /// The value of [`Admission::time_paused`] when the last turn began.
+    time_paused: Duration,
 }
 
 enum Phase {
@@ -97,11 +133,17 @@ impl TurnBacklog {
 }
 
 impl Turns {
-    pub(super) fn new(admission: Arc<Admission>, backlog: TurnBacklog) -> Self {
-        Self { admission, phase: Phase::Idle, new_turns: NEW_TURNS, backlog }
+    pub(super) fn new(
+        admission: Arc<Admission>,
+        backlog: TurnBacklog,
+        clock: ClientClock,
+        inbox: Option<Inbox>,
+    ) -> Self {
+        let time_paused = admission.time_paused();
+        Self { admission, phase: Phase::Idle, new_turns: NEW_TURNS, backlog, clock, inbox, time_paused }
     }
 
-    /// Reads from `stream`. Only data that is still in the socket needs a turn.
+    /// Reads from `stream`. Only pings are read without a turn.
     pub(super) fn poll_read(
         &mut self,
         stream: &mut TlsStream<Socket>,
@@ -109,36 +151,71 @@ impl Turns {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let (socket, session) = stream.get_mut();
-        if session.wants_read()
-            && let Some(socket) = socket.as_tcp()
-            && socket.poll_read_ready(context).is_ready()
-        {
+        let needs_turn = match self.phase {
+            Phase::Idle => {
+                self.inbox.as_ref().is_some_and(|inbox| !inbox.is_empty())
+                    || !session.wants_read()
+                    || socket.as_tcp().is_some_and(|socket| socket.poll_read_ready(context).is_ready())
+            }
+            Phase::Waiting(_) => self.poll_begin(context).is_pending(),
+            Phase::Reading => false,
+        };
+        if needs_turn {
+            let must_wait = matches!(self.phase, Phase::Waiting(_)) || self.queue().is_congested();
+            if must_wait && let Some(inbox) = &mut self.inbox {
+                let ping = inbox.poll_ping(stream, context, buffer);
+                if ping.is_ready() || inbox.is_empty() {
+                    return ping;
+                }
+            }
             ready!(self.poll_begin(context));
         }
-        let read = Pin::new(stream).poll_read(context, buffer);
+        let read = match &mut self.inbox {
+            Some(inbox) => {
+                ready!(inbox.poll_next_portion(context));
+                inbox.poll_read(stream, context, buffer)
+            }
+            None => Pin::new(stream).poll_read(context, buffer),
+        };
         if read.is_pending() {
             self.end();
         }
         read
     }
 
+    fn queue(&self) -> &Arc<Queue> {
+        if self.new_turns == 0 { &self.admission.established } else { &self.admission.new }
+    }
+
     /// Waits for a turn, unless one is in progress.
     fn poll_begin(&mut self, context: &mut Context<'_>) -> Poll<()> {
         if matches!(self.phase, Phase::Idle) {
-            let is_established = self.new_turns == 0;
+            let place = self.queue().join(&self.clock);
             self.new_turns = self.new_turns.saturating_sub(1);
-            let queue = if is_established { &self.admission.established } else { &self.admission.new };
-            self.phase = queue.join().map_or(Phase::Reading, Phase::Waiting);
             *self.backlog.0.lock() = None;
+            match place {
+                Some(place) => self.phase = Phase::Waiting(place),
+                None => self.begin(Duration::ZERO),
+            }
         }
         if let Phase::Waiting(place) = &mut self.phase {
             let _stopping = ready!(place.admitted.poll_unpin(context));
+            let waited = place.joined.elapsed();
             if place.ahead >= MIN_BACKLOG {
-                *self.backlog.0.lock() = Some(Backlog { waited: place.joined.elapsed(), position: 0 });
+                *self.backlog.0.lock() = Some(Backlog { waited, position: 0 });
             }
-            self.phase = Phase::Reading;
+            self.begin(waited);
         }
         Poll::Ready(())
+    }
+
+    fn begin(&mut self, waited: Duration) {
+        self.phase = Phase::Reading;
+        if let Some(inbox) = &mut self.inbox {
+            let total = self.admission.time_paused();
+            let paused = total.saturating_sub(std::mem::replace(&mut self.time_paused, total));
+            inbox.excuse(waited + paused);
+        }
     }
 
     /// Ends the turn in progress, if there is one.
@@ -169,6 +246,7 @@ struct QueueState {
 struct Waiter {
     admit: oneshot::Sender<()>,
     joined: Instant,
+    _clock: Stopped,
 }
 
 impl QueueState {
@@ -190,8 +268,13 @@ struct Place {
 }
 
 impl Queue {
-    /// Returns `None` if the caller can proceed at once.
-    fn join(self: &Arc<Self>) -> Option<Place> {
+    /// Returns whether a connection that joins now has to wait.
+    fn is_congested(&self) -> bool {
+        self.state.lock().dispatching_since.is_some_and(|since| since.elapsed() >= TARGET_DELAY)
+    }
+
+    /// Returns `None` if the caller can proceed at once. Otherwise, stops `clock` until it is admitted.
+    fn join(self: &Arc<Self>, clock: &ClientClock) -> Option<Place> {
         let mut state = self.state.lock();
         let Some(since) = state.dispatching_since else {
             state.unmeasured_turns += 1;
@@ -208,7 +291,7 @@ impl Queue {
         let (admit, admitted) = oneshot::channel();
         let ahead = state.waiting.len();
         let joined = Instant::now();
-        state.waiting.push_back(Waiter { admit, joined });
+        state.waiting.push_back(Waiter { admit, joined, _clock: clock.stop() });
         Some(Place { admitted, joined, ahead })
     }
 
@@ -258,8 +341,12 @@ mod tests {
         turns.backlog
     }
 
+    fn new_connection(admission: &Arc<Admission>) -> Turns {
+        Turns::new(admission.clone(), TurnBacklog::default(), ClientClock::default(), None)
+    }
+
     fn established_connection(admission: &Arc<Admission>) -> Turns {
-        let mut turns = Turns::new(admission.clone(), TurnBacklog::default());
+        let mut turns = new_connection(admission);
         assert!((0..100).all(|_| try_turn(&mut turns)), "nobody waits while the thread keeps up");
         turns
     }
@@ -280,8 +367,8 @@ mod tests {
             let admission = admission.clone();
             async move {
                 yield_now().await;
-                admission.admit_handshake().await;
-                let new = Turns::new(admission.clone(), TurnBacklog::default());
+                admission.admit_handshake(&ClientClock::default()).await;
+                let new = new_connection(&admission);
                 assert_eq!(take_turn(new).await.next_request(), None);
                 admission.established.state.lock().waiting.len()
             }
@@ -317,11 +404,22 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
+    async fn clock_stops_while_a_connection_waits() {
+        let admission = Arc::new(Admission::new(PER_ROUND));
+        let turns = overload(&admission, CROWD).remove(0);
+        let mut timer = turns.clock.sleep(Duration::ZERO);
+        stall(LONG_WAIT);
+        take_turn(turns).await;
+        assert_eq!((&mut timer).now_or_never(), None);
+        timer.await;
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn handshakes_wait_while_the_thread_is_behind() {
         let admission = Admission::new(PER_ROUND);
-        assert!((0..CROWD).all(|_| admission.admit_handshake().now_or_never().is_some()));
+        assert!((0..CROWD).all(|_| admission.admit_handshake(&ClientClock::default()).now_or_never().is_some()));
         stall(TARGET_DELAY);
-        assert_eq!(admission.admit_handshake().now_or_never(), None);
-        admission.admit_handshake().await;
+        assert_eq!(admission.admit_handshake(&ClientClock::default()).now_or_never(), None);
+        admission.admit_handshake(&ClientClock::default()).await;
     }
 }

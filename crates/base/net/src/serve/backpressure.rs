@@ -15,7 +15,9 @@ use http::Response;
 use hyper::body::{Frame, SizeHint};
 use parking_lot::Mutex;
 use tasks::{BudgetPermit, FairBudget, Source};
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep};
+
+use crate::client_clock::ClientClock;
 
 /// Bytes charged per response in addition to its body, for its headers, stream and task.
 const OVERHEAD_BYTES: usize = 4 << 10;
@@ -87,16 +89,25 @@ impl SendQueue {
     }
 
     /// Resolves once a response has waited longer than `timeout`. Detection may take up to twice that time.
-    pub(crate) async fn stalled(&self, timeout: Duration) {
+    pub(crate) async fn stalled(&self, clock: &ClientClock, timeout: Duration) {
         loop {
-            let oldest = self.waiting.lock().since.front().copied().flatten();
-            let now = Instant::now();
-            let Some(end) = oldest.unwrap_or(now).checked_add(timeout) else { return std::future::pending().await };
-            if end <= now {
+            let Some((number, since)) = self.oldest() else {
+                sleep(timeout).await;
+                continue;
+            };
+            let Some(end) = since.checked_add(timeout) else { return std::future::pending().await };
+            // The node may have caused the wait so far, so the client gets a part of the timeout in any case.
+            clock.sleep(end.duration_since(Instant::now()).max(timeout / 4)).await;
+            if self.waiting.lock().first == number {
                 return;
             }
-            sleep_until(end).await;
         }
+    }
+
+    /// Returns the sequence number of the oldest response, and the start of its timeout.
+    fn oldest(&self) -> Option<(u64, Instant)> {
+        let waiting = self.waiting.lock();
+        Some((waiting.first, (*waiting.since.front()?)?))
     }
 
     fn release(&self, number: u64) {
@@ -246,7 +257,9 @@ mod tests {
             frame.map(|frame| frame.into_data().unwrap())
         };
         let stall_timeout = Duration::from_secs(10);
-        let is_stuck = async || tokio::time::timeout(3 * stall_timeout, line.stalled(stall_timeout)).await.is_ok();
+        let is_stuck = async || {
+            tokio::time::timeout(3 * stall_timeout, line.stalled(&ClientClock::default(), stall_timeout)).await.is_ok()
+        };
         assert!(!is_stuck().await);
         let one = next().await.unwrap();
         assert_eq!((&*one, budget.in_use()), (&b"one"[..], OVERHEAD_BYTES + 3));
@@ -267,12 +280,25 @@ mod tests {
         let mut endless = line.track(endless).unwrap().into_body();
         let unread = std::future::poll_fn(|context| Pin::new(&mut endless).poll_frame(context)).await.unwrap().unwrap();
         let is_stuck_within = async |seconds| {
-            let stuck = line.stalled(Duration::from_secs(10));
+            let clock = ClientClock::default();
+            let stuck = line.stalled(&clock, Duration::from_secs(10));
             tokio::time::timeout(Duration::from_secs(seconds), stuck).await.is_ok()
         };
         assert!(!is_stuck_within(39).await);
-        assert!(is_stuck_within(2).await);
+        assert!(is_stuck_within(3).await);
         drop(unread);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn node_delay_is_not_a_stall() {
+        let (_, line) = line(1 << 20);
+        let clock = ClientClock::default();
+        let timeout = Duration::from_secs(10);
+        let _unread = line.track(response_of(1)).unwrap();
+        tokio::time::advance(10 * timeout).await;
+
+        let _waiting_for_turn = clock.stop();
+        tokio::time::timeout(10 * timeout, line.stalled(&clock, timeout)).await.unwrap_err();
     }
 
     #[tokio::test(start_paused = true)]
@@ -281,19 +307,19 @@ mod tests {
         let timeout = Duration::from_secs(10);
         let stuck = tokio::spawn({
             let line = line.clone();
-            async move { line.stalled(timeout).await }
+            async move { line.stalled(&ClientClock::default(), timeout).await }
         });
         // Every response is read in time, in any order.
         for _ in 0..5 {
             let [one, two, three] = [(), (), ()].map(|()| line.track(response_of(1)).unwrap());
-            tokio::time::sleep(timeout / 2).await;
+            sleep(timeout / 2).await;
             drop(two);
             drop(one);
             drop(three);
         }
         assert!(line.waiting.lock().since.is_empty() && !stuck.is_finished());
         let unread = line.track(response_of(1)).unwrap();
-        tokio::time::sleep(2 * timeout + Duration::from_millis(1)).await;
+        sleep(2 * timeout + Duration::from_millis(1)).await;
         assert!(stuck.is_finished());
         drop(unread);
     }

@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::sync::oneshot;
-use tokio::time::timeout;
 use types::limits;
 
+use crate::client_clock::ClientClock;
 use crate::transport::Socket;
 
 /// How long to wait for more data or EOF from the client.
@@ -83,12 +83,13 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for ReturnOnDrop<S> {
 
 /// Shuts down the write half, then discards input until the client closes the connection.
 pub(crate) async fn lingering_close(mut socket: Socket) {
+    let clock = ClientClock::default();
     let end = async {
         socket.shutdown().await?;
         let mut buffer = vec![0; BUFFER_BYTES];
-        while timeout(LINGER_TIMEOUT, socket.read(&mut buffer)).await?? > 0 {}
+        while clock.timeout(LINGER_TIMEOUT, socket.read(&mut buffer)).await.map_err(io::Error::other)?? > 0 {}
         io::Result::Ok(())
     };
     // Errors and timeouts are ignored, because there is nothing left to send to the client.
-    let _ended = timeout(limits::BODY_TIMEOUT, end).await;
+    let _ended = clock.timeout(limits::BODY_TIMEOUT, end).await;
 }

@@ -14,6 +14,8 @@
 //! * on the client port, a connection with a client certificate closes when the certificate expires or its CA is no
 //!   longer trusted.
 //!
+//! These timeouts use the connection's [`ClientClock`], so they do not count delays that the node causes.
+//!
 //! The APIs limit the size and duration of request bodies. A panic in a handler affects only its HTTP/1 connection or
 //! HTTP/2 stream.
 
@@ -21,6 +23,7 @@ pub(crate) mod admission;
 pub(crate) mod backpressure;
 pub(crate) mod coalesce;
 pub(crate) mod handler;
+mod inbox;
 pub(crate) mod lingering_close;
 pub(crate) mod overflow;
 mod plaintext;
@@ -36,7 +39,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime};
 
-use hyper_util::rt::TokioTimer;
 use hyper_util::server::conn::auto;
 use rustls::pki_types::CertificateDer;
 use tasks::{FairBudget, PoolUsage, Spawner};
@@ -47,6 +49,7 @@ use tokio::task::{JoinError, JoinHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 use tokio_rustls::server::TlsStream;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
 use types::{TlsDetails, limits};
 
 use crate::client_cert::expiring_soon::SeenClients;
@@ -54,6 +57,7 @@ use crate::client_cert::expiry::Acceptor;
 use crate::client_cert::rejected::{
     CertificateRejection, ClientCertificateError, LogThrottle, display_name, validate_client,
 };
+use crate::client_clock::{ClientClock, ClientTimedOut};
 use crate::identity::{ClientIdentity, IdentityError, PeerIdentity};
 use crate::join::{self, JOIN, JoinHandler};
 use crate::liveness;
@@ -90,6 +94,15 @@ pub struct ConnectionInfo {
     pub tls: Option<TlsDetails>,
     /// Notifies long-running responses that the connection is draining.
     pub leaving: DrainSignal,
+    /// The clock for every timeout that waits for this client.
+    pub clock: ClientClock,
+}
+
+impl ConnectionInfo {
+    /// Returns the clock of a request's connection, or a new one if it has no connection.
+    pub fn clock_of(extensions: &http::Extensions) -> ClientClock {
+        extensions.get::<Self>().map(|info| info.clock.clone()).unwrap_or_default()
+    }
 }
 
 /// Signals that a connection accepts no more requests, because the node is stopping or cannot serve, or the client
@@ -129,7 +142,8 @@ pub struct ListenerLimits {
     pub header_bytes: usize,
     /// Maximum number of concurrent requests on an HTTP/2 connection.
     pub streams: u32,
-    /// Maximum number of HTTP/2 streams that were reset before being accepted. Exceeding it closes the connection.
+    /// Maximum number of HTTP/2 streams that were reset before being accepted. Exceeding it closes the connection,
+    /// unless the resets accumulated during a delay that the node caused.
     pub pending_resets: usize,
     /// The HTTP/2 flow-control window, per stream and per connection.
     pub window_bytes: u32,
@@ -167,7 +181,7 @@ impl ListenerLimits {
             idle_timeout: limits::IDLE_TIMEOUT,
             header_bytes: limits::REQUEST_HEADER_BYTES,
             streams: limits::STREAMS_PER_CONNECTION,
-            pending_resets: 64,
+            pending_resets: limits::STREAMS_PER_CONNECTION as usize,
             window_bytes: 1 << 20,
             keep_alive_interval: Duration::from_secs(30),
             keep_alive_timeout: Duration::from_secs(10),
@@ -355,7 +369,6 @@ fn listen(
         port: tls.port(),
         app,
         exchange,
-        http: https(&limits),
         admission: limits.turns_per_round.map(|turns| Arc::new(Admission::new(turns.get()))),
         limits,
         budget,
@@ -374,7 +387,6 @@ struct Listener {
     port: Port,
     app: Handler,
     exchange: Option<Arc<dyn ServerExchange>>,
-    http: auto::Builder<Executor>,
     admission: Option<Arc<Admission>>,
     limits: ListenerLimits,
     /// Enforces [`ListenerLimits::unsent_bytes`].
@@ -409,6 +421,8 @@ struct Established {
 
 async fn accept(mut socket: ListenSocket, listener: Arc<Listener>) {
     let mut connections = JoinSet::new();
+    let _pause_detector =
+        listener.admission.clone().map(|admission| AbortOnDropHandle::new(tasks::spawn(admission.detect_pauses())));
     loop {
         let accepted = tokio::select! {
             () = listener.shutdown.cancelled() => break,
@@ -469,7 +483,8 @@ impl Listener {
         let Some(slot) = self.shutdown.run_until_cancelled(charged).await.flatten() else { return };
         let peer_addr = slot.peer_addr;
         let trust = self.acceptor.trust();
-        let handshake = timeout(self.limits.handshake_timeout, self.handshake(stream, peer_addr));
+        let clock = ClientClock::default();
+        let handshake = clock.timeout(self.limits.handshake_timeout, self.handshake(stream, peer_addr, &clock));
         let handshake = tokio::select! {
             () = self.shutdown.cancelled() => return,
             handshake = handshake => handshake,
@@ -494,7 +509,12 @@ impl Listener {
         self.exchange.as_ref()?.join_handler()
     }
 
-    async fn handshake(&self, mut stream: Socket, peer_addr: SocketAddr) -> Result<Accepted, HandshakeError> {
+    async fn handshake(
+        &self,
+        mut stream: Socket,
+        peer_addr: SocketAddr,
+        clock: &ClientClock,
+    ) -> Result<Accepted, HandshakeError> {
         if let Some(tcp) = stream.as_tcp() {
             tcp.set_nodelay(true)?;
             if self.port == Port::Client && proxy_protocol::starts_with_header(tcp).await? {
@@ -506,7 +526,7 @@ impl Listener {
                 return Err(HandshakeError::PlainHttp);
             }
             if let Some(admission) = &self.admission {
-                admission.admit_handshake().await;
+                admission.admit_handshake(clock).await;
                 // The client may have given up in the meantime.
                 if tcp.ready(Interest::READABLE).await?.is_read_closed() {
                     return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
@@ -533,6 +553,7 @@ impl Listener {
             leaf: leaf.clone(),
             tls,
             leaving: DrainSignal::default(),
+            clock: clock.clone(),
         };
         let mut refused = None;
         match (self.port, leaf) {
@@ -581,7 +602,7 @@ enum HandshakeError {
     #[error("unexpected PROXY protocol header")]
     ProxyHeader,
     #[error("timed out")]
-    Timeout(#[from] tokio::time::error::Elapsed),
+    Timeout(#[from] ClientTimedOut),
     #[error(transparent)]
     Io(#[from] io::Error),
     #[error(transparent)]
@@ -592,20 +613,20 @@ enum HandshakeError {
 
 /// Header names are case-insensitive, but some AWS clients have their own HTTP parser that accepts only AWS's
 /// capitalization. MongoDB's libmongocrypt, for example, requires `Content-Length`.
-fn https(limits: &ListenerLimits) -> auto::Builder<Executor> {
-    let mut http = http(limits);
+fn https(limits: &ListenerLimits, clock: &ClientClock) -> auto::Builder<Executor> {
+    let mut http = http(limits, clock);
     http.http1().title_case_headers(true);
     http
 }
 
-fn http(limits: &ListenerLimits) -> auto::Builder<Executor> {
+fn http(limits: &ListenerLimits, clock: &ClientClock) -> auto::Builder<Executor> {
     let mut http = auto::Builder::new(Executor);
     http.http1()
-        .timer(TokioTimer::new())
+        .timer(clock.clone())
         .header_read_timeout(limits.idle_timeout)
         .max_buf_size(limits.header_bytes.max(MIN_HEADER_BYTES));
     http.http2()
-        .timer(TokioTimer::new())
+        .timer(clock.clone())
         .max_concurrent_streams(limits.streams)
         .max_header_list_size(u32::try_from(limits.header_bytes).unwrap_or(u32::MAX))
         .max_pending_accept_reset_streams(limits.pending_resets)

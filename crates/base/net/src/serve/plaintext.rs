@@ -14,6 +14,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::sleep;
 
 use super::{ACCEPT_RETRY_DELAY, ConnectionInfo, DrainSignal, ListenerLimits, is_connection_error};
+use crate::client_clock::ClientClock;
 use crate::serve::handler::Handler;
 use crate::serve::proxy_protocol::TrustedProxies;
 use crate::serve::slots::{Slot, Slots};
@@ -44,7 +45,15 @@ async fn connection(mut stream: TcpStream, slot: Slot, slots: Arc<Slots>, app: H
     let Some(slot) = slots.charge_to_client(slot, Some(&mut stream)).await else { return };
     let peer_addr = slot.peer_addr;
     let leaving = DrainSignal::default();
-    let info = ConnectionInfo { peer_addr, peer_identity: None, client_identity: None, leaf: None, tls: None, leaving };
+    let info = ConnectionInfo {
+        peer_addr,
+        peer_identity: None,
+        client_identity: None,
+        leaf: None,
+        tls: None,
+        leaving,
+        clock: ClientClock::default(),
+    };
     let has_request = AtomicBool::new(false);
     let service = service_fn(|mut request: Request<Incoming>| {
         has_request.store(true, Ordering::Relaxed);
@@ -52,12 +61,12 @@ async fn connection(mut stream: TcpStream, slot: Slot, slots: Arc<Slots>, app: H
         app.handle(request.map(Body::new)).map(Ok::<_, Infallible>)
     });
     let silent = async {
-        sleep(limits.header_timeout).await;
+        info.clock.sleep(limits.header_timeout).await;
         if has_request.load(Ordering::Relaxed) {
             std::future::pending::<()>().await;
         }
     };
-    let http = super::http(&limits);
+    let http = super::http(&limits, &info.clock);
     tokio::select! {
         ended = http.serve_connection(TokioIo::new(stream), service) => {
             if let Err(error) = ended {

@@ -1,6 +1,6 @@
 //! Serves the requests of an established connection, and decides when to close it.
 
-use std::future::pending;
+use std::future::{pending, poll_fn};
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -20,6 +20,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::admission::{TurnBacklog, Turns};
 use super::backpressure::{SendBudgetExhausted, SendQueue};
 use super::coalesce::CoalescingStream;
+use super::inbox::{Inbox, Portion};
 use super::lingering_close::{ReturnOnDrop, lingering_close};
 use super::overflow::MovableStream;
 use super::{ConnectionInfo, Established, Listener};
@@ -53,12 +54,22 @@ pub(super) async fn serve(listener: &Listener, established: Established, trust: 
     };
 
     let is_http_2 = matches!(stream.get_ref().1.alpn_protocol(), Some(H2 | CONCLAVE_H2));
-    let turns = listener.admission.clone().map(|admission| Turns::new(admission, connection.backlog.clone()));
+    let portion = Portion::default();
+    let inbox = is_http_2.then(|| Inbox::new(portion.clone()));
+    let turns = listener
+        .admission
+        .clone()
+        .map(|admission| Turns::new(admission, connection.backlog.clone(), connection.info.clock.clone(), inbox));
     let (stream, returned) = ReturnOnDrop::new(MovableStream::new(stream, listener.runtime, turns));
     let monitor = listener.limits.silence_timeout.map(Monitor::server);
     let stream = CoalescingStream::new(MonitoredStream::new(stream, monitor), is_http_2);
 
-    if let Err(reason) = connection.run(stream, trust).await {
+    let mut run = pin!(connection.run(stream, trust));
+    let run = poll_fn(|context| {
+        portion.start_next();
+        run.as_mut().poll(context)
+    });
+    if let Err(reason) = run.await {
         tracing::debug!(peer_addr = %connection.info.peer_addr, %reason, "connection aborted");
     } else if let (Port::Client, Ok(stream)) = (listener.port, returned.await) {
         listener.shutdown.run_until_cancelled(lingering_close(stream.into_socket())).await;
@@ -95,7 +106,8 @@ impl Connection<'_> {
         trust: ClientTrust,
     ) -> Result<(), Abort> {
         let service = self.lifetime.serve(service_fn(|request| self.handle(request)));
-        let mut http = pin!(self.listener.http.serve_connection(TokioIo::new(stream), service));
+        let builder = super::https(&self.listener.limits, &self.info.clock);
+        let mut http = pin!(builder.serve_connection(TokioIo::new(stream), service));
         // `FuturesUnordered` polls these futures only when one of them is woken, not on every request.
         let mut draining = FuturesUnordered::from_iter([self.info.leaving.clone().draining()]);
         let mut close_due = FuturesUnordered::from_iter([self.close_due(trust)]);
@@ -111,6 +123,7 @@ impl Connection<'_> {
                     self.info.leaving.start_draining();
                     http.as_mut().graceful_shutdown();
                     // Without the timeout, a client that stalls in the HTTP/2 preface would keep the connection open.
+                    // It counts all time, so that an overload cannot extend a credential's use.
                     let limit = self.lifetime.drain_timeout(self.listener.limits.drain_timeout);
                     break timeout(limit, http).await.map_err(|_| Abort::DrainTimeout)?;
                 }
@@ -154,13 +167,13 @@ impl Connection<'_> {
             () = self.lifetime.drain_due() => Ok(()),
             () = trust.distrusted(&self.chain) => Ok(()),
             () = self.proof_expired() => Ok(()),
-            () = self.unsent.stalled(self.listener.limits.send_timeout) => Err(Abort::SlowReader),
+            () = self.unsent.stalled(&self.info.clock, self.listener.limits.send_timeout) => Err(Abort::SlowReader),
             never = self.ask_for_renewed_certificate() => never,
         }
     }
 
     async fn first_request_overdue(&self) {
-        sleep(self.listener.limits.header_timeout).await;
+        self.info.clock.sleep(self.listener.limits.header_timeout).await;
         if self.has_request.load(Ordering::Relaxed) {
             pending::<()>().await;
         }

@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use tasks::{FairPool, Permit, PoolLimits, Source};
 use tokio::net::TcpStream;
-use tokio::time::timeout;
 
 use super::ListenerLimits;
 use super::proxy_protocol::{self, HeaderError, TrustedProxies};
 use crate::client_cert::rejected::LogThrottle;
+use crate::client_clock::ClientClock;
 
 #[derive(Debug)]
 pub(super) struct Slots {
@@ -58,7 +58,7 @@ impl Slots {
     /// `None` if the connection must be closed.
     pub(super) async fn charge_to_client(&self, slot: Slot, stream: Option<&mut TcpStream>) -> Option<Slot> {
         let Some(stream) = stream.filter(|_| self.proxies.contains(slot.peer_addr.ip())) else { return Some(slot) };
-        let header = timeout(self.header_timeout, proxy_protocol::read_header(stream)).await;
+        let header = ClientClock::default().timeout(self.header_timeout, proxy_protocol::read_header(stream)).await;
         match header.unwrap_or(Err(HeaderError::Slow)) {
             Ok(Some(client)) => {
                 drop(slot);

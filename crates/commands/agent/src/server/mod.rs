@@ -21,11 +21,12 @@ use std::time::Duration;
 use anyhow::Context;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
-use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::rt::TokioIo;
 use ipnet::IpNet;
+use net::ClientClock;
 use socket2::SockRef;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 pub(crate) use self::routes::Routes;
 pub use self::routes::routes;
@@ -111,12 +112,13 @@ async fn serve_connection(stream: TcpStream, routes: &Routes, slot: &Slot) {
     let Ok(local) = stream.set_nodelay(true).and_then(|()| stream.local_addr()) else { return };
     let service =
         service_fn(move |request| async move { Ok::<_, Infallible>(routes.respond(request, local, slot).await) });
+    let clock = ClientClock::default();
     let mut builder = http1::Builder::new();
     // With vectored writes, hyper does not copy a response into a buffer that is never zeroized.
-    builder.timer(TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT).max_buf_size(MAX_HEAD_BYTES).writev(true);
+    builder.timer(clock.clone()).header_read_timeout(HEAD_TIMEOUT).max_buf_size(MAX_HEAD_BYTES).writev(true);
     let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
-    if timeout(MAX_CONNECTION_AGE, connection.as_mut()).await.is_err() {
+    if clock.timeout(MAX_CONNECTION_AGE, connection.as_mut()).await.is_err() {
         connection.as_mut().graceful_shutdown();
-        let _closed = timeout(DRAIN_TIMEOUT, connection).await;
+        let _closed = clock.timeout(DRAIN_TIMEOUT, connection).await;
     }
 }

@@ -10,8 +10,9 @@ use http::request::Parts;
 use http::{HeaderValue, Method, Request, StatusCode};
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper::body::Incoming;
+use net::ClientClock;
 use serde::Serialize;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 use types::{ApiError, ErrorCode};
 
 use super::connections::Slot;
@@ -244,7 +245,7 @@ impl From<ApiError> for RouteError {
 }
 
 async fn read_body(body: Incoming) -> Result<Bytes, ApiError> {
-    match timeout(BODY_TIMEOUT, Limited::new(body, MAX_BODY_BYTES).collect()).await {
+    match ClientClock::default().timeout(BODY_TIMEOUT, Limited::new(body, MAX_BODY_BYTES).collect()).await {
         Ok(Ok(body)) => Ok(body.to_bytes()),
         Ok(Err(error)) if error.is::<LengthLimitError>() => {
             Err(ApiError::new(ErrorCode::RequestTooLarge, format!("The request body exceeds {MAX_BODY_BYTES} bytes.")))

@@ -63,6 +63,7 @@ fn connection(client: Option<&str>) -> ConnectionInfo {
         leaf: None,
         tls: None,
         leaving: net::DrainSignal::default(),
+        clock: net::ClientClock::default(),
     }
 }
 

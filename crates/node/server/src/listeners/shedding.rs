@@ -125,6 +125,7 @@ mod tests {
                 leaf: None,
                 tls: None,
                 leaving: leaving.clone(),
+                clock: net::ClientClock::default(),
             };
             let content_type = if is_grpc { "application/grpc" } else { "application/x-amz-json-1.1" };
             let request = http::Request::post(path).version(version).header("content-type", content_type);

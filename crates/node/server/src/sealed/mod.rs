@@ -642,6 +642,7 @@ mod tests {
             leaf: None,
             tls: None,
             leaving: net::DrainSignal::default(),
+            clock: net::ClientClock::default(),
         });
         request
     }

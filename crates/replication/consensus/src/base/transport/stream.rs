@@ -315,6 +315,7 @@ mod tests {
                 leaf: None,
                 tls: None,
                 leaving: echo.leaving.clone(),
+                clock: net::ClientClock::default(),
             });
             let admit = move |_: &Request<()>| match admissions.fetch_sub(1, Ordering::Relaxed) {
                 0 => Err(Status::permission_denied("removed")),
