@@ -13,7 +13,7 @@ use zeroize::Zeroizing;
 use crate::cache::Cache;
 use crate::caller::{Caller, Credential};
 use crate::client::Client;
-use crate::connect::channel;
+use crate::connect::NodeChannel;
 use crate::credential_source::{Source, WebIdentity};
 use crate::failover::{Cluster, DEFAULT_DEADLINE, Endpoint};
 use crate::link::Transport;
@@ -391,7 +391,7 @@ impl Builder {
         };
         let tls = Tls::new(TlsMaterial { ca, identity: key_pair })?;
         let endpoint = |address: String| {
-            let link = Transport::Channel(channel(&address, &tls)?);
+            let link = Transport::Channel(NodeChannel::new(&address, &tls)?.into());
             Ok(Endpoint { address: address.into(), link })
         };
         let endpoints = self.endpoints.into_iter().map(endpoint).collect::<Result<Vec<_>, ConfigError>>()?;

@@ -7,6 +7,7 @@ use std::time::Duration;
 use http::Uri;
 use http::uri::Authority;
 use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
 use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
@@ -15,6 +16,7 @@ use tonic::transport::{Channel, Endpoint};
 
 use crate::builder::ConfigError;
 use crate::handshake::Handshake;
+use crate::liveness::{Liveness, MonitoredStream};
 use crate::preface::{PrefacedStream, exchange_preface};
 use crate::tls::{ALPN_PROTOCOLS, Tls};
 
@@ -23,8 +25,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Ping interval while requests are in flight. If the connection has been idle for longer than this, a new request
 /// triggers a ping immediately.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(3);
-/// The connection is closed if a ping is not acknowledged within this time.
-const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The connection is closed if a ping is not acknowledged within this time. Calls leave it much earlier: see [`Liveness`].
+const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(30);
 
 type Connection = PrefacedStream<TlsStream<TcpStream>>;
 
@@ -39,20 +41,48 @@ pub(crate) enum DialError {
     Certificate(String),
 }
 
-/// Creates a channel to the client port at `address`. The server certificate must match the host in `address`. The
-/// channel connects lazily and reconnects after a lost connection.
-pub(crate) fn channel(address: &str, tls: &Arc<Tls>) -> Result<Channel, ConfigError> {
-    let Target { address, server_name, origin, dialled } =
-        Target::parse(address).ok_or_else(|| ConfigError::Endpoint(types::redact::setting(address).to_owned()))?;
-    let dialer = Arc::new(Dialer { address, server_name, tls: tls.clone(), handshake: Handshake::new() });
-    let endpoint = Endpoint::from(dialled)
-        .origin(origin)
-        .http2_keep_alive_interval(KEEP_ALIVE_INTERVAL)
-        .keep_alive_timeout(KEEP_ALIVE_TIMEOUT);
-    Ok(endpoint.connect_with_connector_lazy(tower::service_fn(move |_: Uri| {
-        let dialer = dialer.clone();
-        async move { dialer.connect().await.map(TokioIo::new) }
-    })))
+/// The channel to one node's client port. It connects lazily and reconnects after a lost connection.
+pub(crate) struct NodeChannel {
+    endpoint: Endpoint,
+    dialer: Arc<Dialer>,
+    current: Mutex<(Channel, Liveness)>,
+}
+
+impl NodeChannel {
+    /// The server certificate must match the host in `address`.
+    pub(crate) fn new(address: &str, tls: &Arc<Tls>) -> Result<Self, ConfigError> {
+        let Target { address, server_name, origin, dialled } =
+            Target::parse(address).ok_or_else(|| ConfigError::Endpoint(types::redact::setting(address).to_owned()))?;
+        let dialer = Arc::new(Dialer { address, server_name, tls: tls.clone(), handshake: Handshake::new() });
+        let endpoint = Endpoint::from(dialled)
+            .origin(origin)
+            .http2_keep_alive_interval(KEEP_ALIVE_INTERVAL)
+            .keep_alive_timeout(KEEP_ALIVE_TIMEOUT);
+        let current = Mutex::new(lazy_channel(&endpoint, dialer.clone()));
+        Ok(Self { endpoint, dialer, current })
+    }
+
+    /// Returns the channel for a new call. It never has a silent connection, on which a write's outcome would be unknown.
+    pub(crate) fn current(&self) -> (Channel, Liveness) {
+        let mut current = self.current.lock();
+        if current.1.is_silent() {
+            *current = lazy_channel(&self.endpoint, self.dialer.clone());
+        }
+        current.clone()
+    }
+}
+
+fn lazy_channel(endpoint: &Endpoint, dialer: Arc<Dialer>) -> (Channel, Liveness) {
+    let liveness = Liveness::default();
+    let connector = tower::service_fn({
+        let liveness = liveness.clone();
+        move |_: Uri| {
+            let dialer = dialer.clone();
+            let liveness = liveness.clone();
+            async move { dialer.connect().await.map(|stream| TokioIo::new(MonitoredStream::new(stream, liveness))) }
+        }
+    });
+    (endpoint.connect_with_connector_lazy(connector), liveness)
 }
 
 struct Dialer {

@@ -9,10 +9,11 @@ use std::time::Duration;
 use jiff::Timestamp;
 use proto::prost::Message;
 use proto::prost::bytes::Bytes;
+use proto::secrets::v1::GetSecretValueRequest;
 use proto::{Method, REGION_METADATA, SESSION_TOKEN_METADATA};
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 use tonic::metadata::{Ascii, MetadataValue};
-use tonic::{Request, Status};
+use tonic::{Request, Response, Status};
 use types::backoff::{Backoff, jitter, spread};
 use types::consistency::CONSISTENCY_HEADER;
 use types::{Consistency, Region};
@@ -22,7 +23,9 @@ use crate::caller::{CallCredential, Caller, Credential, unresolved_rejection};
 use crate::credential_source::RenewalError;
 use crate::error::{AttemptError, Error, Why};
 use crate::link::{ResponseFuture, Transport, unary};
+use crate::liveness::no_response;
 use crate::retry::{AttemptOutcome, BestFailure, RetryPolicy, final_error};
+use crate::retry_budget::{RetryBudget, Turn};
 
 /// Default deadline for a call, including retries.
 pub(crate) const DEFAULT_DEADLINE: Duration = Duration::from_secs(15);
@@ -38,6 +41,8 @@ const BACKUP_SEARCH_DEADLINE: Duration = Duration::from_secs(11 * 60);
 const MAX_ATTEMPTS: usize = 10;
 /// Throttled attempts do count this close to the deadline, which would leave a write in flight with an unknown outcome.
 const DEADLINE_MARGIN: Duration = Duration::from_secs(1);
+/// How long the first attempt to read a value waits for a busy node, if there are other nodes.
+const FIRST_READ_TIMEOUT: Duration = Duration::from_secs(4);
 /// The longest delay before each retry of an endpoint.
 pub(crate) const BACKOFF: Backoff = Backoff { initial: Duration::from_millis(50), max: Duration::from_secs(1) };
 
@@ -64,6 +69,7 @@ pub(crate) struct Endpoints {
     all: Vec<Endpoint>,
     /// The endpoint that calls try first: the last one that responded or, after a failure, the next one in the list.
     preferred: AtomicUsize,
+    budget: RetryBudget,
 }
 
 impl Endpoints {
@@ -112,7 +118,8 @@ impl Cluster {
         deadline: Duration,
     ) -> Self {
         let first = if in_order { 0 } else { random_below(endpoints.len()) };
-        let endpoints = Arc::new(Endpoints { all: endpoints, preferred: AtomicUsize::new(first) });
+        let endpoints =
+            Arc::new(Endpoints { all: endpoints, preferred: AtomicUsize::new(first), budget: RetryBudget::default() });
         let caller = Caller::Fixed(Credential::Certificate);
         let cluster = Self { endpoints, region: None, consistency: None, caller, deadline };
         let cluster = cluster.with_consistency(consistency);
@@ -232,13 +239,24 @@ impl Cluster {
         let mut best = BestFailure::default();
         let mut attempt = 0;
         let mut throttled = 0;
+        let budget = &self.endpoints.budget;
+        let mut turn = Turn::default();
+        let reads_value = path == GetSecretValueRequest::PATH;
         loop {
             let position = first + attempt;
             let endpoint = self.endpoints.at(position);
             let request = self.request(endpoint, path, message.clone(), repeat, &held);
-            let sent = timeout_at(deadline, send(endpoint.link.clone(), request)).await;
+            let sent = match reads_value && attempt == 0 && self.endpoints.count() > 1 {
+                true => timeout_at(deadline, self.first_read(endpoint, request, send)).await,
+                false => timeout_at(deadline, send(endpoint.link.clone(), request)).await,
+            };
+            if sent.is_err() {
+                budget.record_overload();
+                self.endpoints.avoid(position);
+            }
             let status = match sent {
                 Ok(Ok(response)) => {
+                    budget.record_success();
                     self.endpoints.prefer(position);
                     return Ok((endpoint, response.into_inner()));
                 }
@@ -257,6 +275,8 @@ impl Cluster {
                 in_doubt = Some(error.clone());
             }
             if held.needs_renewal(&error) && in_doubt.is_none() {
+                // The renewal is a call that may need the turn.
+                turn = Turn::default();
                 held = self.credential(Some(&held), deadline).await.map_err(|renewal| {
                     unresolved_rejection(error, &renewal).map_or(renewal, |error| final_error(error, false, outcome))
                 })?;
@@ -270,16 +290,38 @@ impl Cluster {
 
             attempt += 1;
             let pause = self.backoff_before(attempt, outcome);
-            throttled += usize::from(outcome == AttemptOutcome::Throttled);
-            let has_time = Instant::now() + pause + DEADLINE_MARGIN < deadline;
+            let resume = Instant::now() + pause;
+            let mut is_over_budget = false;
+            if outcome == AttemptOutcome::Throttled {
+                throttled += 1;
+                budget.record_overload();
+                let allowed = timeout_at(deadline - DEADLINE_MARGIN, budget.allows_retry(&mut turn, reads_value));
+                is_over_budget = allowed.await != Ok(true);
+            }
+            let has_time = resume + DEADLINE_MARGIN < deadline;
             let counted = if has_time { attempt - throttled } else { attempt };
             let all_have_responded = attempt >= self.endpoints.count() && started.elapsed() >= limits.again;
             let (error, outcome) = best.record(error, outcome);
-            if counted >= MAX_ATTEMPTS || all_have_responded || Instant::now() + pause >= deadline {
+            if counted >= MAX_ATTEMPTS || all_have_responded || is_over_budget || resume >= deadline {
                 return Err(in_doubt.map_or_else(|| final_error(error, false, outcome), Error::OutcomeUnknown));
             }
-            sleep(pause).await;
+            sleep_until(resume).await;
         }
+    }
+
+    /// Makes an attempt that ends after [`FIRST_READ_TIMEOUT`].
+    async fn first_read(
+        &self,
+        endpoint: &Endpoint,
+        mut request: Request<Bytes>,
+        send: &SendFn<'_>,
+    ) -> Result<Response<Bytes>, Status> {
+        // A node without a quorum reports that shortly before this time. The margin keeps tonic from enforcing it.
+        request.set_timeout(FIRST_READ_TIMEOUT + BACKOFF.initial);
+        timeout(FIRST_READ_TIMEOUT, send(endpoint.link.clone(), request)).await.unwrap_or_else(|_| {
+            self.endpoints.budget.record_overload();
+            Err(no_response())
+        })
     }
 
     /// Returns the caller's credential, or a replacement for a rejected one.
@@ -376,9 +418,11 @@ fn random_below(end: usize) -> usize {
 #[cfg(test)]
 mod tests {
     use proto::to_wire_error;
+    use tokio::time::sleep;
     use types::ErrorCode;
 
     use super::*;
+    use crate::testing::TestCluster;
 
     #[test]
     fn backoff_starts_in_second_round_and_is_capped() {
@@ -390,15 +434,33 @@ mod tests {
         assert_eq!(backoff_ceiling(1, 1, BACKOFF), BACKOFF.initial);
     }
 
+    fn cluster(endpoints: usize) -> Cluster {
+        let endpoint = |number| Endpoint {
+            address: format!("node-{number}:7400").into(),
+            link: Transport::Test(TestCluster::default()),
+        };
+        Cluster::new((0..endpoints).map(endpoint).collect(), true, None, Consistency::Linearizable, DEFAULT_DEADLINE)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn read_leaves_a_busy_node() {
+        let cluster = cluster(3);
+        let attempts = AtomicUsize::new(0);
+        let send = |_: Transport, _: Request<Bytes>| -> ResponseFuture {
+            match attempts.fetch_add(1, Ordering::Relaxed) {
+                0 => Box::pin(std::future::pending()),
+                _ => Box::pin(async { Ok(Response::new(Bytes::new())) }),
+            }
+        };
+        let limits = RetryLimits { whole: DEFAULT_DEADLINE, again: DEFAULT_DEADLINE };
+        let read = cluster.retry_loop(RetryPolicy::Read, limits, GetSecretValueRequest::PATH, Bytes::new(), &send);
+        assert_eq!(&*read.await.unwrap().0.address, "node-1:7400");
+    }
+
     /// Makes a call against endpoints that each report no quorum after ten seconds. Returns the number of attempts, the
     /// elapsed time and the error.
     async fn call_without_quorum(endpoints: usize) -> (usize, Duration, Error) {
-        let endpoint = |number| Endpoint {
-            address: format!("node-{number}:7400").into(),
-            link: Transport::Channel(tonic::transport::Endpoint::from_static("http://localhost:1").connect_lazy()),
-        };
-        let endpoints = (0..endpoints).map(endpoint).collect();
-        let cluster = Cluster::new(endpoints, true, None, Consistency::Linearizable, DEFAULT_DEADLINE);
+        let cluster = cluster(endpoints);
         let attempts = AtomicUsize::new(0);
         let started = Instant::now();
         let send = |_: Transport, _: Request<Bytes>| -> ResponseFuture {

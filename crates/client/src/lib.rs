@@ -27,6 +27,10 @@
 //! retries ThrottlingException, always after a backoff, until the call's deadline. Other retries are also limited in
 //! number. A write that may have been applied returns [`Error::OutcomeUnknown`], never a definite failure.
 //!
+//! Throttling and timeouts use up a retry budget, which successes refill. While it is exhausted, one call at a time
+//! retries after throttling. The others wait for their turn, except that GetSecretValue fails at once if the client is
+//! older than 30 seconds. Failover does not depend on the budget.
+//!
 //! Administrative calls wait on the server for a leader and a quorum, and may take up to a minute. They stop retrying
 //! once every endpoint has reported an outcome.
 //!
@@ -78,6 +82,7 @@ pub mod join_tokens;
 pub mod keys;
 mod link;
 mod listing;
+mod liveness;
 mod messages;
 #[doc(hidden)]
 pub mod moment;
@@ -91,6 +96,8 @@ mod replication;
 mod resource_policies;
 mod resume;
 mod retry;
+#[doc(hidden)]
+pub mod retry_budget;
 mod rotation;
 mod rotators;
 mod secrets;

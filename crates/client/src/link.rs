@@ -2,8 +2,11 @@
 
 use std::future::Future;
 use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::Stream;
+use futures_util::stream::try_unfold;
 use http::uri::PathAndQuery;
 use proto::prost::bytes::{Buf, BufMut, Bytes};
 use tokio::task::yield_now;
@@ -11,7 +14,9 @@ use tonic::client::Grpc;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
+use types::limits::WATCH_PROGRESS;
 
+use crate::connect::NodeChannel;
 use crate::testing::TestCluster;
 
 /// Maximum response size. It fits a page of 1,000 roles with their trust policies.
@@ -24,7 +29,7 @@ pub(crate) type MessageStream = Pin<Box<dyn Stream<Item = Result<Bytes, Status>>
 /// The transport to one node.
 #[derive(Clone)]
 pub(crate) enum Transport {
-    Channel(Channel),
+    Channel(Arc<NodeChannel>),
     /// An in-process test cluster.
     Test(TestCluster),
 }
@@ -33,9 +38,15 @@ pub(crate) enum Transport {
 pub(crate) fn unary(link: Transport, path: &'static str, request: Request<Bytes>) -> ResponseFuture {
     Box::pin(async move {
         match link {
-            Transport::Channel(channel) => {
+            Transport::Channel(node) => {
+                let (channel, liveness) = node.current();
                 let mut grpc = ready(channel).await?;
-                grpc.unary(request, PathAndQuery::from_static(path), PassthroughCodec).await
+                liveness
+                    .unless_silent(
+                        Duration::ZERO,
+                        grpc.unary(request, PathAndQuery::from_static(path), PassthroughCodec),
+                    )
+                    .await
             }
             Transport::Test(cluster) => {
                 // Let other tasks run, as a network round trip would.
@@ -53,10 +64,17 @@ pub(crate) async fn streaming(
     request: Request<Bytes>,
 ) -> Result<MessageStream, Status> {
     match link {
-        Transport::Channel(channel) => {
+        Transport::Channel(node) => {
+            let (channel, liveness) = node.current();
             let mut grpc = ready(channel).await?;
-            let response = grpc.server_streaming(request, PathAndQuery::from_static(path), PassthroughCodec).await?;
-            Ok(Box::pin(response.into_inner()))
+            let call = grpc.server_streaming(request, PathAndQuery::from_static(path), PassthroughCodec);
+            let messages = liveness.unless_silent(Duration::ZERO, call).await?.into_inner();
+            // Even a node that is too busy to acknowledge pings reports a watch's progress.
+            let grace = if path == crate::watch::PATH { WATCH_PROGRESS } else { Duration::ZERO };
+            Ok(Box::pin(try_unfold((messages, liveness), move |(mut messages, liveness)| async move {
+                let message = liveness.unless_silent(grace, messages.message()).await?;
+                Ok(message.map(|message| (message, (messages, liveness))))
+            })))
         }
         Transport::Test(cluster) if path == crate::watch::PATH => cluster.watch(request),
         Transport::Test(_) => Err(Status::unimplemented("the test cluster does not support this method")),
