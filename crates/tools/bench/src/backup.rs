@@ -1,7 +1,8 @@
 //! Benchmarks backups of many secrets: `cargo xtask bench backup`.
 //!
-//! Clients create secrets continuously, first to establish a baseline and then during each backup. Memory overhead is
-//! the largest increase in any node's memory use since the backup command started.
+//! The first backup runs on an idle cluster, and gives the memory overhead: the largest increase in any node's memory
+//! use. With writes, that would include the new secrets and the checkpoints that they cause. Clients then create secrets
+//! continuously, first to establish a baseline and then during each backup.
 
 use std::io::Read;
 use std::path::Path;
@@ -11,6 +12,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use proto::cluster::v1::CheckpointRequest;
 use serde_json::json;
 use testkit::bulk_calls::{Call, Caller, fill};
 use testkit::process::resident;
@@ -67,6 +69,14 @@ pub(crate) async fn run(args: &Args) -> Result<()> {
         left -= part;
     }
     cluster.settled().await?;
+    // A checkpoint that is due would otherwise overlap the backup. The nodes then need time to release its memory.
+    cluster.admin(cluster.ids()?[0])?.checkpoint(CheckpointRequest {}).await?;
+    tokio::time::sleep(BASELINE_DURATION).await;
+    let directory = tempfile::tempdir()?;
+    let BackupStats { grown, .. } = backup(&cluster, directory.path()).await?;
+    let is_met = grown <= MEMORY_TARGET;
+    print_line(format_args!("peak node memory growth without writes: {:.0} MB{}", grown / 1e6, verdict(is_met)))?;
+
     let writers = Writers::start(&root, &value);
     let pause = async {
         tokio::time::sleep(BASELINE_DURATION).await;
@@ -75,10 +85,9 @@ pub(crate) async fn run(args: &Args) -> Result<()> {
     let ((), alone) = writers.during(pause).await?;
     print_line(format_args!("{} secrets stored; baseline {alone:.0} writes/s", args.secrets))?;
 
-    let directory = tempfile::tempdir()?;
     for _ in 0..args.backups {
         let (created, writes) = writers.during(backup(&cluster, directory.path())).await?;
-        let BackupStats { secrets, bytes, seconds, grown } = created;
+        let BackupStats { secrets, bytes, seconds, .. } = created;
         print_line(format_args!("{secrets} secrets: {seconds:.1} s{}", verdict(seconds <= secrets * SECONDS_TARGET)))?;
         let is_small = args.value_bytes != 256 || bytes <= secrets * BYTES_TARGET;
         print_line(format_args!(
@@ -87,7 +96,6 @@ pub(crate) async fn run(args: &Args) -> Result<()> {
             bytes / secrets,
             verdict(is_small)
         ))?;
-        print_line(format_args!("  peak node memory growth {:.0} MB{}", grown / 1e6, verdict(grown <= MEMORY_TARGET)))?;
         let part = writes / alone;
         print_line(format_args!("  {writes:.0} writes/s, {part:.2} of baseline{}", verdict(part >= WRITES_TARGET)))?;
     }

@@ -29,6 +29,9 @@ pub(crate) struct Args {
     /// Number of times to kill the leader.
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=100))]
     kills: u32,
+    /// Instead, time the calls of clients whose node is killed, paused or partitioned.
+    #[arg(long, conflicts_with_all = ["kills", "output"])]
+    connected: bool,
     /// Output format.
     #[arg(long, value_enum, default_value_t = Output::Text)]
     output: Output,
@@ -52,6 +55,9 @@ struct Failover {
 const METRICS: [&str; 4] = ["put_ms", "get_ms", "listens_ms", "serves_ms"];
 
 pub(crate) async fn run(args: &Args) -> Result<()> {
+    if args.connected {
+        return Box::pin(crate::client_failover::run()).await;
+    }
     let cluster = Cluster::start(NODES)?;
     let client = cluster.client()?;
     for name in [READ, WRITTEN] {

@@ -4,6 +4,7 @@
 
 mod aged;
 mod backup;
+mod client_failover;
 mod failover;
 mod listings;
 mod load;

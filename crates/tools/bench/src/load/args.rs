@@ -23,6 +23,8 @@ const RUN_SECONDS: std::ops::RangeInclusive<f64> = 0.1..=60.0;
 pub(crate) enum Measure {
     /// Time from starting all nodes to the first get, and memory and disk space afterwards.
     Restart,
+    /// The same as `restart`, after Conclave has written a checkpoint, so that it has no log to replay.
+    CheckpointRestart,
     /// Time from starting one node to its first get.
     NodeRestart,
     /// The same as `restart`, on additional clusters with 1,000 secrets.

@@ -17,6 +17,7 @@ use super::systems::{self, Conclave, Etcd, System, Vault};
 const FULL: Preset = Preset {
     measures: &[
         Measure::Restart,
+        Measure::CheckpointRestart,
         Measure::SmallRestart,
         Measure::FirstReads,
         Measure::Gets,
@@ -67,9 +68,9 @@ pub(crate) struct ComparisonArgs {
     /// Make Conclave's reads wait until their audit record reaches a second machine, instead of the local disk.
     #[arg(long)]
     two_machines: bool,
-    /// Also measure this Conclave binary, such as an earlier release.
+    /// Also measure this Conclave binary, such as an earlier release. May be repeated.
     #[arg(long, value_name = "BINARY")]
-    against: Option<PathBuf>,
+    against: Vec<PathBuf>,
     /// Path to the etcd binary.
     #[arg(long, default_value = "etcd", value_name = "BINARY")]
     etcd: PathBuf,
@@ -96,6 +97,9 @@ pub(crate) async fn run(args: &ComparisonArgs) -> Result<()> {
     ratios.extend((1..builds).map(|other| (0, other)));
     let mut report = Report::new(contestants.iter().map(|contestant| contestant.name.clone()).collect(), ratios);
     report.note(format!("{} secrets. {}", grouped(secrets), rounds::method(&plan, &args.nodes)));
+    for (contestant, binary) in contestants[1..].iter().zip(&args.against) {
+        report.note(format!("{} is {}.", contestant.name, binary.display()));
+    }
     let mut measured = Box::pin(rounds::measure(&plan, &mut contestants, &mut report)).await;
     drop(contestants);
     if measured.is_ok() && plan.has(Measure::SmallRestart) {
@@ -115,7 +119,8 @@ async fn measure_small(args: &ComparisonArgs, plan: &Plan, report: &mut Report) 
 /// Starts the empty clusters, beginning with the Conclave builds.
 async fn start(args: &ComparisonArgs, plan: &Plan, dataset: &Dataset) -> Result<Vec<Contestant>> {
     let binary = args.nodes.binary()?;
-    let against = args.against.as_ref().map(|other| systems::locate(&std::path::absolute(other)?)).transpose()?;
+    let against = args.against.iter().map(|other| systems::locate(&std::path::absolute(other)?));
+    let against = against.collect::<Result<Vec<_>>>()?;
     let etcd = (plan.applies_to_etcd() && !args.without_etcd).then(|| systems::locate(&args.etcd)).transpose();
     let etcd = etcd.context("etcd is required: install it, or pass --etcd BINARY or --without-etcd")?;
     let vault = (plan.uses_https() && !args.without_vault).then(|| systems::locate(&args.vault)).transpose();
@@ -125,10 +130,11 @@ async fn start(args: &ComparisonArgs, plan: &Plan, dataset: &Dataset) -> Result<
     let name = format!("Conclave {}", systems::version(&binary)?);
     let settings: &[_] = if args.two_machines { &TWO_MACHINES } else { &[] };
     let conclave = Conclave::start(&binary, args.nodes.threads, settings).await?;
-    let mut contestants = vec![Contestant::new(name.clone(), System::Conclave(conclave.into()), dataset)];
-    if let Some(binary) = against {
+    let mut contestants = vec![Contestant::new(name, System::Conclave(conclave.into()), dataset)];
+    for (number, binary) in (1..).zip(against) {
         let other = format!("Conclave {}", systems::version(&binary)?);
-        let other = if other == name { "Baseline".to_owned() } else { other };
+        let is_taken = contestants.iter().any(|contestant| contestant.name == other);
+        let other = if is_taken { format!("Baseline {number}") } else { other };
         let conclave = Conclave::start(&binary, args.nodes.threads, &[]).await?;
         contestants.push(Contestant::new(other, System::Conclave(conclave.into()), dataset));
     }

@@ -13,6 +13,7 @@ mod clients;
 mod comparison;
 mod dataset;
 mod driver;
+mod file_system;
 mod fleet;
 mod monitoring;
 mod report;

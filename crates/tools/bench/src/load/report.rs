@@ -12,7 +12,7 @@ use super::systems::Api;
 use crate::output::print_line;
 
 /// The share of the CPUs that other processes may use. They slow down the contestants unequally.
-const MAX_OTHERS_PERCENT: f64 = 8.0;
+pub(crate) const MAX_OTHERS_PERCENT: f64 = 8.0;
 
 /// A measured quantity. The variants are in display order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use anyhow::{Context, Result};
-use proto::cluster::v1::CheckpointRequest;
 use types::format::{counted, grouped};
 
 use super::args::{Measure, NodeArgs, Plan};
@@ -19,7 +18,7 @@ use super::report::{Metric, Report};
 use super::restart::{fail_over, restart};
 use super::sync_calls::SyncCount;
 use super::systems::{Api, NODES, System};
-use super::{progress, resource_usage};
+use super::{file_system, progress, resource_usage};
 
 /// The start of the subject of repeated reads.
 pub(crate) const GETS: &str = "Gets";
@@ -84,12 +83,13 @@ pub(crate) fn method(plan: &Plan, nodes: &NodeArgs) -> String {
     let threads = nodes.threads.map_or("the default".to_owned(), |threads| threads.to_string());
     let cycles = if plan.whole_cycles { ", extended to whole checkpoint cycles for Conclave" } else { "" };
     format!(
-        "Values are {} bytes. Three nodes per cluster and the load generator share {} CPUs ({}). Threads per Conclave \
-         node: {threads}. Rounds: {} of {} s ({} s for concurrent puts over gRPC{cycles}), and {} for restarts and \
-         failovers. Results are medians with ranges, and ratios are taken within each round.",
+        "Values are {} bytes. Three nodes per cluster and the load generator share {} CPUs ({}), and a disk with \
+         {}. Threads per Conclave node: {threads}. Rounds: {} of {} s ({} s for concurrent puts over gRPC{cycles}), \
+         and {} for restarts and failovers. Results are medians with ranges, and ratios are taken within each round.",
         plan.value_bytes,
         resource_usage::cpus(),
         resource_usage::cpu_model(),
+        file_system::describe(),
         plan.rounds,
         plan.run.as_secs_f64(),
         plan.put_run.as_secs_f64(),
@@ -102,10 +102,16 @@ pub(crate) async fn measure(plan: &Plan, contestants: &mut [Contestant], report:
     let mut bench = Bench { plan, contestants, report };
     bench.fill().await?;
     if plan.has(Measure::Restart) {
-        bench.restarts(NODES).await?;
+        bench.restarts(NODES, plan.qualifier).await?;
+    }
+    if plan.has(Measure::CheckpointRestart) {
+        for conclave in bench.contestants.iter().filter_map(|contestant| contestant.system.conclave()) {
+            conclave.checkpoint().await?;
+        }
+        bench.restarts(NODES, ", after a checkpoint").await?;
     }
     if plan.has(Measure::NodeRestart) {
-        bench.restarts(1).await?;
+        bench.restarts(1, plan.qualifier).await?;
     }
     bench.reads().await?;
     if plan.has(Measure::Backups) {
@@ -173,8 +179,7 @@ impl Bench<'_> {
     }
 
     /// Measures restarts of the first `count` nodes of each cluster.
-    async fn restarts(&mut self, count: usize) -> Result<()> {
-        let qualifier = self.plan.qualifier;
+    async fn restarts(&mut self, count: usize, qualifier: &str) -> Result<()> {
         let subject = &format!("{}{qualifier}", if count == NODES { "all nodes" } else { "one node" });
         for round in 0..self.plan.restarts {
             for number in self.turns(round, |contestant| contestant.system.serves(Api::Grpc)) {
@@ -377,11 +382,10 @@ impl Bench<'_> {
     async fn checkpoints(&mut self) -> Result<()> {
         for (number, contestant) in self.contestants.iter().enumerate() {
             let Some(conclave) = contestant.system.conclave() else { continue };
-            let mut admin = conclave.cluster.admin(conclave.cluster.ids()?[0])?;
             // An unchanged state would not be written.
             contestant.driver(Api::Grpc, self.plan).await?.prepare(Operation::Put, &Sequence::in_order(1)).await?;
             let began = Instant::now();
-            admin.checkpoint(CheckpointRequest {}).await?;
+            conclave.checkpoint().await?;
             self.report.record(Api::Grpc, Metric::Checkpoint, "", number, began.elapsed().as_secs_f64());
         }
         Ok(())

@@ -66,7 +66,7 @@ struct Signed<'a> {
 }
 
 impl AwsClient {
-    pub(super) fn new(connection: HttpsConnection, credentials: &Credentials) -> Result<Self> {
+    pub(crate) fn new(connection: HttpsConnection, credentials: &Credentials) -> Result<Self> {
         let signer =
             |service, operation| Signer::new(service, operation, connection.host()?, credentials, Timestamp::now());
         Ok(Self {
@@ -77,7 +77,7 @@ impl AwsClient {
         })
     }
 
-    pub(super) async fn send(&mut self, operation: Operation, secret: usize, dataset: &Dataset) -> Result<()> {
+    pub(crate) async fn send(&mut self, operation: Operation, secret: usize, dataset: &Dataset) -> Result<()> {
         let name = name(secret);
         match operation {
             Operation::Put => {

@@ -1,15 +1,34 @@
 //! A persistent HTTP/1.1 connection over TLS.
 
+use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use bytes::Bytes;
 use http::header::HOST;
-use http::{HeaderValue, Request};
+use http::{HeaderValue, Request, StatusCode};
 use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;
 use tokio_rustls::rustls::ClientConfig;
+
+/// A response that does not report success.
+#[derive(Debug)]
+pub(crate) struct HttpError {
+    pub(crate) status: StatusCode,
+    pub(crate) body: String,
+    /// The value of `x-amz-retry-after`, or zero.
+    pub(crate) retry_after: Duration,
+}
+
+impl fmt::Display for HttpError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.status, self.body.trim())
+    }
+}
+
+impl std::error::Error for HttpError {}
 
 #[derive(Debug)]
 pub(crate) struct HttpsConnection {
@@ -45,8 +64,12 @@ impl HttpsConnection {
         let (head, body) = sender.send_request(request).await?.into_parts();
         let body = body.collect().await?.to_bytes();
         self.sender = Some(sender);
-        ensure!(head.status.is_success(), "{}: {}", head.status, String::from_utf8_lossy(&body).trim());
-        Ok(body)
+        if head.status.is_success() {
+            return Ok(body);
+        }
+        let millis = head.headers.get("x-amz-retry-after").and_then(|value| value.to_str().ok()?.parse().ok());
+        let retry_after = Duration::from_millis(millis.unwrap_or(0));
+        Err(HttpError { status: head.status, body: String::from_utf8_lossy(&body).into_owned(), retry_after }.into())
     }
 
     async fn handshake(&self) -> Result<SendRequest<Full<Bytes>>> {

@@ -26,8 +26,8 @@ use tokio_rustls::rustls::ClientConfig;
 use tokio_rustls::rustls::pki_types::ServerName;
 use uuid::Uuid;
 
-pub(crate) use aws::{Credentials, SIGNING_ALIAS, Signer};
-pub(crate) use https::HttpsConnection;
+pub(crate) use aws::{AwsClient, Credentials, SIGNING_ALIAS, Signer};
+pub(crate) use https::{HttpError, HttpsConnection};
 pub(crate) use vault::{KV_MOUNT, TOKEN_HEADER, TRANSIT_KEY, TRANSIT_MOUNT};
 
 use crate::load::dataset::Dataset;
@@ -86,7 +86,7 @@ impl Target {
             Protocol::Etcd => self.pools(clients, connections).await?.map(Client::Etcd).collect(),
             Protocol::Aws(credentials) => {
                 let connections = self.https(clients).await?.into_iter();
-                let clients = connections.map(|connection| aws::AwsClient::new(connection, credentials));
+                let clients = connections.map(|connection| AwsClient::new(connection, credentials));
                 clients.map(|client| Ok(Client::Aws(Box::new(client?)))).collect::<Result<_>>()?
             }
             Protocol::Vault(token) => {
@@ -130,7 +130,7 @@ impl Target {
 pub(crate) enum Client {
     Conclave(GrpcPool),
     Etcd(GrpcPool),
-    Aws(Box<aws::AwsClient>),
+    Aws(Box<AwsClient>),
     Vault(vault::VaultClient),
 }
 

@@ -8,6 +8,7 @@ use tokio::time::error::Elapsed;
 use tonic::{Code, Status};
 
 use super::row;
+use crate::load::clients::HttpError;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Failure {
@@ -21,11 +22,18 @@ pub(super) enum Failure {
 
 impl Failure {
     pub(super) fn of(error: &Error) -> Self {
+        match error.downcast_ref::<HttpError>() {
+            Some(error) if error.body.contains("ThrottlingException") => return Self::Throttled,
+            Some(error) if error.status.is_server_error() => return Self::Unavailable,
+            _ => {}
+        }
         match error.downcast_ref::<Status>().map(Status::code) {
             Some(Code::ResourceExhausted) => Self::Throttled,
             Some(Code::Unavailable | Code::Unknown | Code::DeadlineExceeded) => Self::Unavailable,
             None if error.is::<Elapsed>() => Self::Timeout,
-            None if error.is::<h2::Error>() || error.is::<std::io::Error>() => Self::Connection,
+            None if error.is::<h2::Error>() || error.is::<hyper::Error>() || error.is::<std::io::Error>() => {
+                Self::Connection
+            }
             _ => Self::Fatal,
         }
     }

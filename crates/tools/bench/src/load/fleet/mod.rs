@@ -5,6 +5,9 @@ mod failures;
 mod overload;
 mod phases;
 mod pod;
+mod revocation;
+mod rules;
+mod sdk;
 mod site;
 mod steady;
 mod traffic;
@@ -23,8 +26,9 @@ use super::systems::{self, Conclave, Etcd, System};
 use crate::output::{print_line, verdict};
 use affinity::Cpus;
 use phases::Fleet;
+use rules::Rules;
 
-/// The descriptors that the generator needs in addition to one per client.
+/// The descriptors that the generator needs in addition to those of the clients.
 const SPARE_DESCRIPTORS: u64 = 256;
 
 #[derive(Debug, Args)]
@@ -47,14 +51,20 @@ pub(crate) struct FleetArgs {
     /// Number of secrets that a client reads at once in the overload. Smaller bursts cost the generator more.
     #[arg(long, default_value_t = FAMILY_SIZE, value_parser = count(1, FAMILY_SIZE as u64))]
     burst: usize,
+    /// How the clients ping and retry.
+    #[arg(long, value_enum, default_value_t = Rules::Current)]
+    rules: Rules,
+    /// Abandon a gRPC attempt after 2 seconds, then 4 and so on, as the Go and Python libraries do.
+    #[arg(long)]
+    attempt_timeouts: bool,
     /// Number of spinning threads that compete with the nodes for their CPU.
     #[arg(long, default_value_t = 0, value_parser = count(0, 64))]
     busy_threads: usize,
     #[command(flatten)]
     nodes: NodeArgs,
-    /// Also measure this Conclave binary, such as an earlier release.
+    /// Also measure this Conclave binary, such as an earlier release. May be repeated.
     #[arg(long, value_name = "BINARY")]
-    against: Option<PathBuf>,
+    against: Vec<PathBuf>,
     /// Connect Conclave's clients through the manual's HAProxy configuration. ROOT contains `usr/sbin/haproxy`.
     #[arg(long, value_name = "ROOT", num_args = 0..=1, default_missing_value = "/", conflicts_with = "against")]
     haproxy: Option<PathBuf>,
@@ -85,15 +95,16 @@ enum Product {
 
 pub(crate) async fn run(args: &FleetArgs) -> Result<()> {
     let maximum = getrlimit(Resource::Nofile).maximum;
-    let needed = args.clients.iter().copied().max().unwrap_or_default() as u64 + SPARE_DESCRIPTORS;
+    let per_client = if args.rules == Rules::Boto3 { 1 + sdk::THREADS } else { 1 };
+    let needed = (args.clients.iter().copied().max().unwrap_or_default() * per_client) as u64 + SPARE_DESCRIPTORS;
     ensure!(maximum.is_none_or(|limit| limit >= needed), "raise the hard limit on open files to {needed}");
     setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })?;
 
     let mut binaries = vec![(Product::Conclave, args.nodes.binary()?)];
-    if let Some(binary) = &args.against {
+    for binary in &args.against {
         binaries.push((Product::Conclave, systems::locate(binary)?));
     }
-    if !args.without_etcd {
+    if !args.without_etcd && args.rules != Rules::Boto3 {
         binaries.push((Product::Etcd, systems::locate(&args.etcd)?));
     }
     let cpus = Cpus::split()?;
@@ -120,7 +131,7 @@ async fn measure(args: &FleetArgs, product: Product, binary: &Path, clients: usi
         (Some(conclave), Some(root)) => Some(LoadBalancer::haproxy(&conclave.cluster, root, 2 * clients)?),
         _ => None,
     };
-    let mut fleet = Box::pin(Fleet::prepare(system, clients, cpus, proxy.as_ref())).await?;
+    let mut fleet = Box::pin(Fleet::prepare(system, args, clients, cpus, proxy.as_ref())).await?;
     let _busy = cpus.compete_with_nodes(args.busy_threads);
 
     let is_selected = |phase: &&Phase| **phase == Phase::Start || args.phases.is_empty() || args.phases.contains(phase);

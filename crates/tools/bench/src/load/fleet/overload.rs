@@ -1,20 +1,16 @@
 //! Measures the read capacity, exceeds it, and times revocations and the recovery.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use tokio::runtime::Builder;
-use tokio::task::{JoinHandle, spawn_blocking};
-use tokio::time::{Instant, sleep};
+use client::retry_budget::STARTUP_PERIOD;
+use tokio::runtime::Handle;
+use tokio::time::{Instant, sleep, sleep_until};
 
-use super::failures::Failure;
 use super::phases::{Fleet, Footprint};
-use super::pod::{BACKOFF, DEADLINE, sleep_up_to, within};
-use super::site::Site;
 use super::traffic::{PROMPT, Second, Traffic};
-use super::{FleetArgs, row, target_row};
-use crate::load::clients::grpc::GrpcConnection;
+use super::{FleetArgs, revocation, row, target_row};
+use crate::load::report::MAX_OTHERS_PERCENT;
 use crate::load::systems::NODES;
 
 /// The capacity is the best rate with these numbers of reads in flight.
@@ -24,7 +20,9 @@ const CAPACITY_SECONDS: usize = 4;
 const RECOVERY_SECONDS: usize = 15;
 /// The generator counts as saturated if it offers less than this fraction of the intended rate.
 const MIN_OFFERED: f64 = 0.95;
-const TARGET_GOODPUT: f64 = 0.8;
+/// It also counts as saturated if it is busy for more than this fraction of the time.
+const MAX_BUSY: f64 = 0.9;
+const TARGET_GOODPUT: f64 = 0.95;
 const TARGET_REVOCATION: Duration = Duration::from_secs(2);
 const TARGET_RECOVERY_SECONDS: usize = 10;
 
@@ -33,20 +31,26 @@ pub(super) async fn run(fleet: &Fleet, args: &FleetArgs) -> Result<()> {
     let term = fleet.term().await?;
     let capacity = measure_capacity(fleet, args.burst).await?;
     let intended = capacity * args.factor as f64;
+    sleep_until(fleet.created + STARTUP_PERIOD).await;
 
+    *fleet.site.late_pings.lock() = 0;
+    let busy_before = generator_busy_time();
     let began = Instant::now();
     let before = fleet.usage()?;
     let spacing = args.seconds as f64 / (NODES + 1) as f64;
     let revocations: [_; NODES] = std::array::from_fn(|node| {
-        time_revocation(fleet.site.clone(), node, Duration::from_secs_f64(spacing * (node + 1) as f64))
+        revocation::start(fleet.site.clone(), node, Duration::from_secs_f64(spacing * (node + 1) as f64))
     });
     let traffic = Traffic::new(fleet, args.burst)?;
     let _backlog = traffic.open_loop(intended, args.seconds).await;
     let used = fleet.usage()?.since(before);
-    report_goodput(&traffic.seconds(args.seconds)[args.seconds / 4..], intended, capacity)?;
-    let [nodes, generator] = [used.servers, used.generator].map(|cpu| cpu * 100.0 / args.seconds as f64);
-    let others = used.others() * 100.0;
+    let busy = (generator_busy_time() - busy_before).div_duration_f64(began.elapsed());
+    let seconds = &traffic.seconds(args.seconds)[args.seconds / 4..];
+    report_goodput(seconds, capacity)?;
+    let nodes = used.servers * 100.0 / args.seconds as f64;
+    let [generator, others] = [busy, used.others()].map(|fraction| fraction * 100.0);
     row("CPU", format!("nodes {nodes:.0}%, generator {generator:.0}%; other processes: {others:.0}% of the machine"))?;
+    let is_saturated = busy > MAX_BUSY || mean(seconds, |second| second.offered) < intended * MIN_OFFERED;
     row("memory (MB)", format!("{:.0}", Footprint::of(&fleet.system)?.megabytes))?;
 
     let end = args.seconds + RECOVERY_SECONDS;
@@ -65,9 +69,24 @@ pub(super) async fn run(fleet: &Fleet, args: &FleetArgs) -> Result<()> {
             Err(error) => target_row("revocation", format!("failed: {error:#}"), false)?,
         }
     }
-    let interrupted = fleet.pods.iter().filter(|pod| pod.lock().watching_since.is_none_or(|since| since > began));
-    row("interrupted watches", interrupted.count())?;
-    fleet.report_elections(term).await
+    let lost = fleet.pods.iter().filter(|pod| pod.lock().watching_since.is_none_or(|since| since > began)).count();
+    target_row("watches lost", lost, lost == 0)?;
+    row("late pings", *fleet.site.late_pings.lock())?;
+    fleet.report_elections(term).await?;
+    if is_saturated {
+        row("UNFIT FOR PUBLICATION", " the generator was saturated; raise --busy-threads")?;
+    }
+    if others > MAX_OTHERS_PERCENT {
+        row("UNFIT FOR PUBLICATION", format!(" other processes used more than {MAX_OTHERS_PERCENT}% of the CPUs"))?;
+    }
+    Ok(())
+}
+
+/// Returns the mean time for which the generator's threads have had work. Its CPU time includes `--busy-threads`.
+fn generator_busy_time() -> Duration {
+    let metrics = Handle::current().metrics();
+    let total: Duration = (0..metrics.num_workers()).map(|worker| metrics.worker_total_busy_duration(worker)).sum();
+    total.div_f64(metrics.num_workers() as f64)
 }
 
 async fn measure_capacity(fleet: &Fleet, burst: usize) -> Result<f64> {
@@ -84,41 +103,14 @@ async fn measure_capacity(fleet: &Fleet, burst: usize) -> Result<f64> {
     Ok(capacity)
 }
 
-fn report_goodput(seconds: &[Second], intended: f64, capacity: f64) -> Result<()> {
+fn report_goodput(seconds: &[Second], capacity: f64) -> Result<()> {
     let offered = mean(seconds, |second| second.offered);
     let attempts = mean(seconds, |second| second.attempts);
     let factor = offered / capacity;
-    let warning = if offered < intended * MIN_OFFERED { "  GENERATOR SATURATED" } else { "" };
-    row("offered", format!("{offered:.0} reads/s, {factor:.1} times capacity; {attempts:.0}/s with retries{warning}"))?;
+    row("offered", format!("{offered:.0} reads/s, {factor:.1} times capacity; {attempts:.0}/s with retries"))?;
     let goodput = mean(seconds, |second| second.successes.len());
     let text = format!("{goodput:.0} reads/s, {:.0}% of capacity ({})", goodput / capacity * 100.0, latency(seconds));
     target_row("goodput", text, goodput >= capacity * TARGET_GOODPUT)
-}
-
-/// Times a revocation on its own thread, so that the generator's queues do not count.
-fn time_revocation(site: Arc<Site>, node: usize, delay: Duration) -> JoinHandle<Result<Duration>> {
-    spawn_blocking(move || {
-        std::thread::sleep(delay);
-        let runtime = Builder::new_current_thread().enable_all().build()?;
-        let began = Instant::now();
-        runtime.block_on(within(DEADLINE, Box::pin(revoke(&site, node))))?;
-        Ok(began.elapsed())
-    })
-}
-
-async fn revoke(site: &Site, node: usize) -> Result<()> {
-    let mut retries = 0;
-    loop {
-        let attempt = async {
-            let connection = GrpcConnection::open(&site.operator.addresses[node], site.operator.tls.clone()).await?;
-            connection.send(site.revocation()?)?.unary().await
-        };
-        match attempt.await {
-            Err(error) if Failure::of(&error) != Failure::Fatal => sleep_up_to(BACKOFF.delay(retries)).await,
-            result => return result.map(drop),
-        }
-        retries += 1;
-    }
 }
 
 /// Returns the number of seconds after which 99% of each second's reads were prompt.

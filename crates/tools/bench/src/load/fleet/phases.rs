@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::affinity::Cpus;
 use super::pod::{DEADLINE, Pod, PodStatus, within};
 use super::site::Site;
-use super::{row, target_row};
+use super::{FleetArgs, row, target_row};
 use crate::load::resource_usage::{self, Usage};
 use crate::load::systems::{NODES, System};
 use crate::statistics::upper_median;
@@ -38,6 +38,8 @@ pub(super) struct Fleet {
     running: JoinSet<()>,
     pub(super) system: System,
     cpus: Cpus,
+    /// When the clients were created.
+    pub(super) created: Instant,
     baseline: Footprint,
     baseline_cpu: f64,
 }
@@ -60,21 +62,23 @@ impl Footprint {
 impl Fleet {
     pub(super) async fn prepare(
         system: System,
+        args: &FleetArgs,
         clients: usize,
         cpus: Cpus,
         proxy: Option<&LoadBalancer>,
     ) -> Result<Self> {
-        let mut site = Box::pin(Site::create(&system, clients)).await?;
+        let mut site = Box::pin(Site::create(&system, args, clients)).await?;
         if let Some(proxy) = proxy {
             site.clients.addresses.fill(proxy.address.clone());
         }
         let site = Arc::new(site);
         let unstarted = (0..clients).map(|number| Pod::new(&site, number)).collect::<Result<Vec<_>>>()?;
         let pods = unstarted.iter().map(|pod| pod.status.clone()).collect();
+        let created = Instant::now();
         sleep(SETTLE_TIME).await;
         let baseline_cpu = cpu_share(&system, BASELINE_TIME).await?;
         let baseline = Footprint::of(&system)?;
-        Ok(Self { site, pods, unstarted, running: JoinSet::new(), system, cpus, baseline, baseline_cpu })
+        Ok(Self { site, pods, unstarted, running: JoinSet::new(), system, cpus, created, baseline, baseline_cpu })
     }
 
     pub(super) async fn start(&mut self) -> Result<()> {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use client::retry_budget::RetryBudget;
 use parking_lot::Mutex;
 use proto::identity::v1::AssumeRoleWithWebIdentityResponse;
 use proto::secrets::v1::watch_secrets_response::Event;
@@ -14,10 +15,12 @@ use tokio::time::{Instant, sleep, timeout};
 use types::backoff::{Backoff, jitter};
 
 use super::failures::Failure;
+use super::rules::keep_alive;
+use super::sdk::Sdk;
 use super::site::Site;
 use crate::load::clients::conclave::GET;
 use crate::load::clients::grpc::{Call, GrpcConnection, MessageStream, decode};
-use crate::load::clients::{Credentials, Signer, etcd};
+use crate::load::clients::{Credentials, Signer, Target, etcd};
 use crate::load::dataset::{FAMILY_SIZE, name};
 use crate::load::systems::NODES;
 
@@ -25,6 +28,7 @@ pub(super) const DEADLINE: Duration = Duration::from_secs(15);
 pub(super) const BACKOFF: Backoff = Backoff { initial: Duration::from_millis(50), max: Duration::from_secs(1) };
 const WATCH_BACKOFF: Backoff = Backoff { max: Duration::from_secs(5), ..BACKOFF };
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+const WATCH_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 const WATCH: &str = "/conclave.secrets.v1.Secrets/WatchSecrets";
 /// The region in the credential scope of every gRPC call.
 const SIGNING_REGION: &str = "us-east-1";
@@ -38,12 +42,16 @@ pub(super) struct PodStatus {
     /// Whether a library would have returned an error. The client continues anyway, as a restarted program would.
     pub(super) has_failed: bool,
     pub(super) slowest_call: Duration,
+    pub(super) budget: Arc<RetryBudget>,
+    pub(super) sdk: Arc<Sdk>,
 }
 
 /// A connection, and reads that are already encoded and signed for it.
 pub(super) struct Link {
     pub(super) node: usize,
     pub(super) connection: GrpcConnection,
+    pub(super) last_response: Arc<Mutex<Instant>>,
+    pub(super) session: Option<Credentials>,
     /// Each secret's number and request.
     pub(super) reads: Vec<(usize, Call)>,
 }
@@ -56,6 +64,7 @@ pub(super) struct Pod {
     session_call: Option<Call>,
     session: Option<Credentials>,
     link: Option<Arc<Link>>,
+    last_response: Arc<Mutex<Instant>>,
     watch: WatchSecretsRequest,
 }
 
@@ -71,6 +80,7 @@ impl Pod {
             session_call: site.provider.as_ref().map(|provider| provider.session_call(number)).transpose()?,
             session: None,
             link: None,
+            last_response: Arc::new(Mutex::new(Instant::now())),
             watch: WatchSecretsRequest { secret_ids, ..WatchSecretsRequest::default() },
         })
     }
@@ -111,14 +121,7 @@ impl Pod {
     async fn read(&mut self, position: usize) -> Result<()> {
         let mut link = self.connect().await?;
         if let Some(call) = self.session_call.clone() {
-            let response: AssumeRoleWithWebIdentityResponse = decode(&link.connection.send(call)?.unary().await?)?;
-            let issued = response.credentials.as_ref().context("the response has no credentials")?;
-            self.session = Some(Credentials {
-                access_key_id: issued.access_key_id.clone(),
-                secret_access_key: issued.secret_access_key.clone(),
-                session_token: Some(issued.session_token.clone()),
-                region: SIGNING_REGION.to_owned(),
-            });
+            self.session = Some(session(&link.connection.send(call)?.unary().await?)?);
             self.session_call = None;
             link = self.prepare_reads(link.node, link.connection.clone())?;
         }
@@ -131,9 +134,11 @@ impl Pod {
     async fn follow(&mut self) -> Result<()> {
         let mut stream = within(DEADLINE, self.open_watch()).await?;
         self.status.lock().watching_since = Some(Instant::now());
+        // No secret changes, so the messages only report progress, which etcd does not do.
+        let idle_timeout = if self.site.provider.is_some() { WATCH_IDLE_TIMEOUT } else { Duration::MAX };
         loop {
-            // No secret changes, so these messages only report progress.
-            stream.message::<()>().await?;
+            *self.last_response.lock() = Instant::now();
+            within(idle_timeout, stream.message::<()>()).await?;
         }
     }
 
@@ -169,8 +174,17 @@ impl Pod {
             return Ok(link.clone());
         }
         let node = fastrand::usize(..NODES);
-        let open = Box::pin(GrpcConnection::open(&self.site.clients.addresses[node], self.site.clients.tls.clone()));
-        let connection = within(CONNECT_TIMEOUT, open).await?;
+        let Target { addresses, tls, .. } = &self.site.clients;
+        let connection = if self.site.provider.is_some() {
+            let open = GrpcConnection::open_with_pings(&addresses[node], tls.clone(), |pings| {
+                *self.last_response.lock() = Instant::now();
+                keep_alive(pings, self.last_response.clone(), self.site.clone())
+            });
+            within(CONNECT_TIMEOUT, Box::pin(open)).await?
+        } else {
+            // etcd disconnects clients that ping this often.
+            within(CONNECT_TIMEOUT, Box::pin(GrpcConnection::open(&addresses[node], tls.clone()))).await?
+        };
         self.prepare_reads(node, connection)
     }
 
@@ -179,21 +193,43 @@ impl Pod {
         if let Some(session) = &self.session {
             let signer = Signer::grpc(GET, &self.site.clients.addresses[node], session)?;
             for secret in self.secrets.clone() {
-                let mut call = Call::new(GET, &requests::secret_value(&name(secret), None))?;
-                call.headers.extend(signer.sign(&call.body)?);
-                reads.push((secret, call));
+                reads.push((secret, signed_read(&signer, secret)?));
             }
         } else if self.site.provider.is_none() {
             for secret in self.secrets.clone() {
                 reads.push((secret, etcd::range(name(secret))?));
             }
         }
-        let link = Arc::new(Link { node, connection, reads });
+        let link = Arc::new(Link {
+            node,
+            connection,
+            last_response: self.last_response.clone(),
+            session: self.session.clone(),
+            reads,
+        });
         if !link.reads.is_empty() {
             self.status.lock().link = Some(link.clone());
         }
         Ok(self.link.insert(link).clone())
     }
+}
+
+/// Decodes the response to a session call.
+pub(super) fn session(frame: &[u8]) -> Result<Credentials> {
+    let response: AssumeRoleWithWebIdentityResponse = decode(frame)?;
+    let issued = response.credentials.as_ref().context("the response has no credentials")?;
+    Ok(Credentials {
+        access_key_id: issued.access_key_id.clone(),
+        secret_access_key: issued.secret_access_key.clone(),
+        session_token: Some(issued.session_token.clone()),
+        region: SIGNING_REGION.to_owned(),
+    })
+}
+
+pub(super) fn signed_read(signer: &Signer, secret: usize) -> Result<Call> {
+    let mut call = Call::new(GET, &requests::secret_value(&name(secret), None))?;
+    call.headers.extend(signer.sign(&call.body)?);
+    Ok(call)
 }
 
 pub(super) async fn within<T>(limit: Duration, attempt: impl Future<Output = Result<T>>) -> Result<T> {

@@ -7,6 +7,7 @@ use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jiff::Timestamp;
+use parking_lot::Mutex;
 use proto::Method;
 use proto::identity::v1::{
     AssumeRoleWithWebIdentityRequest, CreateOidcProviderRequest, CreateOidcProviderResponse, RevokeRoleSessionsRequest,
@@ -15,7 +16,9 @@ use proto::secrets::v1::GetSecretValueResponse;
 use serde_json::json;
 use tokio_rustls::rustls::client::Resumption;
 
+use super::FleetArgs;
 use super::failures::Failures;
+use super::rules::Rules;
 use crate::load::clients::grpc::{Call, GrpcConnection, decode};
 use crate::load::clients::{Operation, Target, etcd, verify_value};
 use crate::load::dataset::{Dataset, FAMILY_SIZE, Sequence};
@@ -39,12 +42,15 @@ pub(super) struct Site {
     pub(super) operator: Target,
     pub(super) dataset: Dataset,
     pub(super) failures: Failures,
+    pub(super) rules: Rules,
+    pub(super) has_attempt_timeouts: bool,
+    pub(super) late_pings: Mutex<usize>,
     /// `None` for etcd.
     pub(super) provider: Option<Provider>,
 }
 
 impl Site {
-    pub(super) async fn create(system: &System, clients: usize) -> Result<Self> {
+    pub(super) async fn create(system: &System, args: &FleetArgs, clients: usize) -> Result<Self> {
         let operator = without_resumption(system.target(Api::Grpc).await?);
         let dataset = Dataset::new(SECRETS.min(clients * FAMILY_SIZE), VALUE_BYTES);
         let driver = Driver::new(operator.clone(), system.pids()?, &dataset);
@@ -52,8 +58,16 @@ impl Site {
         for operation in [Operation::Create, Operation::Get] {
             driver.prepare(operation, &Sequence::shuffled(dataset.secrets)).await?;
         }
-        let mut site =
-            Self { clients: operator.clone(), operator, dataset, failures: Failures::default(), provider: None };
+        let mut site = Self {
+            clients: operator.clone(),
+            operator,
+            dataset,
+            failures: Failures::default(),
+            rules: args.rules,
+            has_attempt_timeouts: args.attempt_timeouts,
+            late_pings: Mutex::new(0),
+            provider: None,
+        };
         if let Some(conclave) = system.conclave() {
             site.clients.tls = without_resumption(conclave.https()?).tls;
             site.provider = Some(Box::pin(Provider::create(conclave, ROLES.min(clients))).await?);
@@ -82,6 +96,7 @@ impl Site {
 pub(super) struct Provider {
     key: Ed25519KeyPair,
     role_arns: Vec<String>,
+    revoked_role_arn: String,
 }
 
 impl Provider {
@@ -99,20 +114,29 @@ impl Provider {
         let response = connection.send(Call::new(CreateOidcProviderRequest::PATH, &request)?)?.unary().await?;
         let arn = decode::<CreateOidcProviderResponse>(&response)?.open_id_connect_provider_arn;
 
-        create_role(conclave, REVOKED_ROLE, &arn).await?;
+        let revoked_role_arn = create_role(conclave, REVOKED_ROLE, &arn).await?;
         let mut role_arns = Vec::new();
         for role in 0..roles {
             role_arns.push(create_role(conclave, &service_name(role), &arn).await?);
         }
-        Ok(Self { key, role_arns })
+        Ok(Self { key, role_arns, revoked_role_arn })
     }
 
     /// Returns the call with which a client gets its session.
     pub(super) fn session_call(&self, client: usize) -> Result<Call> {
         let role = client % self.role_arns.len();
+        self.assume_role_call(&service_name(role), &self.role_arns[role], client)
+    }
+
+    /// Returns the call for a session that [`Site::revocation`] revokes.
+    pub(super) fn revocable_session_call(&self) -> Result<Call> {
+        self.assume_role_call(REVOKED_ROLE, &self.revoked_role_arn, fastrand::usize(..))
+    }
+
+    fn assume_role_call(&self, subject: &str, role_arn: &str, client: usize) -> Result<Call> {
         let claims = json!({
             "iss": format!("https://{ISSUER}"),
-            "sub": service_name(role),
+            "sub": subject,
             "aud": AUDIENCE,
             "jti": client.to_string(),
             "exp": Timestamp::now().as_second() + TOKEN_SECONDS,
@@ -120,7 +144,7 @@ impl Provider {
         let parts = [json!({ "alg": "EdDSA", "kid": "one" }), claims];
         let signed = parts.map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
         let request = AssumeRoleWithWebIdentityRequest {
-            role_arn: self.role_arns[role].clone(),
+            role_arn: role_arn.to_owned(),
             role_session_name: format!("pod-{client}"),
             web_identity_token: format!("{signed}.{}", URL_SAFE_NO_PAD.encode(self.key.sign(signed.as_bytes()))),
             policy_arns: Vec::new(),

@@ -6,6 +6,7 @@ use tokio::time::Instant;
 use super::phases::Fleet;
 use super::traffic::Traffic;
 use super::{FleetArgs, row, target_row};
+use crate::load::file_system;
 use crate::load::resource_usage::mean_megabytes;
 use crate::load::systems::NODES;
 
@@ -40,6 +41,6 @@ pub(super) async fn run(fleet: &Fleet, args: &FleetArgs) -> Result<()> {
         Some(bytes) => format!("{:.1} GB per day", bytes as f64 / node_seconds * SECONDS_PER_DAY / 1e9),
         None => "unknown, because the files are not on a block device".to_owned(),
     };
-    row("disk writes per node", written)?;
+    row("disk writes per node", format!("{written}, on {}", file_system::describe()))?;
     row("other processes", format!("{:.0}% of the machine", used.others() * 100.0))
 }

@@ -4,22 +4,23 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use client::retry_budget::Turn;
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout_at};
-use types::backoff::Backoff;
 
 use super::failures::Failure;
 use super::phases::Fleet;
-use super::pod::{PodStatus, sleep_up_to};
+use super::pod::{BACKOFF, DEADLINE, Link, PodStatus, sleep_up_to};
+use super::rules::Rules;
 use super::site::Site;
 
 /// The latency up to which service counts as normal.
 pub(super) const PROMPT: Duration = Duration::from_secs(1);
-/// The attempts and backoff of the AWS SDKs' standard retry mode.
-const ATTEMPTS: u32 = 3;
-const BACKOFF: Backoff = Backoff { initial: Duration::from_secs(1), max: Duration::from_secs(20) };
-const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
+/// The Rust library's limit on attempts that fail for other reasons than throttling.
+const MAX_ATTEMPTS: u32 = 10;
+/// The first attempt timeout of the Go and Python libraries.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 /// A read that the generator cannot send within this time is skipped, which lowers the offered rate.
 const MAX_LAG: Duration = Duration::from_millis(250);
 
@@ -30,7 +31,7 @@ pub(super) struct Second {
     /// Those of `offered` that succeeded at the first attempt, within [`PROMPT`].
     pub(super) prompt: usize,
     pub(super) attempts: usize,
-    /// The latency of each attempt that succeeded in this second.
+    /// The latency of each read that succeeded in this second.
     pub(super) successes: Vec<Duration>,
 }
 
@@ -87,42 +88,81 @@ impl Traffic {
         seconds
     }
 
-    /// Sends one burst from a random client. The reads that fail are retried together.
+    /// Sends one burst from a random client.
     async fn read(self: Arc<Self>, due: Instant) {
         if due.elapsed() > MAX_LAG {
             return;
         }
         self.second_at(due).offered += self.burst;
-        let pod = &self.pods[fastrand::usize(..self.pods.len())];
-        let mut missing: Vec<usize> = (0..self.burst).collect();
-        for attempt in 0..ATTEMPTS {
-            if attempt > 0 {
-                sleep_up_to(BACKOFF.delay(attempt - 1)).await;
-            }
-            let Some(link) = pod.lock().link.clone() else { return };
-            let sent = Instant::now();
-            self.second_at(sent).attempts += missing.len();
-            let send = |position: usize| (position, link.connection.send(link.reads[position].1.clone()));
-            let calls: Vec<_> = missing.drain(..).map(send).collect();
-            for (position, call) in calls {
-                let verified = async {
-                    let response = timeout_at(sent + ATTEMPT_TIMEOUT, call?.unary()).await??;
-                    self.site.verify_read(&response, link.reads[position].0)
-                };
-                match verified.await.map_err(|error| self.site.failures.record(&error)) {
-                    Ok(()) => {
-                        let now = Instant::now();
-                        self.second_at(now).successes.push(now - sent);
-                        self.second_at(due).prompt += usize::from(attempt == 0 && now - due <= PROMPT);
-                    }
-                    Err(Failure::Fatal) => {}
-                    Err(_) => missing.push(position),
-                }
-            }
-            if missing.is_empty() {
-                return;
+        let pod = fastrand::usize(..self.pods.len());
+        if self.site.rules == Rules::Boto3 {
+            return Box::pin(self.read_with_sdk(pod, due)).await;
+        }
+        let reads: JoinSet<_> = (0..self.burst).map(|position| self.clone().call(pod, position, due)).collect();
+        reads.join_all().await;
+    }
+
+    /// Reads the secrets one after another on a free thread. The burst is lost if the client has none.
+    async fn read_with_sdk(&self, pod: usize, due: Instant) {
+        let sdk = self.pods[pod].lock().sdk.clone();
+        let (Ok(_thread), Some(link)) = (sdk.threads.try_acquire(), self.link(pod)) else { return };
+        for (secret, _) in &link.reads[..self.burst] {
+            let began = Instant::now();
+            let (attempts, is_success) = sdk.read(&self.site, &link, *secret).await;
+            self.second_at(began).attempts += attempts as usize;
+            if is_success {
+                self.record_success(due, began, attempts);
             }
         }
+    }
+
+    /// Makes one read over gRPC, as a library with a single endpoint does.
+    async fn call(self: Arc<Self>, pod: usize, position: usize, due: Instant) {
+        let budget = self.pods[pod].lock().budget.clone();
+        let began = Instant::now();
+        let deadline = began + DEADLINE;
+        let mut turn = Turn::default();
+        let mut other_failures = 0;
+        for attempt in 1.. {
+            let now = Instant::now();
+            let Some(link) = self.link(pod).filter(|_| now < deadline && other_failures < MAX_ATTEMPTS) else { return };
+            self.second_at(now).attempts += 1;
+            let limit = if self.site.has_attempt_timeouts { ATTEMPT_TIMEOUT * attempt } else { DEADLINE };
+            let Err(error) = self.attempt(&link, position, deadline.min(now + limit)).await else {
+                budget.record_success();
+                return self.record_success(due, began, attempt);
+            };
+            match self.site.failures.record(&error) {
+                Failure::Fatal => return,
+                Failure::Unavailable | Failure::Connection => other_failures += 1,
+                Failure::Throttled | Failure::Timeout if self.site.rules == Rules::Released => {}
+                failure @ (Failure::Throttled | Failure::Timeout) => {
+                    budget.record_overload();
+                    let is_failover = failure == Failure::Timeout && attempt == 1;
+                    if !is_failover && timeout_at(deadline, budget.allows_retry(&mut turn, true)).await != Ok(true) {
+                        return;
+                    }
+                }
+            }
+            sleep_up_to(BACKOFF.delay(attempt - 1)).await;
+        }
+    }
+
+    async fn attempt(&self, link: &Link, position: usize, deadline: Instant) -> Result<()> {
+        let (secret, call) = &link.reads[position];
+        let response = timeout_at(deadline, link.connection.send(call.clone())?.unary()).await?;
+        *link.last_response.lock() = Instant::now();
+        self.site.verify_read(&response?, *secret)
+    }
+
+    fn link(&self, pod: usize) -> Option<Arc<Link>> {
+        self.pods[pod].lock().link.clone()
+    }
+
+    fn record_success(&self, due: Instant, began: Instant, attempts: u32) {
+        let now = Instant::now();
+        self.second_at(now).successes.push(now - began);
+        self.second_at(due).prompt += usize::from(attempts == 1 && now - due <= PROMPT);
     }
 
     fn time_of(&self, second: usize) -> Instant {

@@ -12,6 +12,7 @@ use anyhow::{Context, Result};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use net::pki::PrivateKeyPem;
+use proto::cluster::v1::CheckpointRequest;
 use proto::secrets::v1::ListSecretsRequest;
 use serde_json::json;
 use testkit::Cluster;
@@ -158,6 +159,12 @@ impl Conclave {
     pub(super) async fn term(&self) -> Result<u64> {
         let nodes = self.cluster.status(None).await?.unwrap_or_default();
         nodes.iter().filter_map(|node| Some(node.facts.as_ref()?.term)).max().context("no node reports its Raft term")
+    }
+
+    /// Writes a checkpoint on every node.
+    pub(crate) async fn checkpoint(&self) -> Result<()> {
+        self.cluster.admin(self.cluster.ids()?[0])?.checkpoint(CheckpointRequest {}).await?;
+        Ok(())
     }
 
     /// Waits until every node has written a checkpoint, and repeats that until `minimum` has passed.
