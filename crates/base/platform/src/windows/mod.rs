@@ -61,9 +61,11 @@ pub fn time_zone() -> String {
     TimeZone::system().iana_name().unwrap_or("UTC").to_owned()
 }
 
-/// Reads a line from the console without showing it. Returns `None` at end of input.
+/// Reads a line from the console without showing it or its line break. Returns `None` at end of input.
 pub fn read_hidden_line() -> io::Result<Option<String>> {
-    match rpassword::read_password() {
+    // The library would print a NUL character after its line break.
+    let config = rpassword::ConfigBuilder::new().output_discard().build();
+    match rpassword::read_password_with_config(config) {
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(None),
         line => line.map(Some),
     }

@@ -9,6 +9,7 @@ use super::write_prompt;
 pub(super) fn read_hidden(prompt: &str, max: usize) -> io::Result<Option<Zeroizing<String>>> {
     write_prompt(prompt)?;
     let line = platform::read_hidden_line()?.map(Zeroizing::new);
+    write_prompt("\n")?;
     if line.as_ref().is_some_and(|line| line.len() > max) {
         return Err(io::Error::new(io::ErrorKind::InvalidData, format!("the line has more than {max} bytes")));
     }
