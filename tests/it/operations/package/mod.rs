@@ -12,6 +12,13 @@ const RPM_SCRIPT: &str = include_str!("rpm.sh");
 /// Source timestamps, in seconds since the Unix epoch, for a package and its upgrade.
 const BUILDS: [(&str, &str); 2] = [("first", "1700000000"), ("second", "1700000001")];
 
+/// The path of each prebuilt client, and part of the name of its archive.
+const CLIENTS: [(&str, &str); 3] = [
+    ("linux/conclave", "-client-linux-"),
+    ("windows/conclave.exe", "-client-windows-amd64.zip"),
+    ("macos/conclave", "-client-macos-arm64.tar.gz"),
+];
+
 fn xtask() -> Program {
     let xtask = Provision::from_environment().unwrap().sibling_binary("xtask").unwrap();
     // xtask runs Cargo and rustc.
@@ -66,10 +73,15 @@ fn signed_bundle_is_reproducible_and_verifies() {
     minisign.args(["-p"]).args([&public_key]).run().unwrap().success().unwrap();
 
     let binary = small_binary(dir.path());
+    let clients = dir.path().join("clients");
+    for (program, _) in CLIENTS {
+        fs::create_dir_all(clients.join(program).parent().unwrap()).unwrap();
+        fs::write(clients.join(program), program).unwrap();
+    }
     let [first, second] = ["first", "second"].map(|name| {
         let out = dir.path().join(name);
         let build = dist(&binary, "1700000000", &out).args(["--signing-key"]).args([&secret_key]);
-        build.run().unwrap().success().unwrap();
+        build.args(["--client-binaries"]).args([&clients]).run().unwrap().success().unwrap();
         out
     });
     let diff = Program::new("/usr/bin/diff", dir.path()).args(["--recursive", "--brief"]).args([&first, &second]);
@@ -82,6 +94,20 @@ fn signed_bundle_is_reproducible_and_verifies() {
         assert!(sums.contains(&format!("  {file}")), "{file} is missing from:\n{sums}");
     }
     assert!(!sums.contains("raft.proto") && !sums.contains("storage.proto"), "{sums}");
+    for (program, pattern) in CLIENTS {
+        let unpacked = tempfile::tempdir().unwrap();
+        let archive = sums.lines().filter_map(|line| line.split_once("  ")).find(|(_, name)| name.contains(pattern));
+        let archive = first.join(archive.unwrap().1);
+        let unpack = if program.ends_with(".exe") { "unzip -q $0" } else { "tar -xzf $0" };
+        let unpack = Program::new("/bin/sh", unpacked.path()).args(["-c", unpack]).args([archive]);
+        unpack.in_directory(unpacked.path()).envs([("PATH", "/usr/bin:/bin")]).run().unwrap().success().unwrap();
+        let read = |name| fs::read_to_string(unpacked.path().join(name)).unwrap();
+        assert_eq!(read(program.split_once('/').unwrap().1), program);
+        let licenses = read("THIRD-PARTY-LICENSES.txt");
+        assert!(licenses.contains("rustls@"));
+        assert!(!licenses.contains("sled@"));
+        assert_eq!(licenses.contains("windows-sys@"), program.ends_with(".exe"));
+    }
 
     let check = xtask().args(["check-dist", "bundle", "libraries", "--dir"]).args([&first]).args(["--public-key"]);
     check.args([&public_key]).run().unwrap().success().unwrap();

@@ -1,4 +1,4 @@
-//! Creates archives whose bytes do not depend on the build machine, with GNU tar and gzip.
+//! Creates archives whose bytes do not depend on the build machine, with GNU tar, gzip and Info-ZIP.
 
 use std::ffi::OsString;
 use std::fs;
@@ -21,6 +21,16 @@ pub(super) fn tar(release: &Release, archive: &Path, directory: &Path, owner: u3
 /// Archives the contents of `directory`, owned by root.
 pub(super) fn create(release: &Release, archive: &Path, directory: &Path) -> Result<()> {
     tar(release, archive, directory, 0).args(["--create", "--"]).args(entries(directory)?).run()
+}
+
+/// Archives the files in `directory` in the ZIP format, after setting their dates.
+pub(super) fn zip(release: &Release, archive: &Path, directory: &Path) -> Result<()> {
+    let files = entries(directory)?;
+    let touch = Step::new("archive", "touch").args([format!("--date=@{}", release.version.epoch)]);
+    touch.args(&files).in_directory(directory).run()?;
+    // The format stores local times. `-X` omits the owner and the access time.
+    let zip = Step::new("archive", "zip").args(["-q", "-X", "-9"]).args([archive]).args(files);
+    zip.env("TZ", "UTC").env_remove("ZIPOPT").env_remove("ZIP").in_directory(directory).run()
 }
 
 /// Replaces `file` with a compressed file, and returns its path.

@@ -11,35 +11,46 @@ use crate::step::{Step, cargo_home, root, target};
 /// The oldest supported glibc, which RHEL 8 ships.
 pub(super) const GLIBC: &str = "2.28";
 
-/// Builds the binary in `dir` and returns its path.
-pub(super) fn build(dir: &Path) -> Result<PathBuf> {
+/// Builds the binary in `dir`, with additional compiler flags, and returns its path.
+pub(super) fn build(dir: &Path, rustflags: &[String]) -> Result<PathBuf> {
+    portable_build(dir, rustflags)?.args(["--profile", "dist"]).run()?;
+    let binary = dir.join(RUST_TARGET).join("dist/conclave");
+    Requirements::of(&binary)?.ensure_portable()?;
+    Ok(binary)
+}
+
+/// Returns a reproducible build for this machine's architecture and [`GLIBC`]. The caller selects the profile.
+pub(super) fn portable_build(dir: &Path, rustflags: &[String]) -> Result<Step> {
     let compiler = provision::portable_compiler(&target()?, GLIBC)?;
-    // Keep this machine's paths out of the binary. The last matching prefix applies.
+    // Debuggers find the symbols by this ID, which is a hash of the contents.
+    let rustflags = [rustflags, &["-Clink-arg=-Wl,--build-id".to_owned()]].concat();
+    Ok(reproducible_build(Step::cargo("build"), RUST_TARGET, dir, &rustflags)?
+        .args(["--config", &format!("target.{RUST_TARGET}.linker={}", toml::Value::from(&*compiler.to_string_lossy()))])
+        .env("CC", &compiler))
+}
+
+/// Makes `cargo` build the binary for `platform` in `dir`, with a result that depends neither on the time nor on this
+/// machine's paths.
+pub(super) fn reproducible_build(cargo: Step, platform: &str, dir: &Path, rustflags: &[String]) -> Result<Step> {
+    // The last matching prefix applies.
     let prefixes =
         [(root(), "/conclave"), (cargo_home()?, "/cargo"), (target()?, "/target"), (dir.to_owned(), "/build")];
     let remap = |flag: &str| prefixes.each_ref().map(|(from, to)| format!("{flag}={}={to}", from.display()));
-    let mut rustflags = remap("--remap-path-prefix").to_vec();
-    // Debuggers find the symbols by this ID, which is a hash of the contents.
-    rustflags.push("-Clink-arg=-Wl,--build-id".to_owned());
-    Step::cargo("build")
-        .args(["build", "--profile", "dist", "--locked", "--package", "conclave", "--bin", "conclave", "--target-dir"])
+    let rustflags = [&remap("--remap-path-prefix"), rustflags].concat();
+    // Cargo appends to the list that `.cargo/config.toml` has for the platform, whereas the variables would replace it.
+    let list = if platform == RUST_TARGET { "build".to_owned() } else { format!("target.{platform}") };
+    Ok(cargo
+        .args(["build", "--locked", "--package", "conclave", "--bin", "conclave", "--target", platform, "--target-dir"])
         .args([dir])
-        // Cargo appends these flags to those in `.cargo/config.toml`, whereas the variables would replace both.
-        .args(["--config", &format!("build.rustflags={}", toml::Value::from(rustflags))])
+        .args(["--config", &format!("{list}.rustflags={}", toml::Value::from(rustflags))])
         .env_remove("RUSTFLAGS")
         .env_remove("CARGO_ENCODED_RUSTFLAGS")
-        .args(["--config", &format!("target.{RUST_TARGET}.linker={}", toml::Value::from(&*compiler.to_string_lossy()))])
-        .env("CC", &compiler)
         .env("CFLAGS", remap("-ffile-prefix-map").join(" "))
-        // mimalloc embeds `__DATE__` and `__TIME__`. The commit's date would not do, because Cargo reuses the object
-        // file when this variable changes.
+        // mimalloc embeds `__DATE__` and `__TIME__`, and Windows programs contain the time at which they were linked.
+        // The commit's date would not do, because Cargo reuses the output when this variable changes.
         .env(DATE_VARIABLE, "0")
         // The MongoDB driver's macros generate identifiers from this seed, which is otherwise random.
-        .env("CONST_RANDOM_SEED", "conclave")
-        .run()?;
-    let binary = dir.join("dist/conclave");
-    Requirements::of(&binary)?.ensure_portable()?;
-    Ok(binary)
+        .env("CONST_RANDOM_SEED", "conclave"))
 }
 
 /// Copies a binary into the release, with its debug symbols in a separate file where backtraces can find them.

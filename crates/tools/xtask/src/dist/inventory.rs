@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::path::Path;
 
 use anyhow::{Context, Result};
 use cargo_metadata::{MetadataCommand, Package};
@@ -33,12 +34,21 @@ pub(super) struct Crate {
 pub(super) type CrateId = String;
 
 impl Inventory {
-    pub(super) fn collect() -> Result<Self> {
+    pub(super) fn of_binary() -> Result<Self> {
+        Self::collect(RUST_TARGET, &[], Path::new("rustc"))
+    }
+
+    pub(super) fn of_client(platform: &str, rustc: &Path) -> Result<Self> {
+        Self::collect(platform, &["--no-default-features"], rustc)
+    }
+
+    fn collect(platform: &str, features: &[&str], rustc: &Path) -> Result<Self> {
         let tree = Step::cargo("inventory")
             .args(["tree", "--locked", "--package", "conclave", "--edges", "normal,no-proc-macro"])
-            .args(["--target", RUST_TARGET, "--prefix", "depth", "--color", "never"])
+            .args(["--target", platform, "--prefix", "depth", "--color", "never"])
+            .args(features)
             .output()?;
-        let options = ["--locked", "--filter-platform", RUST_TARGET].map(String::from);
+        let options = ["--locked", "--filter-platform", platform].map(String::from);
         let metadata = MetadataCommand::new().current_dir(root()).other_options(options).exec()?;
         let with_id = |package: Package| (format!("{}@{}", package.name, package.version), package);
         let mut packages: BTreeMap<_, _> = metadata.packages.into_iter().map(with_id).collect();
@@ -48,7 +58,7 @@ impl Inventory {
             Ok(Crate { checksum: checksums.remove(&id), id, package, dependencies })
         };
         let crates = parse_tree(&tree)?.into_iter().map(describe).collect::<Result<_>>()?;
-        let rustc = Step::new("inventory", "rustc").args(["--version"]).output()?;
+        let rustc = Step::new("inventory", rustc).args(["--version"]).output()?;
         Ok(Self { crates, rust_version: rustc.split(' ').nth(1).context("rustc printed no version")?.to_owned() })
     }
 }
@@ -114,7 +124,7 @@ mod tests {
 
     #[test]
     fn inventory_lists_only_shipped_crates() {
-        let crates = Inventory::collect().unwrap().crates;
+        let crates = Inventory::of_binary().unwrap().crates;
         let find = |name: &str| crates.iter().find(|linked| linked.package.name == name);
         assert!(find("openraft").unwrap().checksum.is_some() && !find("server").unwrap().is_third_party());
         for name in ["testkit", "aws-sigv4", "protox", "serde_derive"] {

@@ -9,12 +9,13 @@ use anyhow::{Context, Result};
 
 use super::archive;
 use super::inventory::{Crate, Inventory};
-use super::release::{Release, VERSION};
+use super::release::VERSION;
 
+pub(super) const FILE_NAME: &str = "THIRD-PARTY-LICENSES.txt";
 /// Prefixes of the names of license files, in lowercase.
 const NAMES: [&str; 6] = ["license", "licence", "unlicense", "copying", "copyright", "notice"];
 
-pub(super) fn write(inventory: &Inventory, release: &Release) -> Result<()> {
+pub(super) fn text(inventory: &Inventory) -> Result<String> {
     let mut notices = format!(
         "Third-party software in Conclave {VERSION}
 
@@ -39,7 +40,7 @@ is covered by the standard text of the license that it declares.
     for (text, files) in texts {
         writeln!(notices, "\n{rule}\n{}\n{rule}\n\n{text}", files.join("\n"))?;
     }
-    Ok(fs::write(release.licenses(), notices)?)
+    Ok(notices)
 }
 
 /// Returns the paths and texts of a crate's license files. Subdirectories hold those of bundled C libraries.

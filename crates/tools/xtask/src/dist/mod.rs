@@ -7,6 +7,7 @@ mod binary;
 mod bundle;
 mod chart;
 pub(crate) mod check;
+pub(crate) mod client;
 mod deb;
 mod documentation;
 mod image;
@@ -14,6 +15,7 @@ mod inventory;
 mod libraries;
 mod licenses;
 mod package_files;
+mod pgo;
 mod release;
 mod rpm;
 mod sbom;
@@ -26,6 +28,7 @@ use anyhow::{Context, Result, ensure};
 use clap::{Args, ValueEnum};
 
 use self::bundle::SigningKey;
+use self::client::{Client, System};
 use self::inventory::Inventory;
 use self::release::{Release, Version};
 use crate::provision;
@@ -39,6 +42,15 @@ pub(crate) struct DistArgs {
     /// Package this binary, which must be built from the current sources (default: a new build for glibc 2.28)
     #[arg(long, value_name = "FILE")]
     binary: Option<PathBuf>,
+    /// Package the clients in this directory: `linux/conclave`, `windows/conclave.exe` and `macos/conclave`
+    #[arg(long, value_name = "DIR")]
+    client_binaries: Option<PathBuf>,
+    /// Optimize for this profile of an earlier build, instead of recording a new one
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["binary", "no_pgo"])]
+    pgo_profile: Option<PathBuf>,
+    /// Build once, without profile-guided optimization
+    #[arg(long)]
+    no_pgo: bool,
     /// Output directory, which must not exist (default: `target/dist`, which is recreated)
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
@@ -57,36 +69,46 @@ enum Artifact {
     Image,
     Chart,
     Docs,
+    Client,
 }
 
 impl DistArgs {
     fn wants(&self, artifact: Artifact) -> bool {
         self.only.is_empty() || self.only.contains(&artifact)
     }
+
+    fn wants_binary(&self) -> bool {
+        self.only != [Artifact::Client]
+    }
 }
 
 pub(crate) fn run(args: &DistArgs) -> Result<()> {
-    // Cargo would otherwise build the `dist` profile in `target/dist`, which is the output directory.
-    build(args, &target()?.join("packaging"))
+    build(args, &build_dir()?)
 }
 
-/// Writes the artifacts. Cargo builds the binary in `build_dir`.
+/// Cargo would otherwise build the `dist` profile in `target/dist`, which is the output directory.
+pub(crate) fn build_dir() -> Result<PathBuf> {
+    Ok(target()?.join("packaging"))
+}
+
+/// Writes the artifacts. Cargo builds the binaries in `build_dir`.
 fn build(args: &DistArgs, build_dir: &Path) -> Result<()> {
     // Find every problem with the input before the long build, and before the previous output is removed.
     let version = Version::of_sources()?;
     check_input(args)?;
     install_tools(args)?;
     let key = args.signing_key.as_deref().map(SigningKey::new).transpose()?;
-    let inventory = Inventory::collect()?;
-    let binary = match &args.binary {
-        Some(binary) => absolute(binary)?,
-        None => binary::build(build_dir)?,
-    };
+    let inventory = Inventory::of_binary()?;
+    let clients = build_clients(args, build_dir)?;
+    let profile = pgo_profile(args, build_dir)?;
+    let binary = args.wants_binary().then(|| build_binary(args, profile.as_deref(), build_dir)).transpose()?;
 
     let release = Release { version, out: create_output_dir(args.out.as_deref())?, compress: !args.no_compression };
-    binary::strip(&binary, &release)?;
-    licenses::write(&inventory, &release)?;
-    sbom::write_for_binary(&inventory, &release)?;
+    if let Some(binary) = &binary {
+        binary::strip(binary, &release)?;
+        fs::write(release.licenses(), licenses::text(&inventory)?)?;
+        sbom::write_for_binary(&inventory, &release)?;
+    }
     for artifact in Artifact::value_variants().iter().filter(|artifact| args.wants(**artifact)) {
         match artifact {
             Artifact::Deb => deb::build(&release)?,
@@ -94,6 +116,7 @@ fn build(args: &DistArgs, build_dir: &Path) -> Result<()> {
             Artifact::Image => image::build(&inventory, &release)?,
             Artifact::Chart => chart::build(&release)?,
             Artifact::Docs => documentation::archive(&release)?,
+            Artifact::Client => clients.iter().try_for_each(|client| client.archive(&release))?,
         }
     }
     if args.only.is_empty() {
@@ -102,7 +125,41 @@ fn build(args: &DistArgs, build_dir: &Path) -> Result<()> {
     } else {
         bundle::write_checksums(&release)?;
     }
+    // Only a rebuild needs the profile, so it stays out of the bundle.
+    if let Some(profile) = profile {
+        fs::copy(profile, release.out.join(pgo::FILE_NAME))?;
+    }
     print_status(format_args!("dist: wrote the artifacts to {}", release.out.display()))
+}
+
+fn build_clients(args: &DistArgs, build_dir: &Path) -> Result<Vec<Client>> {
+    if !args.wants(Artifact::Client) {
+        return Ok(Vec::new());
+    }
+    let client = |system| match &args.client_binaries {
+        Some(dir) => Client::prebuilt(system, &absolute(dir)?),
+        None => Client::build(system, build_dir),
+    };
+    System::ALL.into_iter().map(client).collect()
+}
+
+/// Returns the profile that the binary is to be optimized for, and records one if necessary.
+fn pgo_profile(args: &DistArgs, build_dir: &Path) -> Result<Option<PathBuf>> {
+    if args.no_pgo || args.binary.is_some() || !args.wants_binary() {
+        return Ok(None);
+    }
+    match &args.pgo_profile {
+        Some(profile) => Ok(Some(absolute(profile)?)),
+        None => pgo::train(build_dir).map(Some),
+    }
+}
+
+fn build_binary(args: &DistArgs, profile: Option<&Path>, build_dir: &Path) -> Result<PathBuf> {
+    match (&args.binary, profile) {
+        (Some(binary), _) => Ok(absolute(binary)?),
+        (None, Some(profile)) => pgo::build(build_dir, profile),
+        (None, None) => binary::build(build_dir, &[]),
+    }
 }
 
 fn check_input(args: &DistArgs) -> Result<()> {
@@ -111,8 +168,10 @@ fn check_input(args: &DistArgs) -> Result<()> {
         let has_parent = absolute(out)?.parent().is_some_and(Path::is_dir);
         ensure!(has_parent, "cannot create {}: its parent directory does not exist", out.display());
     }
-    for input in [&args.binary, &args.signing_key].into_iter().flatten() {
-        let path = fs::canonicalize(input).with_context(|| format!("cannot read {}", input.display()))?;
+    let clients = args.client_binaries.iter().flat_map(|dir| System::ALL.map(|system| system.prebuilt(dir)));
+    let files = [&args.binary, &args.signing_key, &args.pgo_profile].into_iter().flatten().cloned();
+    for input in files.chain(clients) {
+        let path = fs::canonicalize(&input).with_context(|| format!("cannot read {}", input.display()))?;
         let is_removed =
             args.out.is_none() && fs::canonicalize(default_output_dir()?).is_ok_and(|out| path.starts_with(out));
         ensure!(!is_removed, "{} is in the output directory, which would be removed; move it", input.display());
@@ -133,6 +192,12 @@ fn install_tools(args: &DistArgs) -> Result<()> {
     }
     if args.wants(Artifact::Image) {
         provision::debian_program("update-ca-certificates", "ca-certificates")?;
+    }
+    if args.wants(Artifact::Client) {
+        provision::debian_program("zip", "zip")?;
+        if args.client_binaries.is_none() {
+            client::install_tools()?;
+        }
     }
     if args.only.is_empty() {
         provision::sources::PYTHON.install(&target()?)?;

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use anyhow::{Context, Result};
 
+use super::licenses;
 use crate::step::Step;
 
 /// The standard variable for the source timestamp, in seconds since the Unix epoch. Other tools read it too.
@@ -31,7 +32,7 @@ impl Release {
     }
 
     pub(super) fn licenses(&self) -> PathBuf {
-        self.out.join("THIRD-PARTY-LICENSES.txt")
+        self.out.join(licenses::FILE_NAME)
     }
 }
 

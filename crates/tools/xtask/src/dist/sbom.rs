@@ -16,7 +16,7 @@ pub(super) fn file_name() -> String {
 }
 
 pub(super) fn write_for_binary(inventory: &Inventory, release: &Release) -> Result<()> {
-    write(&file_name(), inventory, Vec::new(), release)
+    Ok(fs::write(release.out.join(file_name()), document(inventory, Vec::new(), release)?)?)
 }
 
 pub(super) fn write_for_image(inventory: &Inventory, packages: &[SystemPackage], release: &Release) -> Result<()> {
@@ -33,11 +33,12 @@ pub(super) fn write_for_image(inventory: &Inventory, packages: &[SystemPackage],
         json!({ "type": "library", "bom-ref": format!("deb:{name}"), "name": name, "version": version, "purl": purl })
     };
     let name = format!("conclave-{VERSION}-image-{ARCH}.cdx.json");
-    write(&name, inventory, packages.iter().map(component).collect(), release)
+    let components = packages.iter().map(component).collect();
+    Ok(fs::write(release.out.join(name), document(inventory, components, release)?)?)
 }
 
-/// Writes the SBOM of the binary. `others` are its dependencies that are not crates, except for the standard library.
-fn write(name: &str, inventory: &Inventory, mut others: Vec<Value>, release: &Release) -> Result<()> {
+/// Returns the SBOM of a binary. `others` are its dependencies that are not crates, except for the standard library.
+pub(super) fn document(inventory: &Inventory, mut others: Vec<Value>, release: &Release) -> Result<String> {
     others.push(json!({
         "type": "library",
         "bom-ref": STANDARD_LIBRARY,
@@ -68,7 +69,7 @@ fn write(name: &str, inventory: &Inventory, mut others: Vec<Value>, release: &Re
         "components": components,
         "dependencies": dependencies,
     });
-    Ok(fs::write(release.out.join(name), format!("{sbom:#}\n"))?)
+    Ok(format!("{sbom:#}\n"))
 }
 
 fn component(linked: &Crate) -> Result<Value> {

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 
 use super::{install_once, is_installed, on_path};
 use crate::step::Step;
@@ -26,13 +26,21 @@ pub(crate) fn portable_compiler(target: &Path, glibc: &str) -> Result<PathBuf> {
     Ok(compiler)
 }
 
-/// Returns the `bin` directory of the oldest supported Rust, with the standard libraries of `platforms`.
-pub(crate) fn minimum_rust(target: &Path, platforms: &[&str]) -> Result<PathBuf> {
+/// Returns the `bin` directory of the oldest supported Rust, with the standard library's source and its builds for
+/// macOS and arm64 Linux.
+pub(crate) fn minimum_rust(target: &Path) -> Result<PathBuf> {
     let version = concat!(env!("CARGO_PKG_RUST_VERSION"), ".0");
-    let mut packages = vec![format!("rust={version}")];
-    packages.extend(platforms.iter().map(|platform| format!("rust-std-{platform}={version}")));
-    let packages: Vec<&str> = packages.iter().map(String::as_str).collect();
-    Ok(install(target, &packages)?.join("bin"))
+    let names = ["rust", "rust-src", "rust-std-aarch64-apple-darwin", "rust-std-aarch64-unknown-linux-gnu"];
+    let packages = names.map(|name| format!("{name}={version}"));
+    Ok(install(target, &packages.each_ref().map(String::as_str))?.join("bin"))
+}
+
+/// Returns the path of a tool of the LLVM release that this machine's Rust uses, whose file formats it can read.
+pub(crate) fn llvm_tool(target: &Path, name: &str) -> Result<PathBuf> {
+    let compiler = Step::new("compiler", "rustc").args(["--version", "--verbose"]).output()?;
+    let version = compiler.lines().find_map(|line| line.strip_prefix("LLVM version: ")?.rsplit_once('.'));
+    let (release, _patch) = version.context("rustc printed no LLVM version")?;
+    Ok(install(target, &[&format!("llvm-tools={release}")])?.join("bin").join(name))
 }
 
 /// Returns whether `packages` are installed or can be.

@@ -15,7 +15,7 @@ use std::{env, fs};
 use anyhow::{Context, Result, bail};
 
 pub(crate) use cargo::{build_cargo_tool, cargo_tool};
-pub(crate) use conda::{minimum_rust, portable_compiler};
+pub(crate) use conda::{llvm_tool, minimum_rust, portable_compiler};
 pub(crate) use debian::{bootable_debian, debian_program, uefi_firmware, unpack_from_release};
 pub(crate) use interpreters::gunicorn_environment;
 pub(crate) use privileges::{

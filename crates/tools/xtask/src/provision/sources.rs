@@ -110,8 +110,10 @@ pub(crate) const JQ: Source = Debian { packages: &["jq"], find: || on_path("jq")
 pub(crate) const MOUNT: Source = Debian { packages: &["mount"], find: || on_path("mount") };
 pub(crate) const OPENSSL: Source = Debian { packages: &["openssl"], find: || on_path("openssl") };
 /// Tools that build and sign packages.
-pub(crate) const PACKAGING: Source =
-    Debian { packages: &["rpm", "minisign"], find: || on_path("minisign").and(on_path("rpmbuild")) };
+pub(crate) const PACKAGING: Source = Debian {
+    packages: &["rpm", "minisign", "zip", "unzip"],
+    find: || on_path("minisign").and(on_path("zip")).and(on_path("unzip")).and(on_path("rpmbuild")),
+};
 pub(crate) const SETPRIV: Source = Debian { packages: &["util-linux"], find: || on_path("setpriv") };
 pub(crate) const SOFTHSM: Source = Debian {
     packages: &["softhsm2"],

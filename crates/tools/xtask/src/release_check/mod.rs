@@ -2,6 +2,7 @@
 
 mod platforms;
 mod python;
+mod wine;
 
 use anyhow::{Result, ensure};
 use clap::{Args, ValueEnum};
@@ -26,7 +27,7 @@ enum Part {
     Prove,
     /// Run each fuzz target briefly
     Fuzz,
-    /// With the minimum Rust version, type-check for macOS, and run an arm64 build under emulation
+    /// With the minimum Rust version, test the client under Wine, link it for macOS, and emulate an arm64 build
     Platforms,
     /// Test the Python library on the oldest and newest Python, under gunicorn's sync and gevent workers
     Python,

@@ -1,4 +1,4 @@
-//! Checks macOS, arm64 Linux and the minimum Rust version from a Debian machine.
+//! Checks Windows, macOS, arm64 Linux and the minimum Rust version from a Debian machine.
 
 use std::fs;
 use std::net::{Ipv4Addr, TcpListener};
@@ -6,10 +6,12 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
 
+use super::wine;
+use crate::dist;
+use crate::dist::client::{self, System};
 use crate::provision::{self, Source};
 use crate::step::{Step, print_status, root, target};
 
-const MACOS: &str = "aarch64-apple-darwin";
 const ARM64: &str = "aarch64-unknown-linux-gnu";
 const ARM64_COMPILER: &str = "aarch64-linux-gnu-gcc";
 const ARM64_LIBC: Source = Source::Debian {
@@ -27,7 +29,11 @@ pub(super) fn run() -> Result<()> {
     ARM64_LIBC.install(&target)?;
     let toolchain = Toolchain::install(&target)?;
 
-    toolchain.cargo("macOS type check", "check", MACOS).args(["--keep-going"]).run()?;
+    client::install_tools()?;
+    wine::test(&client::build(System::Windows, &dist::build_dir()?)?)?;
+    client::build(System::MacOs, &dist::build_dir()?)?;
+
+    toolchain.cargo("macOS type check", "check", System::MacOs.platform()).args(["--keep-going"]).run()?;
     toolchain.cargo("arm64 build", "build", ARM64).args(["--bin=conclave"]).run()?;
     store_secret(&toolchain.build_dir.join(ARM64).join("debug/conclave"))?;
     let results = toolchain.cargo("arm64 artifact names", "test", ARM64).args(["--bin=xtask", NAMES_TEST]).capture()?.1;
@@ -35,7 +41,8 @@ pub(super) fn run() -> Result<()> {
 
     let version = Step::new("compiler", toolchain.bin.join("rustc")).args(["--version"]).output()?;
     print_status(format_args!("platforms: used {version}"))?;
-    print_status(format_args!("{MACOS}: type-checked the Rust code; compiled no C, linked nothing and ran nothing"))?;
+    print_status("Windows: tested the client under Wine")?;
+    print_status("macOS: linked the client and type-checked the full binary; ran nothing")?;
     print_status(format_args!(
         "{ARM64}: built; under emulation, stored and read a secret and checked the artifact names"
     ))
@@ -54,7 +61,7 @@ impl Toolchain {
         let profile = build_dir.join("profile.toml");
         fs::create_dir_all(&build_dir)?;
         fs::write(&profile, cheapest_profile()?)?;
-        Ok(Self { bin: provision::minimum_rust(target, &[MACOS, ARM64])?, build_dir, profile })
+        Ok(Self { bin: provision::minimum_rust(target)?, build_dir, profile })
     }
 
     /// Every command has the same packages and variables, so that none recompiles the dependencies of another.
@@ -64,8 +71,7 @@ impl Toolchain {
             .args([Path::new("--target-dir"), &self.build_dir, Path::new("--config"), &self.profile])
             .env("RUSTC", self.bin.join("rustc"))
             .env_remove("RUSTC_WORKSPACE_WRAPPER")
-            // Compiling C needs Apple's SDK. The build scripts still select their Rust bindings, and a type check does
-            // not miss the libraries.
+            // A type check needs the build scripts' Rust bindings, but not their C libraries.
             .env("CC_aarch64_apple_darwin", "true")
             .env("AR_aarch64_apple_darwin", "true")
             .env("CC_aarch64_unknown_linux_gnu", ARM64_COMPILER)
