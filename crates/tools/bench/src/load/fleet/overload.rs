@@ -59,6 +59,8 @@ pub(super) async fn run(fleet: &Fleet, args: &FleetArgs) -> Result<()> {
     let seconds = traffic.seconds(end);
     let successes: Vec<_> = seconds.iter().map(|second| second.successes.len()).collect();
     row("goodput by second", format!("{:?}, then {:?}", &successes[..args.seconds], &successes[args.seconds..]))?;
+    let prompt = seconds[args.seconds..].iter().map(|second| second.prompt * 100 / second.offered.max(1));
+    row("prompt reads (%)", format!("{:?}", prompt.collect::<Vec<_>>()))?;
     match seconds_until_normal(&seconds[args.seconds..]) {
         RECOVERY_SECONDS => target_row("normal service", format!("not within {RECOVERY_SECONDS} s"), false)?,
         time => target_row("normal service", format!("after {time} s"), time <= TARGET_RECOVERY_SECONDS)?,

@@ -26,14 +26,14 @@ pub(super) fn start(site: Arc<Site>, node: usize, delay: Duration) -> JoinHandle
 async fn revoke(site: &Site, node: usize) -> Result<Duration> {
     let mut read = None;
     if let Some(provider) = &site.provider {
-        let session = session(&call(&site.clients, node, provider.revocable_session_call()?).await?)?;
+        let session = session(&call(&site.clients, node, provider.revocable_session_call(node)?).await?)?;
         let signer = Signer::grpc(conclave::GET, &site.clients.addresses[node], &session)?;
         let signed = read.insert(signed_read(&signer, 0)?);
         call(&site.clients, node, signed.clone()).await.context("the session did not work before its revocation")?;
     }
 
     let began = Instant::now();
-    call(&site.operator, node, site.revocation()?).await?;
+    call(&site.operator, node, site.revocation(node)?).await?;
     let time = began.elapsed();
 
     if let Some(read) = read {

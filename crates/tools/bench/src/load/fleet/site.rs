@@ -23,13 +23,11 @@ use crate::load::clients::grpc::{Call, GrpcConnection, decode};
 use crate::load::clients::{Operation, Target, etcd, verify_value};
 use crate::load::dataset::{Dataset, FAMILY_SIZE, Sequence};
 use crate::load::driver::Driver;
-use crate::load::systems::{Api, Conclave, System};
+use crate::load::systems::{Api, Conclave, NODES, System};
 
 const SECRETS: usize = 5_000;
 const VALUE_BYTES: usize = 256;
 const ROLES: usize = 200;
-/// A role that no client uses.
-const REVOKED_ROLE: &str = "revoked";
 /// The cluster stores this issuer's keys, and never contacts it.
 const ISSUER: &str = "kubernetes.invalid";
 const AUDIENCE: &str = "conclave";
@@ -83,8 +81,8 @@ impl Site {
         verify_value(value.as_deref(), secret, &self.dataset)
     }
 
-    pub(super) fn revocation(&self) -> Result<Call> {
-        let role_name = REVOKED_ROLE.to_owned();
+    pub(super) fn revocation(&self, node: usize) -> Result<Call> {
+        let role_name = revoked_role(node);
         match self.provider {
             Some(_) => Call::new(RevokeRoleSessionsRequest::PATH, &RevokeRoleSessionsRequest { role_name }),
             None => etcd::put(role_name, String::new()),
@@ -96,7 +94,7 @@ impl Site {
 pub(super) struct Provider {
     key: Ed25519KeyPair,
     role_arns: Vec<String>,
-    revoked_role_arn: String,
+    revoked_role_arns: Vec<String>,
 }
 
 impl Provider {
@@ -114,12 +112,15 @@ impl Provider {
         let response = connection.send(Call::new(CreateOidcProviderRequest::PATH, &request)?)?.unary().await?;
         let arn = decode::<CreateOidcProviderResponse>(&response)?.open_id_connect_provider_arn;
 
-        let revoked_role_arn = create_role(conclave, REVOKED_ROLE, &arn).await?;
+        let mut revoked_role_arns = Vec::new();
+        for node in 0..NODES {
+            revoked_role_arns.push(create_role(conclave, &revoked_role(node), &arn).await?);
+        }
         let mut role_arns = Vec::new();
         for role in 0..roles {
             role_arns.push(create_role(conclave, &service_name(role), &arn).await?);
         }
-        Ok(Self { key, role_arns, revoked_role_arn })
+        Ok(Self { key, role_arns, revoked_role_arns })
     }
 
     /// Returns the call with which a client gets its session.
@@ -129,8 +130,8 @@ impl Provider {
     }
 
     /// Returns the call for a session that [`Site::revocation`] revokes.
-    pub(super) fn revocable_session_call(&self) -> Result<Call> {
-        self.assume_role_call(REVOKED_ROLE, &self.revoked_role_arn, fastrand::usize(..))
+    pub(super) fn revocable_session_call(&self, node: usize) -> Result<Call> {
+        self.assume_role_call(&revoked_role(node), &self.revoked_role_arns[node], node)
     }
 
     fn assume_role_call(&self, subject: &str, role_arn: &str, client: usize) -> Result<Call> {
@@ -153,6 +154,11 @@ impl Provider {
         };
         Call::new(AssumeRoleWithWebIdentityRequest::PATH, &request)
     }
+}
+
+/// Returns a role that no client uses. Each node has one, because their revocations can overlap.
+fn revoked_role(node: usize) -> String {
+    format!("revoked-{node}")
 }
 
 fn service_name(role: usize) -> String {
