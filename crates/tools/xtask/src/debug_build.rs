@@ -67,6 +67,8 @@ mod tests {
     /// Returns each dependency of `packages`, with its features.
     fn resolve(packages: &[&str]) -> BTreeSet<String> {
         let tree = Step::cargo("tree").args(["tree", "--locked", "--prefix=none", "--format={p} {f}"]).args(packages);
+        // Build scripts use `tempfile` too. Cargo shows its dependencies only for whichever use it finds first.
+        let tree = tree.args(["--prune=tempfile"]);
         tree.output().unwrap().lines().map(|line| line.trim_end_matches("(*)").trim().to_owned()).collect()
     }
 
