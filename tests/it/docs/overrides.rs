@@ -275,8 +275,9 @@ pub(super) const INSTALL: &[Page] = &[Page {
 }];
 
 pub(super) const TEAM_PAGE: &str = "deploy/docs/getting-started/team.md";
+pub(super) const DAILY_WORK_PAGE: &str = "deploy/docs/guides/daily-work.md";
 
-/// Pages that several users follow, with the shell functions of `team.rs`. The first creates the second's administrator.
+/// Pages that several users follow, with the shell functions of `team.rs`. The first creates the others' administrator.
 pub(super) const TEAM: &[Page] = &[
     Page {
         refused: &[("conclave secret get prod/shop", "not authorized")],
@@ -295,6 +296,19 @@ pub(super) const TEAM: &[Page] = &[
         refused: &[("conclave secret get prod/order", "not authorized")],
         before: &[("set -a; . orders-login/env; set +a", "switch_to orders; cp $start/orders.py .")],
         ..Page::new("deploy/docs/getting-started/service.md")
+    },
+    Page {
+        refused: &[("conclave secret get prod/shop", "conclave access grant prod/shop --to maria")],
+        before: &[
+            // The first page has removed Maria.
+            (
+                "conclave login",
+                "switch_to alex; add_person maria --group developers; switch_to maria
+                 conclave login $(printed_server) --user maria; sed -i /One-time/d $homes/invitation",
+            ),
+            ("conclave run -- docker compose config", "cp $homes/compose.yaml ."),
+        ],
+        ..Page::new(DAILY_WORK_PAGE)
     },
 ];
 

@@ -6,9 +6,9 @@ use std::path::Path;
 
 use jiff::Timestamp;
 use serde_json::json;
-use testkit::Cluster;
+use testkit::{Cluster, tool};
 
-use super::overrides::{TEAM, TEAM_PAGE};
+use super::overrides::{DAILY_WORK_PAGE, TEAM, TEAM_PAGE};
 use super::{bash, example, run_pages};
 use crate::support::token_signer::TokenSigner;
 
@@ -38,12 +38,16 @@ pub(super) fn follow_pages(cluster: &Cluster) {
     let homes = dir.path().display();
     let signer = TokenSigner::new();
     fs::write(dir.path().join("jwks"), signer.jwks()).unwrap();
+    fs::write(dir.path().join("compose.yaml"), example(DAILY_WORK_PAGE, "Use Compose", "yaml")).unwrap();
+    let compose = tool("compose").unwrap().join("docker-compose");
     let setup = format!("homes={homes}; cluster={}{FUNCTIONS}", cluster.dir().display());
     run_pages(TEAM, |command| {
         let command = command
             .replace("conclave access add-person", "add_person")
             .replace("conclave login", "type_passwords | conclave login")
             .replace("secrets.example.com --ca-fingerprint sha256:4f0c...", "$(printed_server)")
+            .replace("https://secrets.example.com:7400", cluster.variable("AWS_ENDPOINT_URL").unwrap())
+            .replace("docker compose", compose.to_str().unwrap())
             // With stored keys, the nodes never contact an issuer.
             .replace("--issuer", "--jwks $homes/jwks --issuer")
             .replace("/home/", "$homes/")

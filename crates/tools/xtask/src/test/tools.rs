@@ -152,6 +152,7 @@ pub(super) const TOOLS: &[Tool] = &[
             "operations::repairs::year_off_",
         ],
     ),
+    Tool::new("compose", sources::COMPOSE, &["docs::readme_"]),
     Tool::new("jq", sources::JQ, &["clients::kubernetes::", "docs::"]),
     Tool::new(
         "openssl",
