@@ -62,6 +62,10 @@ impl NodeChannel {
         Ok(Self { endpoint, dialer, current })
     }
 
+    pub(crate) fn is_silent(&self) -> bool {
+        self.current.lock().1.is_silent()
+    }
+
     /// Returns the channel for a new call. It never has a silent connection, on which a write's outcome would be unknown.
     pub(crate) fn current(&self) -> (Channel, Liveness) {
         let mut current = self.current.lock();

@@ -77,7 +77,12 @@ impl Endpoints {
         self.all.len()
     }
 
+    /// Returns the endpoint to try first. It leaves a node that has gone silent, even if a watch still waits for it.
     pub(crate) fn preferred(&self) -> usize {
+        let position = self.preferred.load(Ordering::Relaxed);
+        if matches!(&self.at(position).link, Transport::Channel(node) if node.is_silent()) {
+            self.avoid(position);
+        }
         self.preferred.load(Ordering::Relaxed)
     }
 
