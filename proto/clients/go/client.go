@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"os"
 	"sync/atomic"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -32,6 +33,7 @@ type Client struct {
 	region    string
 	keys      keySource
 	timing    timing
+	budget    *retryBudget
 	watches   watchGroups
 
 	// lifetime ends when the client is closed.
@@ -59,6 +61,7 @@ func newClient(getenv func(string) string, timing timing) (*Client, error) {
 		return nil, fmt.Errorf("conclave: %w", err)
 	}
 	c := &Client{region: config.region, keys: fixedKey{config.accessKey}, timing: timing}
+	c.budget = newRetryBudget(time.Now().Add(timing.startup))
 	c.lifetime, c.cancel = context.WithCancel(context.Background())
 	c.watches.all = map[*watchGroup]bool{}
 	if config.webIdentity != nil {
@@ -77,7 +80,7 @@ func newClient(getenv func(string) string, timing timing) (*Client, error) {
 }
 
 // Get reads the current version of the secret with this name or ARN. It tries other nodes for up to 15 seconds, or
-// until ctx ends.
+// until ctx ends. While the cluster is overloaded, a retry budget can end it earlier.
 func (c *Client) Get(ctx context.Context, name string) (*Secret, error) {
 	request, err := proto.Marshal(&secretsv1.GetSecretValueRequest{SecretId: name})
 	if err != nil {

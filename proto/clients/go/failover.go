@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 )
 
@@ -32,7 +33,12 @@ func (c *Client) read(ctx context.Context, keys keySource, method string, reques
 
 func (c *Client) tryNodes(ctx context.Context, key *accessKey, method string, request []byte, response any) error {
 	var best *Error
-	throttled := false
+	throttled, hasTurn, timeouts := false, false, 0
+	defer func() {
+		if hasTurn {
+			c.budget.turn.release()
+		}
+	}()
 	first := int(c.preferred.Load())
 	for attempt := 0; ; attempt++ {
 		index, round := (first+attempt)%len(c.nodes), attempt/len(c.nodes)
@@ -47,6 +53,7 @@ func (c *Client) tryNodes(ctx context.Context, key *accessKey, method string, re
 		err := node.conn.Invoke(c.withMetadata(attemptCtx, node, key, method, request), method, request, response)
 		cancel()
 		if err == nil {
+			c.budget.recordSuccess()
 			c.preferred.Store(int32(index))
 			return nil
 		}
@@ -61,6 +68,18 @@ func (c *Client) tryNodes(ctx context.Context, key *accessKey, method string, re
 		// The last attempt often reaches a node that is down, while an earlier response explains the outage.
 		if best == nil || failure.fromNode || !best.fromNode && ctx.Err() == nil {
 			best = failure
+		}
+		timedOut := failure.status == codes.DeadlineExceeded
+		if timedOut {
+			timeouts++
+		}
+		isExhausted := (throttled || timedOut) && c.budget.recordOverload()
+		// A hung node also times out, so a call may always leave as many nodes as the cluster can lose.
+		isFailover := timedOut && (timeouts == 1 || timeouts <= len(c.nodes)/2)
+		if isExhausted && !isFailover && !hasTurn {
+			if hasTurn = c.budget.takeTurn(ctx, method == getSecretValue); !hasTurn {
+				return c.unlessClosed(unavailable(best, ctx.Err()))
+			}
 		}
 	}
 }

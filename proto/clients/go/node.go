@@ -27,7 +27,8 @@ func dial(address string, files tlsFiles) (*node, error) {
 	// grpc.NewClient, which supersedes grpc.Dial, is missing from the versions that distributions ship.
 	conn, err := grpc.Dial("passthrough:///"+address,
 		grpc.WithTransportCredentials(tls),
-		// These detect a paused node. gRPC permits no shorter interval.
+		// These detect a paused node. A busy one acknowledges pings ahead of the requests that wait for it. gRPC permits
+		// no shorter interval.
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 2 * time.Second}),
 		grpc.WithConnectParams(grpc.ConnectParams{
 			// By default, a node that has restarted stays unused for up to two minutes.

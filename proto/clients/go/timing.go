@@ -21,6 +21,8 @@ type timing struct {
 	retry time.Duration
 	// refresh is the minimum interval between the reads that Cached.Refresh makes.
 	refresh time.Duration
+	// startup is the time for which a new client's reads wait for their turn to retry, instead of failing.
+	startup time.Duration
 }
 
 var defaultTiming = timing{
@@ -30,6 +32,7 @@ var defaultTiming = timing{
 	poll:       time.Minute,
 	retry:      time.Second,
 	refresh:    time.Second,
+	startup:    30 * time.Second,
 }
 
 const (

@@ -18,6 +18,7 @@ from google.protobuf.message import DecodeError, Message
 from . import _errors, _fork, _redact
 from ._credentials import AccessKey
 from ._errors import ConfigError, Error, UnauthenticatedError, UnavailableError
+from ._retry_budget import RetryBudget
 from ._signer import sign
 from ._tls import TlsFiles
 
@@ -27,7 +28,8 @@ _MAX_ENDPOINTS = 64
 # How long a fork waits for calls in flight, in seconds, before it cancels them.
 _FORK_TIMEOUT = 2.0
 _CHANNEL_OPTIONS = {
-    # Detect a hung node. Depending on its version, gRPC applies one timeout or the other.
+    # Detect a hung node. A busy one acknowledges pings ahead of the requests that wait for it.
+    # Depending on its version, gRPC applies one timeout or the other.
     "grpc.keepalive_time_ms": 3_000,
     "grpc.keepalive_timeout_ms": 3_000,
     "grpc.http2.ping_timeout_ms": 3_000,
@@ -89,6 +91,7 @@ class Nodes(_fork.Participant):
 
     def _reset(self) -> None:
         self.preferred = random.randrange(len(self.addresses))
+        self.budget = RetryBudget()
         self._changed = threading.Condition()
         self._channels: dict[int, tuple[grpc.ChannelCredentials, grpc.Channel]] = {}
         # Includes replaced channels, which close when their last call ends.
@@ -155,6 +158,8 @@ class Nodes(_fork.Participant):
         # gRPC polls each existing channel on a native thread.
         with self._changed:
             self._channels.clear()
+        # Waiting for a native lock would block all greenlets.
+        self.budget = RetryBudget()
 
     @contextmanager
     def _channel(self) -> Iterator[tuple[int, grpc.Channel]]:

@@ -142,6 +142,46 @@ class Reads(Fixture):
         self.hold_reads()
         self.assertEqual(self.client(self.node, healthy).get("db", timeout=TIMEOUT).version_id, "2")
 
+    def exhaust_budget(self, client):
+        """Empties the budget and takes the turn, as a call that keeps being throttled does."""
+        budget = client._cluster.nodes.budget
+        self.assertEqual([budget.record_overload() for _ in range(10)], [False] * 4 + [True] * 6)
+        self.assertTrue(budget.take_turn(True, 0))
+        return budget
+
+    def test_exhausted_budget_lets_one_read_retry(self):
+        healthy = self.start_node()
+        self.node.reject(THROTTLED)
+        refused, retrying = self.client(self.node, healthy), self.client(self.node, healthy)
+        self.advance_clock("_retry_budget", 30)
+        self.exhaust_budget(refused)
+        with self.assertRaises(conclave.UnavailableError) as raised:
+            refused.get("db")
+        self.assertEqual((raised.exception.code, len(healthy.reads)), ("ThrottlingException", 0))
+
+        self.exhaust_budget(retrying).release_turn()
+        self.assertEqual(retrying.get("db").string, "value-1")
+
+    def test_starting_client_waits_for_its_turn(self):
+        self.set("_retry_budget._STARTUP_PERIOD", 3600)
+        self.node.reject(THROTTLED)
+        client = self.client(self.node, self.start_node())
+        budget = self.exhaust_budget(client)
+        read = self.enterContext(ThreadPoolExecutor()).submit(client.get, "db")
+        until(lambda: client._cluster.nodes.preferred == 1)
+        budget.release_turn()
+        self.assertEqual(read.result(TIMEOUT).string, "value-1")
+
+    def test_exhausted_budget_does_not_prevent_failover(self):
+        self.set("_failover._ATTEMPT_TIMEOUT", 1)
+        unavailable = self.start_node()
+        unavailable.reject(UNAVAILABLE)
+        self.hold_reads()
+        client = self.client(self.node, unavailable, self.start_node())
+        self.advance_clock("_retry_budget", 30)
+        self.exhaust_budget(client)
+        self.assertEqual(client.get("db", timeout=TIMEOUT).string, "value-1")
+
     def test_stub_does_not_retry(self):
         other = self.start_node()
         client = self.client(self.node, other)
