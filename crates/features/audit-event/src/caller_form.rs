@@ -1,6 +1,6 @@
 //! The forms in which a search can name a caller.
 
-/// What a caller's ARN or [display name](crate::caller_name) says about the matching records.
+/// What a caller's ARN or [display name](crate::caller_name()) says about the matching records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CallerForm<'a> {
     /// Root, a user or a role session with this name.
