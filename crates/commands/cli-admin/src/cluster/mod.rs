@@ -333,7 +333,7 @@ async fn status(client: &Client, output: Output) -> anyhow::Result<()> {
             writeln!(out, "warning: {CONFLICT_NOTICE}")?;
         }
         if held {
-            writeln!(out, "background work is on hold after a restore or recovery: run `conclave cluster resume`")?;
+            writeln!(out, "background work is paused after a restore or recovery: run `conclave cluster resume`")?;
         }
         if drill {
             return writeln!(out, "{}", resume::DRILL_NOTICE);

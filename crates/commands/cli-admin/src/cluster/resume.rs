@@ -123,12 +123,12 @@ impl Report {
                 writeln!(out, "resumed: {deletions} due")?;
                 return writeln!(out, "{DRILL_NOTICE}");
             }
-            (false, true) => return writeln!(out, "the cluster is not on hold: {DRILL_NOTICE}"),
+            (false, true) => return writeln!(out, "background work is not paused: {DRILL_NOTICE}"),
             (true, false) => {
                 writeln!(out, "resumed: backups and deliveries, {deletions} due, {secrets} with a rotation schedule")?;
             }
             (false, false) => {
-                writeln!(out, "the cluster is not on hold: rotations and deletions are running normally")?
+                writeln!(out, "background work is not paused: rotations and deletions are running normally")?
             }
         }
         if *tried > 0 {
