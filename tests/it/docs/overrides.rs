@@ -298,7 +298,7 @@ pub(super) const TEAM: &[Page] = &[
         ..Page::new("deploy/docs/getting-started/service.md")
     },
     Page {
-        refused: &[("conclave secret get prod/shop", "conclave access grant prod/shop --to maria")],
+        refused: &[("conclave secret get prod/shop", "conclave access grant prod/shop --to user/maria")],
         before: &[
             // The first page has removed Maria.
             (
