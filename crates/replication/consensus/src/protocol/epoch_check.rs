@@ -206,6 +206,13 @@ impl EpochCheck {
         }
     }
 
+    /// Surveys the members if a suspension or a clock step has just voided the lease.
+    pub(crate) async fn check_epoch_after_wakeup(&self) {
+        if self.lease.was_in_contact() && !self.lease.has_lease() {
+            self.epoch_round().run().await;
+        }
+    }
+
     fn epoch_round(&self) -> Round {
         let published = self.publisher.current();
         let eviction = self.eviction.clone();

@@ -4,6 +4,8 @@
 
 use std::time::Duration;
 
+use futures_util::future::join_all;
+use proto::raft::v1::SupersedeRequest;
 use state::{Levels, Lineage, RestoreParams};
 use storage::scratch;
 use tokio::time::Instant;
@@ -156,6 +158,33 @@ async fn suspended_majority_is_fenced_when_it_wakes() {
         cluster.node(id).read_barrier(Instant::now() + FAST.election_max).await.unwrap_err();
     }
     tokio::join!(assert_fenced(&cluster, 1, 2), assert_fenced(&cluster, 2, 2));
+}
+
+#[tokio::test(start_paused = true)]
+async fn early_notification_does_not_let_a_suspended_majority_prevail() {
+    // The operator's clock is behind, so the old nodes' writes look newer than the recovery.
+    let cluster = Box::pin(cluster_beside_recovery(|| Timestamp::from_millis(1))).await;
+    let nodes = [1, 2].map(|id| cluster.node(id));
+    for node in &nodes {
+        node.inner.handles.publisher.activity.record_change(now());
+    }
+    let notification = SupersedeRequest {
+        epoch: 2,
+        lineage: vec![1; 16].into(),
+        founded_ms: 1,
+        recovered: true,
+        serves: true,
+        ..SupersedeRequest::default()
+    };
+
+    jump_and_reconnect(&cluster);
+    let responses = join_all(nodes.iter().map(|node| node.inner.fencing.handle_supersede(&notification))).await;
+
+    for (node, response) in nodes.iter().zip(responses) {
+        assert!(!response.prevails);
+        assert!(node.history_conflict().unwrap().must_wait);
+        node.read_barrier(Instant::now() + FAST.election_max).await.unwrap_err();
+    }
 }
 
 #[tokio::test(start_paused = true)]

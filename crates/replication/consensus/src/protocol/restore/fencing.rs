@@ -186,6 +186,8 @@ impl Fencing {
             return pb::SupersedeResponse::default();
         };
         let (is_conflict, must_wait) = if Some(other) > NextEpoch::of(state) {
+            // A later survey would take the conflict that is recorded below for one from before the suspension.
+            self.epoch_check.check_epoch_after_wakeup().await;
             let has_changes = self.publisher.activity.has_changes_since(other.at, state, self.clock.latest());
             let is_outranked =
                 request.resumed || request.has_changes && !has_changes.await && !self.has_run_since(request).await;
