@@ -13,7 +13,7 @@ use crate::step::{Step, print_status, target};
 
 const TIME_LIMIT: Duration = Duration::from_secs(10);
 /// The number of bytes to change in the archive, and again in its unpacked files.
-const CHANGES: u64 = 20;
+const CHANGES: u64 = 25;
 
 pub(super) fn check(dir: &Path, public_key: &Path) -> Result<()> {
     provision::debian_program("minisign", "minisign")?;
