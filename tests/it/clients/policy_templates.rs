@@ -60,6 +60,28 @@ fn folder_grant_needs_no_template() {
     assert_eq!(hidden.success().unwrap(), "");
     let listed = ann.command("secret list --accessible -o json").run().unwrap().json().unwrap();
     assert_eq!(listed, conclave(cluster, "secret list my-app/ -o json").run().unwrap().json().unwrap());
+
+    write(cluster, "secret create shared/db --tag team=a", r#"{"PASSWORD": "x"}"#);
+    write(cluster, "access grant shared/db --to ann", "");
+    for (line, is_partial) in [
+        ("secret list my-app/", false),
+        ("secret list my-app/d", false),
+        ("secret diff my-app/ my-app/", false),
+        ("run --path my-app -- true", false),
+        ("export my-app/", false),
+        ("export shared/db", false),
+        ("secret list my-app", true),
+        ("secret list shared/", true),
+        ("run --path shared -- true", true),
+        ("export shared/", true),
+    ] {
+        let output = ann.command(line).run().unwrap();
+        assert_eq!((output.code, output.stderr.contains("limited")), (Some(0), is_partial), "{line}: {output:?}");
+    }
+
+    write(cluster, "access grant my-app/ --to ann --write", "");
+    let refused = ann.command("secret copy shared/db my-app/copy --metadata").run().unwrap();
+    assert!(refused.stderr.contains("hint: grants do not cover tags"), "{refused:?}");
 }
 
 fn use_keys(cluster: &Cluster, template: &str) {

@@ -10,7 +10,7 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use types::SecretName;
 use types::shell::quoted;
 
-use crate::listing::{Filter, Listed, Listing, ensure_access, predict_denial};
+use crate::listing::{Filter, Listed, Listing, covers, ensure_access, predict_denial};
 use crate::{Source, Version};
 
 /// Maximum number of concurrent reads.
@@ -62,7 +62,7 @@ pub struct PathContents {
     pub secrets: Vec<Secret>,
     /// A warning for each secret that does not, such as a placeholder that Terraform created.
     pub warnings: Vec<String>,
-    /// Whether the path may also hold secrets that the caller cannot find.
+    /// Whether the caller's access may cover only a part of a folder. False if the path names the only secret found.
     pub is_limited: bool,
 }
 
@@ -85,11 +85,11 @@ pub async fn read_path(client: &Client, path: &str) -> anyhow::Result<PathConten
     let (listed, is_limited) = match Box::pin(list_path(client, path)).await {
         Err(error) if may_be_name && error.reason() == Some(Reason::ListingDenied) => {
             let secret = read_unlisted(client, path).await?.ok_or(error).with_context(cannot_list)?;
-            return Ok(PathContents { secrets: vec![secret], warnings: Vec::new(), is_limited: true });
+            return Ok(PathContents { secrets: vec![secret], ..PathContents::default() });
         }
         result => result.with_context(cannot_list)?,
     };
-    let mut contents = PathContents { is_limited, ..PathContents::default() };
+    let mut contents = PathContents::default();
     // The secret that the path itself names needs only GetSecretValue.
     if is_limited && may_be_name && listed.iter().all(|secret| secret.name() != path) {
         let should_read =
@@ -100,6 +100,10 @@ pub async fn read_path(client: &Client, path: &str) -> anyhow::Result<PathConten
     }
     if is_limited && listed.is_empty() && contents.secrets.is_empty() {
         ensure_access(client, path).await.with_context(cannot_list)?;
+    }
+    if is_limited && (!may_be_name || listed.iter().any(|secret| secret.name() != path)) {
+        let folder = if may_be_name { format!("{path}/") } else { path.to_owned() };
+        contents.is_limited = !covers(client, &folder).await;
     }
     let reads = stream::iter(listed).map(|secret| async move { (read_listed(client, &secret).await, secret) });
     let mut reads = reads.buffered(MAX_IN_FLIGHT);

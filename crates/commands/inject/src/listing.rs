@@ -7,7 +7,7 @@ use types::reason::MissingAllow;
 
 use crate::fetch::MAX_IN_FLIGHT;
 
-/// Tells the user that a listing [is limited](Listing::is_limited).
+/// Tells the user that a [limited](Listing::is_limited) listing has a prefix that is not [covered](covers).
 pub const LIMITED: &str = "note: the listing is limited to the secrets that you have access to";
 /// The largest page of `ListSecrets`, and of a search on a node before 0.7.0.
 const PAGE_SIZE: i32 = 100;
@@ -187,6 +187,16 @@ pub async fn predict_denial(client: &Client, action: &str, secret_id: &str) -> R
         Err(error) if matches!(error.code(), Some(ErrorCode::AccessDenied | ErrorCode::UnknownOperation)) => Ok(None),
         Err(error) => Err(error),
     }
+}
+
+/// Returns whether the caller is known to have access to the folder that contains all names with this prefix. A Deny can
+/// still hide a secret in it, which the cluster never discloses.
+pub async fn covers(client: &Client, prefix: &str) -> bool {
+    let Some(slash) = prefix.rfind('/') else { return false };
+    // A policy for `dev/*` also covers the name `dev/`.
+    let secret_id = prefix[..=slash].to_owned();
+    let request = ExplainOwnAccessRequest { secret_id, action_names: vec!["secretsmanager:DescribeSecret".to_owned()] };
+    Box::pin(client.console().explain_own_access(request)).await.is_ok_and(|access| access.denials.is_empty())
 }
 
 /// Tells an empty prefix from a forbidden one. A policy for `dev/*` also covers the name `dev/`, and the cluster

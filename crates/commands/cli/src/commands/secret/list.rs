@@ -6,7 +6,7 @@ use std::time::SystemTime;
 use client::console::FoundSecret;
 use client::{Client, SecretDescription};
 use expiry::Expiry;
-use inject::listing::{Filter, LIMITED, Listed, Listing, describe_all};
+use inject::listing::{Filter, LIMITED, Listed, Listing, covers, describe_all};
 use serde_json::{Value, json};
 use types::Timestamp;
 
@@ -44,8 +44,9 @@ pub(super) async fn list(
 /// Starts a listing, and says so if it covers less than the user asked for.
 pub(super) async fn open(client: &Client, filter: Filter) -> anyhow::Result<Listing> {
     let wants_all = !filter.accessible_only;
+    let prefix = filter.prefix.clone();
     let listing = Listing::open(client, filter).await?;
-    if wants_all && listing.is_limited() {
+    if wants_all && listing.is_limited() && !covers(client, &prefix).await {
         note(LIMITED);
     }
     Ok(listing)

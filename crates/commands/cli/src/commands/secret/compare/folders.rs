@@ -6,7 +6,7 @@ use anyhow::Context;
 use client::{Client, Error, ErrorCode, Reason, SecretValue};
 use diff::folder::{self, Content, Finding, Side, Status};
 use futures_util::{StreamExt, TryStreamExt, stream};
-use inject::listing::{Filter, Listing, predict_denial};
+use inject::listing::{Filter, LIMITED, Listing, covers, predict_denial};
 use types::SecretName;
 
 use super::keys::{self, Keys};
@@ -92,6 +92,10 @@ impl Folder {
         // A policy for `prod/*` also covers the name `prod/`.
         let denial =
             if is_limited { predict_denial(client, "secretsmanager:DescribeSecret", path).await? } else { None };
+        // A denial gets its own warning.
+        if is_limited && denial.is_none() && !covers(client, path).await {
+            note(LIMITED);
+        }
         Ok(Self { path: path.to_owned(), names, is_limited, denial })
     }
 

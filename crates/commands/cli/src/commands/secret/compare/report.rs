@@ -1,7 +1,6 @@
 //! Prints the comparison of two folders, and chooses the exit code.
 
 use diff::folder::{Side, Status};
-use inject::listing;
 use serde_json::json;
 
 use super::folders::{Folder, Row};
@@ -16,9 +15,6 @@ pub(super) fn finish(
     exit_code: bool,
     output: Output,
 ) -> anyhow::Result<()> {
-    if first.is_limited || second.is_limited {
-        note(listing::LIMITED);
-    }
     for folder in [first, second].into_iter().filter(|folder| folder.denial.is_some()) {
         warn(&format!("you have access to only a part of {}, so it may hold other secrets", folder.path));
     }
