@@ -127,11 +127,6 @@ fn value_refusal(name: &str, value: &str) -> Option<String> {
     if !name::is_valid(name) {
         return None;
     }
-    let formats = [(Format::Dotenv, "dotenv"), (Format::Docker, "docker")];
-    let refusing = formats.into_iter().filter_map(|(format, label)| {
-        let error = format.write([(name, value)]).err()?;
-        Some(format!("`export --format {label}` ({})", error.reason))
-    });
-    let refusing: Vec<String> = refusing.collect();
-    (!refusing.is_empty()).then(|| format!("{}: use `run` or another format", refusing.join(" and ")))
+    let error = Format::Dotenv.write([(name, value)]).err()?;
+    Some(format!("`export --format dotenv` ({}): use `run` or another format", error.reason))
 }

@@ -172,12 +172,11 @@ fn warning_names_the_change_and_the_remedy() {
         ("GIT_SHA=1", OneSecret, "GIT_SHA is refused", "--allow-variable GIT_SHA"),
         ("db.host=h", OneSecret, "db.host is refused", "--upper to get DB_HOST"),
         ("UID=1", OneSecret, "--format shell", "--allow-variable UID"),
-        ("KEY='a\nb'", OneSecret, "--format docker", "another format"),
         ("KEY='${A}'", OneSecret, "--format dotenv", "another format"),
     ] {
         let messages = messages(text, layout);
         assert!(messages.iter().any(|it| it.contains(change) && it.contains(remedy)), "{messages:?}");
     }
-    assert_eq!(messages("TF_VAR_db=x\nGCP='{\"type\":1}'\nEMPTY=", OneSecret), [""; 0]);
+    assert_eq!(messages("TF_VAR_db=x\nGCP='{\"type\":1}'\nPEM='a\nb'\nEMPTY=", OneSecret), [""; 0]);
     assert_eq!(messages("PORT=80\nLIST=[1]", SecretPerKey), [""; 0]);
 }
