@@ -44,7 +44,8 @@ fn resolve(text: &str, now: Timestamp, zone: &TimeZone) -> anyhow::Result<Timest
         point => (point.start(now), MAX_CLOCK_SKEW),
     };
     if time > now.plus(tolerance) {
-        bail!("that is in the future: it is now {}. Add a date or a zone", format_in(system_time(now), zone));
+        let advice = if is_clock_time { ". For an earlier day, add the date" } else { "" };
+        bail!("that is in the future: it is now {}{advice}", format_in(system_time(now), zone));
     }
     // In the zone that was written, it is already another day.
     ensure!(!is_clock_time || now.since(time) < DAY, "the day is ambiguous: add a date");
@@ -120,7 +121,7 @@ mod tests {
     #[test]
     fn future_and_ambiguous_times_are_rejected() {
         for (text, expected) in [
-            ("14:00", "it is now 2027-01-05 00:30:00 +01:00"),
+            ("14:00", "it is now 2027-01-05 00:30:00 +01:00. For an earlier day, add the date"),
             ("2027-01-05T00:00Z", "in the future"),
             ("2026-10-25 02:30", "clock change"),
             ("25:00", "expected a valid date"),
@@ -128,5 +129,6 @@ mod tests {
             let error = in_berlin(text).unwrap_err().to_string();
             assert!(error.contains(expected), "{text}: {error}");
         }
+        assert!(in_berlin("2027-01-05T00:00Z").unwrap_err().to_string().ends_with("+01:00"));
     }
 }
