@@ -125,6 +125,34 @@ fn set_and_copy_keep_values_exact() {
     assert!(too_large.code == Some(1) && too_large.stderr.contains("ValidationException"), "{too_large:?}");
     assert!(too_large.stderr.contains("all keys together") && !too_large.stderr.contains("xxx"), "{too_large:?}");
 
+    write(&cluster, "secret set db#k0", "mine");
+    assert_eq!(stdout(&cluster, "secret get db#k0"), "mine");
+    for (line, code, advice) in [
+        ("secret set db", 2, "NAME KEY"),
+        ("secret set db#k0=v", 2, "KEY=VALUE is refused"),
+        ("secret put db#k0", 1, "`conclave secret set db k0`"),
+        ("secret describe db#k0", 1, "pass db."),
+        ("secret copy db#k0 other", 1, "`conclave secret get db --field k0 | conclave secret set DESTINATION k0`"),
+    ] {
+        let refused = conclave(&cluster, line).stdin("x").run().unwrap();
+        assert_eq!(refused.code, Some(code), "{line}: {refused:?}");
+        assert!(refused.stderr.contains(advice), "{line}: {refused:?}");
+    }
+
+    write(&cluster, "secret create mail", r#"{"host":"a","port":1}"#);
+    for (line, value, warning) in [
+        ("secret put mail", r#"{"host":"b","port":2}"#, None),
+        ("secret update mail --from-file -", r#"{"host":"c"}"#, Some("removes 1 key: port.")),
+        ("secret put mail --version-stage AWSPENDING", "text", None),
+        ("secret put mail", "text", Some("removes 1 key: host.")),
+        ("secret put mail", "other text", None),
+    ] {
+        let done = conclave(&cluster, line).stdin(value).run().unwrap();
+        assert_eq!(done.code, Some(0), "{line}: {done:?}");
+        assert!(warning.map_or(done.stderr.is_empty(), |text| done.stderr.contains(text)), "{line}: {done:?}");
+    }
+    assert!(stdout(&cluster, "secret describe mail").contains("last read    never"));
+
     write(&cluster, "secret set db k0 --remove", "");
     assert_eq!(stdout(&cluster, "secret get db").matches("new").count(), 7);
     write(&cluster, "secret copy db stage/", "");

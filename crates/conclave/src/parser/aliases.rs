@@ -198,6 +198,7 @@ mod tests {
             ("user create anna", "iam create-user"),
             ("roles list", "iam list-roles"),
             ("iam group delete ops", "iam delete-group"),
+            ("secret unset db#port", "secret set NAME KEY --remove"),
             ("kms delete k", "key schedule-deletion"),
             ("cluster nodes", "cluster status"),
         ] {

@@ -11,8 +11,9 @@ use super::tree;
 /// Command groups to search, in order, when a subcommand is given without its group.
 const GROUPS: [&str; 6] = ["secret", "cluster", "operator", "access", "key", "iam"];
 /// Commands that users guess: the parent command, the guessed names, and the command to suggest.
-const GUESSES: [(&str, &[&str], &str); 3] = [
+const GUESSES: [(&str, &[&str], &str); 4] = [
     ("conclave", &["version"], "--version"),
+    ("secret", &["unset"], "secret set NAME KEY --remove"),
     ("key", &["delete", "remove", "rm"], "key schedule-deletion"),
     ("cluster", &["list", "ls", "members", "nodes"], "cluster status"),
 ];

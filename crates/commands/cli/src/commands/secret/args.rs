@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{ArgGroup, Args, Subcommand};
-use inject::Version;
+use inject::{Reference, Source, Version};
 
 use super::compare::DiffArgs;
 use super::copy::CopyArgs;
@@ -48,7 +48,7 @@ pub enum SecretCommand {
     },
     /// Print a secret's value.
     Get {
-        /// Secret name or ARN.
+        /// Secret name or ARN, or NAME#KEY.
         secret_id: String,
         /// Version number, ID or staging label [default: AWSCURRENT].
         #[arg(long, value_name = "VERSION", conflicts_with_all = ["version_id", "version_stage"])]
@@ -65,7 +65,7 @@ pub enum SecretCommand {
         #[command(flatten)]
         freshness: FreshnessArgs,
     },
-    /// Store a new value for a secret.
+    /// Replace a secret's whole value.
     Put {
         /// Secret name or ARN.
         secret_id: String,
@@ -334,6 +334,18 @@ pub enum SecretCommand {
 }
 
 impl SecretCommand {
+    /// Splits `NAME#KEY`, if the command accepts a key and has none yet.
+    pub(super) fn split_key(&mut self) {
+        if let Self::Get { secret_id, field, .. } | Self::Set(SetArgs { secret_id, field, .. }) = self
+            && field.is_none()
+            && let Ok(Reference { source: Source { secret_id: name, version: None }, key: Some(key) }) =
+                secret_id.parse()
+        {
+            *secret_id = name;
+            *field = Some(key);
+        }
+    }
+
     /// Returns the secret that the command targets, if the command expects it to exist.
     pub(crate) const fn secret(&self) -> Option<&String> {
         match self {

@@ -23,7 +23,7 @@ use crate::output::{Output, stdio, warn};
 pub struct CopyArgs {
     /// Name or ARN of the secret to copy.
     #[arg(value_name = "SOURCE")]
-    secret_id: String,
+    pub(super) secret_id: String,
     /// Name of the copy, or a path that ends with `/` to copy into [default: the same name, in another cluster or region].
     destination: Option<String>,
     /// Version to copy, by number, ID or staging label [default: AWSCURRENT].

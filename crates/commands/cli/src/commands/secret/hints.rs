@@ -7,6 +7,7 @@ use std::time::SystemTime;
 use client::{Client, ErrorCode, Reason};
 use inject::listing;
 use types::edit_distance;
+use types::shell::quoted;
 
 use super::args::SecretCommand;
 use crate::commands::connect;
@@ -79,6 +80,27 @@ pub(super) fn need_of(command: &SecretCommand) -> Need {
         | Command::Policy(_) => Need::MoreThanGrant,
         _ => Need::DeniedAction,
     }
+}
+
+/// Returns the hint for a command that was given `NAME#KEY`, and will fail because it needs a whole secret.
+pub(super) fn for_key_in_name(command: &SecretCommand) -> Option<String> {
+    let secret_id = match command {
+        SecretCommand::Create { name, .. } => name,
+        SecretCommand::Copy(args) => &args.secret_id,
+        _ => command.secret()?,
+    };
+    let (name, rest) = secret_id.split_once('#')?;
+    // What follows `=` may be a value.
+    let key = quoted(rest.split(['=', '?']).next()?);
+    let name = quoted(name);
+    let get = format!("conclave secret get {name} --field {key}");
+    Some(match command {
+        SecretCommand::Copy(_) => format!("to copy one key, run `{get} | conclave secret set DESTINATION {key}`"),
+        _ => format!(
+            "for the whole secret, pass {name}. For one key, run `{get}` or `conclave secret set {name} {key}`, which \
+             can also --remove it"
+        ),
+    })
 }
 
 /// Attaches a hint to `error` if one applies.

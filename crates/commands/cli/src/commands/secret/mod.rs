@@ -42,7 +42,7 @@ use self::expires::{Change, ExpiresArgs};
 use self::json::{description_json, secret_json, version_json};
 use super::{block_on, connect, connect_for};
 use crate::connection::Connection;
-use crate::error::with_denial_hint_for;
+use crate::error::{has_hint, with_denial_hint_for, with_hint};
 use crate::input::json_field;
 use crate::input::value::{self, ValueArgs};
 use crate::output::format::{day, format_seconds};
@@ -56,7 +56,9 @@ const EXPIRY_OF_OTHER_VERSION: &str = "--expires describes the current value, bu
                                        Set the date with `conclave secret update` once it is";
 
 /// Runs a secret command. JSON output uses the field names of the AWS API, with RFC 3339 dates.
-pub fn run(command: SecretCommand, connection: &Connection, output: Output) -> anyhow::Result<()> {
+pub fn run(mut command: SecretCommand, connection: &Connection, output: Output) -> anyhow::Result<()> {
+    command.split_key();
+    let key_hint = hints::for_key_in_name(&command);
     let target = hints::Target::of(&command, connection);
     let need = hints::need_of(&command);
     block_on(async move {
@@ -65,7 +67,10 @@ pub fn run(command: SecretCommand, connection: &Connection, output: Output) -> a
             (done, _) => done,
         }
     })
-    .map_err(|error| with_denial_hint_for(error, need))
+    .map_err(|error| match key_hint {
+        Some(hint) if !has_hint(&error) => with_hint(error, hint),
+        _ => with_denial_hint_for(error, need),
+    })
 }
 
 fn execute(
@@ -142,7 +147,7 @@ fn execute(
                 }
                 let value = read_whole_value(&secret_id, &value, expires)?;
                 let change = expires.resolve(Some(&value))?;
-                let checked = stale::text_to_check(&value).filter(|_| is_current);
+                let checked = is_current.then(|| stale::text_to_check(&value));
                 let mut request = PutSecretValue::new(&secret_id, value);
                 for label in version_stages {
                     request = request.version_stage(label);
@@ -240,7 +245,7 @@ fn execute(
                 if let Some(kms_key_id) = kms_key_id {
                     request = request.kms_key_id(kms_key_id);
                 }
-                let checked = value.as_ref().and_then(stale::text_to_check);
+                let checked = value.as_ref().map(stale::text_to_check);
                 if let Some(value) = value {
                     request = request.value(value);
                 }

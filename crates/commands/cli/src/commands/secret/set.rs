@@ -24,11 +24,11 @@ const EMPTY_HINT: &str = r#"to store an empty string, pass --json and the value 
 
 #[derive(Debug, Args)]
 pub struct SetArgs {
-    /// Secret name or ARN.
+    /// Secret name or ARN, or NAME#KEY.
     pub(super) secret_id: String,
     /// Key to add or change. If `db` is a nested object, `db.password` is a key within it.
     #[arg(value_name = "KEY")]
-    field: String,
+    pub(super) field: Option<String>,
     /// Parse the value as JSON [default: store a string, unless the value has the same JSON type as the one that it
     /// replaces].
     #[arg(long)]
@@ -45,7 +45,8 @@ pub struct SetArgs {
 
 /// Changes one key. After a concurrent write, applies the change again to the new version.
 pub(super) async fn set(args: SetArgs, connection: &Connection, output: Output) -> anyhow::Result<()> {
-    if args.field.contains('=') && args.value.from_file.is_none() && !args.remove {
+    let key = args.field.as_deref().ok_or_else(|| Usage("specify the key, as NAME KEY or NAME#KEY".to_owned()))?;
+    if key.contains('=') && args.value.from_file.is_none() && !args.remove {
         let message = "KEY=VALUE is refused, because arguments are visible in the process list: pass the value on \
                        stdin or at the prompt. If the key really contains `=`, use --from-file";
         return Err(Usage(message.to_owned()).into());
@@ -65,14 +66,14 @@ pub(super) async fn set(args: SetArgs, connection: &Connection, output: Output) 
     for _ in 0..MAX_ATTEMPTS {
         let base = Base::read(&client, &args.secret_id).await?;
         let before = base.text()?.unwrap_or("{}");
-        let Changed { document, lost_type } = keys::apply(before, &args.field, change)
-            .with_context(|| format!("cannot change a key of {}", base.name))?;
+        let Changed { document, lost_type } =
+            keys::apply(before, key, change).with_context(|| format!("cannot change a key of {}", base.name))?;
         if *document == before {
             return base.print_unchanged(output);
         }
         if let Some(version) = base.replace(&client, &document).await.map_err(|error| explain_size(error, &document))? {
             if let Some(old) = lost_type {
-                warn(&format!("{:?} was {old}, and is now a string", args.field));
+                warn(&format!("{key:?} was {old}, and is now a string"));
             }
             stale::warn_about_copies(before, &document);
             return finish_put(&client, &version, expires::Change::Keep, output).await;
