@@ -4,7 +4,7 @@ use clap::Command;
 
 use super::help::{STYLES, examples_section};
 
-/// Headings and their subcommands, in display order. A subcommand that is missing is listed under the last heading.
+/// Headings and their subcommands, in display order. The help only [mentions](mention) the other subcommands.
 type Groups = &'static [(&'static str, &'static [&'static str])];
 
 /// The commands whose subcommands are grouped, keyed by subcommand path.
@@ -29,14 +29,14 @@ const ROOT: Groups = &[
         "Cluster administration",
         &["cluster", "operator", "backup", "restore", "account", "rotator", "usage", "support-bundle"],
     ),
-    ("Running nodes", &["init", "join", "provision", "probe", "dev", "server", "chaos"]),
-    ("Other commands", &["env", "manual", "completions"]),
+    ("Running nodes", &["init", "join", "dev", "server", "chaos"]),
+    ("Other commands", &["manual", "completions"]),
 ];
 
 const SECRET: Groups = &[
     ("Values", &["create", "get", "put", "set", "edit", "copy", "watch", "random-password"]),
     ("Metadata", &["list", "describe", "update", "tag", "untag"]),
-    ("Versions", &["history", "diff", "rollback", "versions", "stage"]),
+    ("Versions", &["history", "diff", "rollback"]),
     ("Access", &["access", "unused", "policy"]),
     ("Rotation", &["rotate", "rotation", "cancel-rotate"]),
     ("Replication", &["replicate", "remove-regions", "stop-replication"]),
@@ -53,133 +53,13 @@ const KEY: Groups = &[
 ];
 
 const IAM: Groups = &[
-    (
-        "Users",
-        &[
-            "create-user",
-            "get-user",
-            "list-users",
-            "update-user",
-            "delete-user",
-            "tag-user",
-            "untag-user",
-            "list-user-tags",
-        ],
-    ),
-    (
-        "Access keys",
-        &[
-            "create-access-key",
-            "list-access-keys",
-            "update-access-key",
-            "delete-access-key",
-            "get-access-key-last-used",
-        ],
-    ),
-    (
-        "Passwords",
-        &[
-            "create-login-profile",
-            "get-login-profile",
-            "update-login-profile",
-            "delete-login-profile",
-            "change-password",
-        ],
-    ),
+    ("Users", &["create-user", "list-users", "delete-user"]),
+    ("Access keys", &["create-access-key", "list-access-keys", "delete-access-key"]),
+    ("Passwords", &["create-login-profile", "update-login-profile", "change-password"]),
     ("Client certificates", &["bind-certificate", "unbind-certificate", "list-certificate-bindings"]),
     ("Sessions, MFA and identity providers", &["revoke-sessions", "mfa", "oidc-provider"]),
-    (
-        "Groups",
-        &[
-            "create-group",
-            "get-group",
-            "list-groups",
-            "update-group",
-            "delete-group",
-            "add-user-to-group",
-            "remove-user-from-group",
-            "list-groups-for-user",
-        ],
-    ),
-    (
-        "Roles",
-        &[
-            "create-role",
-            "get-role",
-            "list-roles",
-            "update-role",
-            "update-role-description",
-            "update-assume-role-policy",
-            "delete-role",
-            "tag-role",
-            "untag-role",
-            "list-role-tags",
-        ],
-    ),
-    (
-        "Inline policies",
-        &[
-            "put-user-policy",
-            "get-user-policy",
-            "delete-user-policy",
-            "list-user-policies",
-            "put-group-policy",
-            "get-group-policy",
-            "delete-group-policy",
-            "list-group-policies",
-            "put-role-policy",
-            "get-role-policy",
-            "delete-role-policy",
-            "list-role-policies",
-        ],
-    ),
-    (
-        "Managed policies",
-        &[
-            "create-policy",
-            "get-policy",
-            "list-policies",
-            "delete-policy",
-            "tag-policy",
-            "untag-policy",
-            "list-policy-tags",
-        ],
-    ),
-    (
-        "Managed policy versions",
-        &[
-            "create-policy-version",
-            "get-policy-version",
-            "list-policy-versions",
-            "delete-policy-version",
-            "set-default-policy-version",
-        ],
-    ),
-    (
-        "Policy attachments",
-        &[
-            "attach-user-policy",
-            "detach-user-policy",
-            "list-attached-user-policies",
-            "attach-group-policy",
-            "detach-group-policy",
-            "list-attached-group-policies",
-            "attach-role-policy",
-            "detach-role-policy",
-            "list-attached-role-policies",
-            "list-entities-for-policy",
-        ],
-    ),
-    (
-        "Permissions boundaries",
-        &[
-            "put-user-permissions-boundary",
-            "delete-user-permissions-boundary",
-            "put-role-permissions-boundary",
-            "delete-role-permissions-boundary",
-        ],
-    ),
-    ("Simulation and reports", &["simulate-custom-policy", "simulate-principal-policy", "get-account-summary"]),
+    ("Groups and roles", &["list-groups", "add-user-to-group", "remove-user-from-group", "create-role", "list-roles"]),
+    ("Policies", &["list-policies", "attach-user-policy", "attach-group-policy", "attach-role-policy"]),
 ];
 
 const CLUSTER: Groups = &[
@@ -209,6 +89,8 @@ const FAULT: Groups = &[
     ("Status and recovery", &["status", "resume", "heal"]),
 ];
 
+/// Maximum number of less common subcommands that the help names.
+const MAX_MENTIONED: usize = 5;
 const FOOTER: &str = if cfg!(feature = "server") {
     "Run `conclave manual --out manual.html` for the manual."
 } else {
@@ -239,30 +121,38 @@ fn groups_of(words: &str) -> Groups {
 pub(super) fn grouped<'a>(parent: &'a Command, words: &str) -> Vec<(&'static str, Vec<&'a Command>)> {
     let find = |names: &[&str]| names.iter().filter_map(|name| parent.find_subcommand(name)).collect::<Vec<_>>();
     let mut groups: Vec<_> = groups_of(words).iter().map(|(heading, names)| (*heading, find(names))).collect();
-    if let Some((_, last)) = groups.last_mut() {
-        last.extend(ungrouped(parent, groups_of(words)));
-    }
     // The client lacks whole groups.
     groups.retain(|(_, commands)| !commands.is_empty());
     groups
 }
 
-fn ungrouped(parent: &Command, groups: Groups) -> impl Iterator<Item = &Command> {
-    let is_grouped = move |name: &str| groups.iter().any(|(_, names)| names.contains(&name));
-    parent.get_subcommands().filter(move |command| !command.is_hide_set() && !is_grouped(command.get_name()))
+/// Returns the visible subcommands that have no heading. Unlike hidden ones, they have man pages and are completed.
+pub(super) fn less_common<'a>(parent: &'a Command, words: &str) -> Vec<&'a Command> {
+    let is_grouped = |name: &str| groups_of(words).iter().any(|(_, names)| names.contains(&name));
+    parent.get_subcommands().filter(|command| !command.is_hide_set() && !is_grouped(command.get_name())).collect()
+}
+
+fn mention(commands: &[&Command]) -> String {
+    let names: Vec<&str> = commands.iter().map(|command| command.get_name()).collect();
+    match names.len() {
+        0 => String::new(),
+        1..=MAX_MENTIONED => format!("Less common commands: {}.\n", names.join(", ")),
+        count => format!("Tab completion and the manual's command-line reference list {count} more commands.\n"),
+    }
 }
 
 fn template(parent: &Command, words: &str) -> String {
     let header = *STYLES.get_header();
     let examples = examples_section(words);
     let commands = command_list(parent, words);
+    let others = mention(&less_common(parent, words));
     let (path, footer) = match words {
         "" => (String::new(), format!("\n{FOOTER}\n{EXIT_CODES}")),
         _ => (format!("{words} "), String::new()),
     };
     format!(
         "{{about-with-newline}}\n{{usage-heading}} {{usage}}{examples}\n\n{commands}{header}Options:{header:#}\n\
-         {{options}}\n\nRun `conclave help {path}<COMMAND>` for the options and examples of a command.{footer}"
+         {{options}}\n\n{others}Run `conclave help {path}<COMMAND>` for the options and examples of a command.{footer}"
     )
 }
 
@@ -314,11 +204,14 @@ mod tests {
 
     /// The longest command list that is readable without headings.
     const MAX_UNGROUPED: usize = 10;
+    const LESS_COMMON: [&str; 5] = [" provision", " probe", " env", "secret versions", "secret stage"];
 
     fn check_groups(command: &Command, words: &str) {
         let visible = || command.get_subcommands().filter(|command| !command.is_hide_set());
         let mut names: Vec<&str> = visible().map(Command::get_name).collect();
         let mut listed: Vec<&str> = groups_of(words).iter().flat_map(|(_, names)| names.iter().copied()).collect();
+        names.retain(|name| listed.contains(name) || words != "iam");
+        names.retain(|name| !LESS_COMMON.contains(&format!("{words} {name}").as_str()));
         if names.len() > MAX_UNGROUPED || !listed.is_empty() {
             names.sort_unstable();
             listed.sort_unstable();
@@ -330,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn every_command_is_in_exactly_one_group() {
+    fn every_common_command_is_in_exactly_one_group() {
         check_groups(&Cli::command(), "");
     }
 
@@ -349,9 +242,18 @@ mod tests {
     }
 
     #[test]
-    fn ungrouped_command_is_still_listed() {
-        let list = command_list(&Cli::command().subcommand(Command::new("novel").about("Do something new")), "");
-        assert!(list.split_once("Other commands").unwrap().1.contains("novel"), "{list}");
+    fn help_mentions_what_it_omits() {
+        for (words, omitted, mention) in [
+            ("", "\n  probe", "Less common commands: provision, probe, env."),
+            ("secret", "\n  stage", "Less common commands: versions, stage."),
+            ("iam", "tag-role", "command-line reference list"),
+            ("import", "Tables with headings", "undo"),
+        ] {
+            let line = format!("conclave {words} --help");
+            let help = add(help::command(), "").try_get_matches_from(line.split_whitespace()).unwrap_err().to_string();
+            assert!(!help.contains(omitted), "{help}");
+            assert!(help.contains(mention), "{help}");
+        }
     }
 
     #[test]

@@ -19,6 +19,8 @@ pub(super) const STYLES: Styles = Styles::styled()
 /// Help layout that puts examples before the options.
 const TEMPLATE: &str = "{before-help}{about-with-newline}\n{usage-heading} {usage}{examples}\n\n{all-args}";
 
+const OUTPUT_HELP: &str = "text, table or json [env: CONCLAVE_OUTPUT] [default: text]";
+
 /// The help topic that describes the connection options.
 const CONNECTION_TOPIC: &str = "connection";
 const CONNECTION_POINTER: &str = "For the connection options: `conclave help connection`";
@@ -440,7 +442,9 @@ pub(crate) fn command() -> Command {
         .hide(true)
         .arg_required_else_help(true)
         .override_usage("conclave COMMAND [OPTIONS]");
-    decorate(tree().subcommand(topic).styles(STYLES), "", false)
+    // Every command repeats this option, so only the man pages describe its values.
+    let root = tree().mut_arg("output", |output| output.help(OUTPUT_HELP).hide_possible_values(true));
+    decorate(root.subcommand(topic).styles(STYLES), "", false)
 }
 
 /// Returns the examples of a command, such as `"secret get"`.
@@ -542,6 +546,8 @@ mod tests {
                 let help = narrow_help(words, flag).to_string();
                 assert!(help.contains(CONNECTION_POINTER), "{help}");
                 assert!(!help.contains("--endpoints <"), "{help}");
+                assert!(help.contains("--output <"), "{help}");
+                assert!(!help.contains("Tables with headings"), "{help}");
             }
         }
         assert!(!narrow_help("policy lint", "--help").to_string().contains(CONNECTION_POINTER));

@@ -31,7 +31,8 @@ fn reference_page_is_current() {
 fn page() -> String {
     let mut root = tree().disable_help_subcommand(true);
     root.build();
-    let groups = groups::grouped(&root, "");
+    let mut groups = groups::grouped(&root, "");
+    groups.push(("Less common commands", groups::less_common(&root, "")));
     let connection = root.find_subcommand("whoami").unwrap().get_arguments();
 
     let mut blocks = vec![
