@@ -112,6 +112,11 @@ fn saved_login_outlives_its_ca_file_and_concurrent_logins() {
     laptop.succeed(&printed, PASSWORD);
     laptop.succeed("secret get db", "");
 
+    let [_, other, other_input] = invite(&cluster, "ben");
+    let replaced = laptop.command(&other).stdin(other_input).run().unwrap();
+    assert!(replaced.stderr.contains("replaces the login of anna"), "{replaced:?}");
+    laptop.succeed(&printed, PASSWORD);
+
     // The second CA is not cross-signed, so the node has to present it.
     for _ in 0..2 {
         write(&cluster, "cluster authority rotate server", "");

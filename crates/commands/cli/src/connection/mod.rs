@@ -400,9 +400,9 @@ impl Connection {
                  --cluster NAME"
             }
             None => {
-                "Select a cluster: source the file written by `conclave dev` or `conclave init` with `. DIR/env`, \
-                 or save one with `conclave login --cluster NAME`. A person runs the `conclave login` line from an \
-                 administrator or the console"
+                "Run the `conclave login` line from an administrator or the console. For a cluster of your own, \
+                 source the file written by `conclave dev` or `conclave init` with `. DIR/env`, or save it with \
+                 `conclave login --cluster NAME`"
             }
         };
         Usage(format!("{} {verb} not set. {advice}", missing.join(" and ")))

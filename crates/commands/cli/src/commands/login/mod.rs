@@ -213,6 +213,7 @@ fn save(name: &str, cluster: &SavedCluster, session: Option<&Session>, connectio
     let environment = Environment::from_process();
     let old = saved_clusters::look_up(name, environment).map_err(Usage)?;
     let is_same_place = old.as_ref().is_some_and(|old| old.endpoints == cluster.endpoints);
+    let replaced = old.as_ref().filter(|old| old.user != cluster.user).and_then(|old| old.user.clone());
     let previous = Revocation::of(connection, connection)?;
     // Another CA or credential selects another session file.
     let mut displaced = None;
@@ -234,6 +235,11 @@ fn save(name: &str, cluster: &SavedCluster, session: Option<&Session>, connectio
     }
     if session.is_none() {
         session::delete_session(connection)?;
+    }
+    if let Some(PasswordUser { name: user, .. }) = replaced {
+        warn(&stdio::escape(&format!(
+            "this replaces the login of {user}. To keep both, give one of them another name with --cluster NAME"
+        )));
     }
     if !is_same_place {
         members::forget(name, environment)?;
