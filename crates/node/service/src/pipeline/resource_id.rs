@@ -11,7 +11,7 @@ use super::authorize::Action;
 use super::validate::Constraints;
 
 /// The secret specified in a request.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct SecretTarget {
     /// The `SecretId` as given in the request.
     pub(crate) given: String,

@@ -21,7 +21,7 @@ use_case! {
     ListSecretFields(ListSecretFieldsInput => GetSecretValueRequest) -> FieldNames = parse, action = GetSecretValue;
 }
 
-fn parse(input: ListSecretFieldsInput, home: &Namespace) -> Result<GetSecretValueRequest, ApiError> {
+pub(super) fn parse(input: ListSecretFieldsInput, home: &Namespace) -> Result<GetSecretValueRequest, ApiError> {
     let ListSecretFieldsInput { secret_id, version_id, version_stage } = input;
     validate::get_secret_value(GetSecretValueInput { secret_id, version_id, version_stage }, home)
 }

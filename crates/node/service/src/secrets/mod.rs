@@ -3,6 +3,7 @@
 pub(crate) mod access;
 pub(crate) mod backup_targets;
 mod batch_get;
+pub(crate) mod changed_keys;
 mod create;
 mod date_index;
 pub(crate) mod default_key;

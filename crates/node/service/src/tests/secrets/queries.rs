@@ -8,15 +8,17 @@ use crate::UserSearch;
 use crate::iam::user_search::SearchUsers;
 use crate::pipeline::{Call, DynRead};
 use crate::secrets::ListSecretFields;
+use crate::secrets::changed_keys::{ChangedKeysQuery, ListChangedKeys};
 use crate::tests::sign_in::session::code;
 use crate::tests::support::principals::{People, id};
-use crate::tests::support::world::text;
+use crate::tests::support::world::{text, token};
 
 /// Returns each query, about the secret `secret` and all users.
-pub(crate) fn queries() -> [Box<dyn DynRead>; 2] {
+pub(crate) fn queries() -> [Box<dyn DynRead>; 3] {
     let fields = ListSecretFieldsInput { secret_id: text("secret"), ..Default::default() };
     [
         Box::new(Call::<ListSecretFields>::new(fields)),
+        Box::new(Call::<ListChangedKeys>::new(ChangedKeysQuery::new("secret"))),
         Box::new(Call::<SearchUsers>::new(UserSearch { text: String::new(), offset: 0, limit: usize::MAX })),
     ]
 }
@@ -36,6 +38,7 @@ impl Writer for Fields {
             Value::Object(object) => object.members(self),
             Value::List(list) => list.each(&mut |entry| self.member(name, entry)),
             Value::Text(text) => self.0.push(format!("{name}={text}")),
+            Value::Bool(false) | Value::Integer(0) if ["IsReplaced", "OmittedKeys"].contains(&name) => {}
             Value::SecretText(_) | Value::SecretBlob(_) => panic!("{name} is secret"),
             _ => self.0.push(name.to_owned()),
         }
@@ -53,8 +56,9 @@ async fn run(people: &People, mut query: Box<dyn DynRead>) -> Result<String, Api
 async fn every_query_is_authorized_and_recorded() {
     let people = People::new();
     people.world.create("secret", Some(r#"{"canary-field":"canary-value"}"#)).await.unwrap();
-    let expected =
-        [("secretsmanager:GetSecretValue", "ListSecretFields", Some("secret")), ("iam:ListUsers", "ListUsers", None)];
+    people.world.put("secret", &token("b"), r#"{"canary-field":"canary-value-2"}"#, &[]).await.unwrap();
+    let fields = ("secretsmanager:GetSecretValue", "ListSecretFields", Some("secret"));
+    let expected = [fields, fields, ("iam:ListUsers", "ListUsers", None)];
     for ((denied, allowed), (action, event, resource)) in queries().into_iter().zip(queries()).zip(expected) {
         people.allow_all(&format!(r#"{{"Effect":"Allow","NotAction":"{action}","Resource":"*"}}"#));
         let before = people.world.trail.records().len();
@@ -85,8 +89,67 @@ async fn field_names_need_the_key_and_do_not_count_as_a_read() {
     let (key, _) = people.key(None).await;
     people.secret_under("secret", &key).await;
     people.allow("secretsmanager:*", "*");
-    let [fields, _] = queries();
+    let [fields, ..] = queries();
     assert_eq!(code(run(&people, fields).await), Some(ErrorCode::AccessDenied));
+}
+
+/// Returns what each version changed, newest first.
+async fn changed_keys(people: &People) -> Vec<String> {
+    let [_, changes, _] = queries();
+    let listed = run(people, changes).await.unwrap();
+    let versions = listed.split("VersionId").skip(1);
+    versions.map(|fields| fields.trim_end().split_once(' ').unwrap_or_default().1.to_owned()).collect()
+}
+
+#[tokio::test]
+async fn changed_keys_need_both_versions_and_do_not_count_as_a_read() {
+    let people = People::new();
+    people.world.create("secret", Some(r#"{"a":1,"b":1}"#)).await.unwrap();
+    let values = [r#"{"a":2,"c":1}"#, r#"{ "c":1, "a":2 }"#, "A=1\nB=1", "A=1\nB=1", "A=1\nB=2"];
+    for (value, id) in values.into_iter().zip(["b", "c", "d", "e", "f"]) {
+        people.world.put("secret", &token(id), value, &[]).await.unwrap();
+    }
+
+    people.allow("secretsmanager:GetSecretValue", "*");
+    assert_eq!(changed_keys(&people).await, ["IsReplaced", "", "IsReplaced", "", "Added=c Changed=a Removed=b"]);
+    let record = people.world.trail.records().pop().unwrap().record;
+    assert!(record.details.iter().any(|(name, _)| name == "comparesVersions"), "{record:?}");
+    assert_eq!(people.world.describe("secret").await.unwrap().last_accessed_date, None);
+
+    let allow_if = |condition: &str| {
+        people.allow_all(&format!(r#"{{"Effect":"Allow","Action":"*","Resource":"*","Condition":{condition}}}"#));
+    };
+    allow_if(&format!(r#"{{"StringNotEquals":{{"secretsmanager:VersionId":"{}"}}}}"#, token("b")));
+    assert_eq!(changed_keys(&people).await, ["IsReplaced", "", "IsReplaced"]);
+    allow_if(r#"{"StringEquals":{"secretsmanager:VersionStage":"AWSCURRENT"}}"#);
+    assert_eq!(changed_keys(&people).await, [""; 0]);
+}
+
+#[tokio::test]
+async fn changed_keys_need_the_key() {
+    let people = People::new();
+    let (key, _) = people.key(None).await;
+    people.secret_under("secret", &key).await;
+    people.world.put("secret", &token("b"), r#"{"a":1}"#, &[]).await.unwrap();
+
+    people.allow("secretsmanager:*", "*");
+    assert_eq!(changed_keys(&people).await, [""; 0]);
+    people.allow("*", "*");
+    assert_eq!(changed_keys(&people).await, ["IsReplaced"]);
+}
+
+#[tokio::test]
+async fn changed_keys_are_bounded() {
+    let people = People::new();
+    people.world.create("secret", Some("{}")).await.unwrap();
+    for version in 10..22 {
+        let value: serde_json::Value = (0..9).map(|key| (key.to_string(), version)).collect();
+        people.world.put("secret", &token(&format!("v{version}")), &value.to_string(), &[]).await.unwrap();
+    }
+
+    people.allow("secretsmanager:GetSecretValue", "*");
+    let keys: String = (0..8).map(|key| format!("Changed={key} ")).collect();
+    assert_eq!(changed_keys(&people).await, vec![format!("{keys}OmittedKeys"); 10]);
 }
 
 #[tokio::test]
