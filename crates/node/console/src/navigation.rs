@@ -85,6 +85,13 @@ const GROUPS: [(&str, &[Section]); 4] = [
                 pages: &[],
                 icon: "M8 1.8 13.5 4v4c0 3-2.3 5.2-5.5 6.3C4.8 13.2 2.5 11 2.5 8V4zM5.8 8l1.6 1.6 2.9-3",
             },
+            Section {
+                name: "certificates",
+                label: "Client certificates",
+                actions: &[Action::ListCertificateBindings],
+                pages: &[],
+                icon: "M11.5 6a3.5 3.5 0 1 1-7 0 3.5 3.5 0 0 1 7 0M6 9l-1 5 3-1.5 3 1.5-1-5",
+            },
         ],
     ),
     (
@@ -160,6 +167,11 @@ fn sections() -> impl Iterator<Item = &'static Section> {
     GROUPS.into_iter().flat_map(|(_, sections)| sections)
 }
 
+/// Returns false if there is at most one entry, which then goes into the header.
+pub(crate) fn needs_sidebar(groups: &[(&str, Vec<NavItem>)]) -> bool {
+    groups.iter().map(|(_, items)| items.len()).sum::<usize>() > 1
+}
+
 /// Returns the URL of the MFA prompt, which continues to `next`.
 pub(crate) fn mfa_url(next: &str) -> String {
     format!("/mfa?{}", query([("next", next)]))
@@ -217,6 +229,7 @@ impl Visit<'_> {
             ("people" | "person", "group") => Some("groups"),
             ("people" | "person", "role") => Some("roles"),
             ("people" | "person", "policy") => Some("policies"),
+            ("people", "certificate") => Some("certificates"),
             ("people" | "person", _) => Some("people"),
             (page, _) => sections().find(|one| one.name == page || one.pages.contains(&page)).map(|one| one.name),
         }
@@ -258,6 +271,7 @@ impl Visit<'_> {
             "groups" => "/people?kind=group".to_owned(),
             "roles" => "/people?kind=role".to_owned(),
             "policies" => "/people?kind=policy".to_owned(),
+            "certificates" => "/people?kind=certificate".to_owned(),
             _ => format!("/{section}"),
         };
         let separator = if url.contains('?') { '&' } else { '?' };

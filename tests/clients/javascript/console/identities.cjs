@@ -93,12 +93,15 @@ async function searchAndPaging(page) {
   await page.sees("1–50 of 57");
   assert.match(await row(page, "anna").innerText(), /developers\s+enabled\s+not enabled\s+none/);
   assert.match(await row(page, "service-01").innerText(), /0 days/);
-  await axe(page);
+  assert.deepEqual(await page.locator("main .primary").allInnerTexts(), ["Add a person"]);
+  await shots(page, "iam-users");
   await page.send("Next", "link");
   await page.sees("51–57 of 57");
   await page.getByLabel("Search users").fill("SERVICE-5");
   await page.send("Search");
   await page.sees("1–5 of 5");
+  await page.send("Client certificates", "link");
+  await page.getByRole("table", { name: "Client certificates" }).waitFor();
   await page.goto("/people?kind=policy&q=read");
   assert.match(await row(page, "read-app").innerText(), /Customer managed\s+Permissions policy \(2\)/);
   assert.match(await row(page, "ReadOnlyAccess").innerText(), /but not to secret values/);

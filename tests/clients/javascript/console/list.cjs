@@ -63,6 +63,9 @@ async function filtersCombine(page) {
     await page.goto(`${LIST}?${new URLSearchParams({ q })}`);
     assert.deepEqual(await listed(page), names);
   }
+  await page.getByRole("searchbox").fill("STRIPE_KEY");
+  await page.sees("but not the keys or values inside a secret");
+  await shots(page, "list-no-match");
   assert.equal((await page.goto(`${LIST}?prefix=dev/&state=unknown`)).status(), 400);
   await page.send("Remove filter Status: unknown", "link");
   await page.send("Store a new secret", "link");

@@ -80,6 +80,7 @@ async function secretPages(page, at) {
   await page.send("Upload file", "link");
   await shots(page, "secret-upload");
   await at(secretUrl("prod/payments/db", "versions"), "secret-versions");
+  assert.match(await page.getByRole("row", { name: /^Version 2/ }).ariaSnapshot(), /added port changed password/);
   await page.send("Roll back to 1");
   await page.sees("Rotation is enabled for this secret");
   await page.send("Cancel", "link");

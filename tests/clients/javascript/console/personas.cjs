@@ -72,6 +72,7 @@ async function readsValue(page) {
 async function root() {
   const page = await signedIn();
   await teamWorkflow(page, explore);
+  await phoneMenu(page);
   const { visited, commands } = await explore(page, "root");
   // The CLI must accept the command in each page's footer.
   assert(commands.length > 15, commands.join("\n"));
@@ -84,6 +85,7 @@ async function root() {
 async function developer(user, name) {
   const page = await signedInAs(user);
   assert.deepEqual(await sections(page), ["Secrets"]);
+  assert.equal(await page.locator(".side").count(), 0);
   if (user === "developer") {
     for (const part of name.split(/(?<=\/)/)) await page.send(part, "link");
   } else {
@@ -109,13 +111,18 @@ async function findsOwnSecrets(page) {
   await onlyOwn();
 
   await page.goto("/home");
+  await page.send("Secrets", "link");
+  await onlyOwn();
+}
+
+async function phoneMenu(page) {
+  await page.goto("/home");
   await page.setViewportSize({ width: 390, height: 800 });
   assert.equal(await section(page).count(), 0);
   await page.button("Menu Secrets").click();
   await screenshot(page, "menu-narrow");
   await page.send("Secrets", "link");
   await page.button("Menu Secrets").waitFor();
-  await onlyOwn();
   await page.setViewportSize({ width: 1280, height: 800 });
 }
 

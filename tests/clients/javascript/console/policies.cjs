@@ -31,7 +31,13 @@ const storedText = (page, url) =>
   page.evaluate(async (address) => new DOMParser().parseFromString(await (await fetch(address)).text(), "text/html").querySelector("[name=policy]").value, url);
 
 async function secondEditorSeesBothTexts(first, second, { name, url, button, fields }) {
-  for (const page of [first, second]) await page.goto(url);
+  for (const page of [first, second]) {
+    await page.goto(url);
+    if (name !== "resource") continue;
+    assert(!(await editorOf(page).isVisible()));
+    if (page === first) await shots(page, "secret-access");
+    await page.getByText("Add a resource policy").click();
+  }
   await editorOf(first).fill(policy("theirs", fields));
   await editorOf(second).fill(policy("mine", fields));
   await first.send(button);

@@ -18,7 +18,7 @@ async function save(page) {
 
 async function rows(page) {
   await edit(page, "rows", '{"Port":5432,"password":"old"}');
-  const password = page.textbox("Value").nth(1);
+  const password = page.textbox("password");
   await page.textbox("Key").first().fill("port");
   await password.fill("hunter2 ");
   await page.sees("Ends with a space.");

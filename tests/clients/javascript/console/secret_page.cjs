@@ -66,6 +66,8 @@ async function leastPrivilege() {
 
 async function versions(page) {
   await page.goto(secretUrl("prod/db", "versions"));
+  await page.sees("value replaced");
+  assert(!(await page.content()).includes(CANARY));
   await page.send("Version 1", "link");
   await page.button("Show password").click();
   await page.sees(CANARY);

@@ -4,10 +4,11 @@ const { execFileSync } = require("node:child_process");
 const { mkdtempSync, rmSync } = require("node:fs");
 const { tmpdir } = require("node:os");
 const { join } = require("node:path");
-const { CANARY, PASSWORD, assert, axe, conclave, open, secrets, shots, signIn, valueOf: read } = require("./kit.cjs");
+const { CANARY, PASSWORD, allow, assert, axe, conclave, createUsers, open, secrets, shots, signIn, signedInAs, valueOf: read } = require("./kit.cjs");
 
 const COMPARE = "/us-east-1/compare?path=shop";
 const row = (page, name) => page.getByRole("row", { name, exact: true }).waitFor();
+const namesakes = (page) => page.getByRole("navigation", { name: "Other environments" }).getByRole("link").allInnerTexts();
 
 async function importFile(page, name, text) {
   await page.goto("/us-east-1/import");
@@ -37,18 +38,41 @@ async function alignEnvironments(page) {
   await shots(page, "compare");
   assert(!(await page.content()).includes(CANARY));
   assert.match(conclave("audit", "lookup", "--resource", "prod/shop"), /ListSecretFields/);
+  assert.equal(await page.getByRole("rowheader", { name: "URL" }).count(), 0);
   await page.send("Missing: add TOKEN to prod/shop");
+  await page.sees("conclave secret set prod/shop TOKEN");
   await page.locator("textarea:focus").pressSequentially("prod\n");
   await page.send("Save");
   assert.deepEqual(JSON.parse(await read("prod/shop")), { URL: CANARY, TOKEN: "prod" });
 
   await page.goto(COMPARE);
   await page.send("Missing: create staging/shop", "link");
-  for (const field of await page.textbox("Value").all()) await field.fill(CANARY);
+  for (const key of ["TOKEN", "URL"]) await page.textbox(key).fill(CANARY);
   await page.button("Next").click();
   await page.send("Store");
+  assert.deepEqual(await namesakes(page), ["dev/shop", "prod/shop"]);
+  await shots(page, "secret-namesakes");
   await page.goto(COMPARE);
+  await page.heading("Nothing is missing from these secrets").waitFor();
+  await shots(page, "compare-complete");
+  await page.send("All keys", "link");
   await row(page, "TOKEN Present Present Present");
+}
+
+async function headingsStayInView(page) {
+  const keys = Array.from({ length: 60 }, (_, index) => [`KEY_${index}`, ""]);
+  await secrets.createSecret({ Name: "staging/long", SecretString: JSON.stringify(Object.fromEntries(keys)) });
+  await secrets.createSecret({ Name: "prod/long", SecretString: "{}" });
+  for (const [more, width] of [["", 390], ["&env=qa", 390], ["&env=qa", 1280], ["", 1280]]) {
+    await page.setViewportSize({ width, height: 800 });
+    await page.goto(`/us-east-1/compare?path=long&env=dev&env=staging&env=prod${more}`);
+    await page.button("Missing: add KEY_9 to prod/long").evaluate((last) => last.scrollIntoView());
+    const isOnTop = await page.getByText("prod/", { exact: true }).last().evaluate((heading) => {
+      const { x, y } = heading.getBoundingClientRect();
+      return document.elementFromPoint(x + 2, y + 5) === heading;
+    });
+    assert(isOnTop, `${width} pixels${more}`);
+  }
 }
 
 /** Returns the one-time password. */
@@ -96,6 +120,7 @@ async function runCommands(page) {
 
 async function teamWorkflow(root, explore) {
   await alignEnvironments(root);
+  await headingsStayInView(root);
   const password = await addMember(root);
   const member = await open();
   await member.goto("/");
@@ -104,12 +129,19 @@ async function teamWorkflow(root, explore) {
   for (const name of ["dev/", "shop"]) await member.send(name, "link");
   assert.match(await runCommands(member), /^TOKEN=dev$/m);
   assert.equal(await member.link("Compare environments").count(), 0);
+  assert.deepEqual(await namesakes(member), []);
   await explore(member, "member");
   await member.goto(COMPARE);
   assert.doesNotMatch(await member.content(), /staging|legacy/);
   // A secret that exists and one that does not look alike.
   await member.goto(`${COMPARE}&env=dev&env=prod&env=qa`);
   await row(member, "shop 2 keys No access No access");
+
+  const own = (folder) => allow("secretsmanager:DescribeSecret", `arn:aws:secretsmanager:*:*:secret:${folder}/*`);
+  createUsers({ tester: [own("dev"), own("staging")] });
+  const tester = await signedInAs("tester");
+  await tester.goto("/us-east-1/secret?name=dev/shop");
+  assert.deepEqual(await namesakes(tester), ["staging/shop"]);
 
   await secrets.createSecret({ Name: "dev/changed", SecretString: JSON.stringify({ TOKEN: "known" }) });
   await member.goto("/us-east-1/secret?name=dev/changed");

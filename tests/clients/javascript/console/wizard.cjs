@@ -13,7 +13,7 @@ async function withMouse() {
   await page.button("Next").click();
   assert(await page.textbox("Key").isVisible(), "no value, no next step");
   await page.textbox("Key").fill("TwitterAPIKey");
-  await page.textbox("Value").fill(CANARY);
+  await page.textbox("TwitterAPIKey").fill(CANARY);
   await page.getByRole("combobox", { name: "Encryption key" }).selectOption("app");
   await page.button("Next").click();
   await page.textbox("Secret name").fill("a".repeat(513));
@@ -47,6 +47,7 @@ async function withMouse() {
   await page.sees("Nothing was pasted: line 2 opens a quote that is never closed.");
   await page.textbox("Key").evaluate(paste, "# three\nA = 1 # note\r\nexport B='x=y' \nC=\"a\nb\"\n");
   await page.sees("Rows added: 3.");
+  assert.equal(await page.textbox("B").inputValue(), "x=y");
   await page.getByRole("combobox", { name: "Encryption key" }).selectOption("Add new key");
   await page.textbox("Alias").fill("pasted");
   await page.button("Next").click();
@@ -78,7 +79,7 @@ async function withHistory() {
   await page.goto("/us-east-1/store?name=prod/");
   await hasFocus(page.getByRole("radio", { name: "Other type of secret" }));
   await page.textbox("Key").fill("token");
-  await page.textbox("Value").pressSequentially(`${CANARY} \n`);
+  await page.textbox("token").pressSequentially(`${CANARY} \n`);
   await hasFocus(page.textbox("Secret name"));
   await page.keyboard.press("Enter");
   await page.keyboard.type("app/typed\n");
@@ -91,7 +92,7 @@ async function withHistory() {
     await page.goBack();
     await hasFocus(field);
   }
-  assert.equal(await page.textbox("Value").inputValue(), `${CANARY} `);
+  assert.equal(await page.textbox("token").inputValue(), `${CANARY} `);
   // Forward does not skip validation.
   await page.textbox("Key").fill("");
   await page.goForward();
@@ -121,7 +122,7 @@ async function withKeyboard() {
   await page.waitForLoadState();
   await Promise.all([page.waitForEvent("load"), page.keyboard.press("n")]);
   await enter(page.textbox("Key"), "token");
-  await enter(page.textbox("Value"), "first");
+  await enter(page.textbox("token"), "first");
   await press(page.button("Next"));
   await enter(page.textbox("Secret name"), "by-keyboard\n");
   await press(page.button("Next"));

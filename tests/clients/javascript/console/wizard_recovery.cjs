@@ -11,7 +11,7 @@ function grant(...Statement) {
 async function review(page, name) {
   await page.goto("/us-east-1/store");
   await page.textbox("Key").fill("token");
-  await page.textbox("Value").fill(CANARY);
+  await page.textbox("token").fill(CANARY);
   await page.button("Next").click();
   await page.textbox("Secret name").fill(name);
   await page.button("Next").click();

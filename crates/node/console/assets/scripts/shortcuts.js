@@ -6,11 +6,11 @@ const SHORTCUTS = {
   "/": () => {
     const search = one("[role=search] input:not([type=hidden])");
     if (search) search.focus();
-    else one(".side a[href$='/secrets']")?.click();
+    else one("#navigation a[href$='/secrets']")?.click();
   },
   n: () => one("#new")?.click(),
   e: () => one("#value [value=edit]")?.click(),
-  "?": () => one(".side") && location.assign("/me"),
+  "?": () => one("#navigation") && location.assign("/me"),
 };
 
 /** @type {HTMLInputElement} */

@@ -79,9 +79,22 @@ function changeValue(button, change) {
   return field;
 }
 
+/**
+ * Makes a row's key the accessible name of its value field.
+ * @param {HTMLElement} row
+ */
+function nameValueField(row) {
+  /** @type {HTMLInputElement} */
+  const key = one("[name=key]", row);
+  one("[name=value]", row).setAttribute("aria-label", key.value.trim() || "Value");
+}
+
+document.addEventListener("input", (event) => targetOf(event).matches("#rows [name=key]") && nameValueField(entryOf(targetOf(event))));
+
 function addRow(key = "", value = "") {
   const row = /** @type {HTMLElement} */ (one("#rows > .entry").cloneNode(true));
   for (const input of row.querySelectorAll("input")) input.value = input.name === "key" ? key : "";
+  nameValueField(row);
   mask(one(".unmask", row), true);
   all("#rows > .entry").at(-1)?.after(row);
   changeValue(row, () => value);

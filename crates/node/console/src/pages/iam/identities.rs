@@ -29,7 +29,7 @@ const TABS: [Tab; 5] = [
     Tab { kind: "policy", label: "Policies", action: Action::ListPolicies, command: "list-policies" },
     Tab {
         kind: "certificate",
-        label: "Certificates",
+        label: "Client certificates",
         action: Action::ListCertificateBindings,
         command: "list-certificate-bindings",
     },
@@ -56,10 +56,6 @@ struct Page<'a> {
 }
 
 impl Page<'_> {
-    fn tabs(&self) -> Vec<Tab> {
-        TABS.into_iter().filter(|tab| self.visit.can(tab.action)).collect()
-    }
-
     fn can_create(&self) -> bool {
         Kind::parse(self.tab.kind).and_then(|kind| kind.action("Create*")).is_some_and(|action| self.visit.can(action))
     }

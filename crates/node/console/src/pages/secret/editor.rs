@@ -144,6 +144,19 @@ impl<'a> Editor<'a> {
         Self { visit, head, draft, rows, notice: None, conflict: None }
     }
 
+    /// Returns the equivalent command. `secret put` replaces every key, so it is not offered for changing one.
+    fn command(&self) -> String {
+        let name = &self.head.secret["Name"];
+        match self.visit.form.non_empty("add") {
+            // Any other key would need quoting, or be taken for an option.
+            Some(key) if key.chars().all(|c| c.is_ascii_alphanumeric() || c == '_') => {
+                format!("conclave secret set {name} {key}")
+            }
+            None if self.rows.is_none() => format!("conclave secret put {name}"),
+            _ => format!("conclave secret set {name} KEY"),
+        }
+    }
+
     fn origin(row: &EditedField) -> String {
         row.origin.map(|origin| origin.to_string()).unwrap_or_default()
     }

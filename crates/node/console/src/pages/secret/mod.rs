@@ -3,6 +3,7 @@
 mod editor;
 mod import;
 pub(super) mod invisible;
+mod namesakes;
 mod readers;
 mod regions;
 mod settings;

@@ -10,6 +10,7 @@ use service::Action;
 use types::shell::quoted;
 use types::{ApiError, ErrorCode, Principal};
 
+use super::namesakes;
 use super::readers::Readers;
 use super::tabs::Head;
 use crate::fetch;
@@ -68,6 +69,7 @@ struct Page<'a> {
     /// Why the value cannot be read.
     obstacle: Option<String>,
     readers: Readers,
+    namesakes: Doc,
 }
 
 impl Page<'_> {
@@ -148,7 +150,8 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let is_binary = listed["IsBinary"].is_present();
     let obstacle = listed.error().map(str::to_owned);
     let readers = Readers::load(visit, &head.secret).await?;
-    visit.show(&Page { visit, head, rows, is_binary, whole: None, obstacle, readers })
+    let namesakes = namesakes::find(visit, &head).await?;
+    visit.show(&Page { visit, head, rows, is_binary, whole: None, obstacle, readers, namesakes })
 }
 
 async fn list_fields(visit: &Visit<'_>, head: &Head) -> Result<Doc, ApiError> {
@@ -185,12 +188,12 @@ async fn reveal(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let rows = fields.into_iter().enumerate().map(row).collect();
     let head = Head::load(visit, "value").await?;
     // The script uses only the value's section of the response.
-    let readers = match fetch::is_scripted(&visit.head.headers) {
-        true => Readers::default(),
-        false => Readers::load(visit, &head.secret).await?,
+    let (readers, namesakes) = match fetch::is_scripted(&visit.head.headers) {
+        true => Default::default(),
+        false => (Readers::load(visit, &head.secret).await?, namesakes::find(visit, &head).await?),
     };
     let whole = selected.is_none().then_some(value.text);
-    visit.show(&Page { visit, head, rows, is_binary: value.is_binary, whole, obstacle: None, readers })
+    visit.show(&Page { visit, head, rows, is_binary: value.is_binary, whole, obstacle: None, readers, namesakes })
 }
 
 async fn copy(visit: &Visit<'_>) -> Result<Response, ApiError> {

@@ -11,7 +11,7 @@ use types::ApiError;
 use super::tabs::{CURRENT, Head, denial};
 use super::value::Value;
 use crate::confirmation::Confirmation;
-use crate::request::{Visit, call, call_optional, form_error};
+use crate::request::{Visit, call, call_optional, form_error, inline_error};
 use crate::response_tree::Doc;
 
 #[derive(Template)]
@@ -20,6 +20,8 @@ struct Page<'a> {
     visit: &'a Visit<'a>,
     head: Head,
     history: Doc,
+    /// The keys that each version changed. Absent if the user may not read the value.
+    changes: Doc,
 }
 
 impl Page<'_> {
@@ -29,6 +31,11 @@ impl Page<'_> {
 
     fn can_read(&self) -> bool {
         self.head.denial("GetSecretValue").is_empty() && !self.head.secret["DeletedDate"].is_present()
+    }
+
+    /// Returns `None` if the version was not compared with its predecessor.
+    fn change(&self, version: &Doc) -> Option<&Doc> {
+        self.changes["Versions"].list().iter().find(|change| change["VersionId"].text() == version["VersionId"].text())
     }
 }
 
@@ -58,7 +65,12 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
         true => call_optional!(visit, DescribeSecretHistoryInput { secret_id: visit.name() })?,
         false => Doc::Failed(denial(visit, Action::ListSecretVersionIds)),
     };
-    visit.show(&Page { visit, head, history })
+    let mut page = Page { visit, head, history, changes: Doc::Absent };
+    if page.can_read() && page.history["Versions"].list().len() > 1 {
+        let listed = Box::pin(visit.service.list_changed_keys(&visit.caller(), visit.name())).await;
+        page.changes = inline_error(listed.map(|output| Doc::from_output(output.as_ref())))?;
+    }
+    visit.show(&page)
 }
 
 pub(super) async fn compare(visit: &Visit<'_>) -> Result<Response, ApiError> {

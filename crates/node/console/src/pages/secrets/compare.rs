@@ -42,6 +42,11 @@ impl Page<'_> {
         self.next.is_present() || self.visit.query.has("after")
     }
 
+    /// Returns whether no row is left to show. A secret that could not be checked always has one.
+    fn hides_every_secret(&self) -> bool {
+        !self.visit.query.has("all") && self.secrets.iter().all(|secret| secret.is_complete)
+    }
+
     /// Returns the URL of the wizard for a missing secret, with the keys that it has elsewhere.
     fn create_url(&self, secret: &Comparison, missing: &Cell) -> String {
         let model = secret.cells.iter().rfind(|cell| matches!(cell.content, Content::Keys(_)));
@@ -90,7 +95,7 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
             cells.push(read_cell(visit, format!("{folder}/{name}"), exists).await?);
             tokio::task::yield_now().await;
         }
-        secrets.push(Comparison::new(name, cells, visit.query.has("missing"), &mut tallies));
+        secrets.push(Comparison::new(name, cells, !visit.query.has("all"), &mut tallies));
         if secrets.iter().map(|secret| secret.keys.len()).sum::<usize>() >= MAX_ROWS || started.elapsed() >= MAX_TIME {
             break;
         }
