@@ -157,7 +157,16 @@ fn log_in_and_save(
     if let Some(session) = &mut session {
         session.arn = Some(arn.clone());
     }
+    let previous_user = saved_clusters::find(&name, environment).ok().and_then(|old| old.user);
     save(&name, &cluster, session.as_ref(), &connection)?;
+    if args.connection.cluster.is_none()
+        && let Some(user) = previous_user.filter(|user| Some(user) != cluster.user.as_ref())
+    {
+        warn(&stdio::escape(&format!(
+            "this replaces the login of {}. To keep both, give one of them another name with --cluster NAME",
+            user.name
+        )));
+    }
     learn_members(&caller, &connection)?;
     if !aws::uses_login_of(&name, environment)
         && Connection::find(ConnectionOptions::default(), environment).details.cluster.as_ref() != Some(&name)
@@ -213,7 +222,6 @@ fn save(name: &str, cluster: &SavedCluster, session: Option<&Session>, connectio
     let environment = Environment::from_process();
     let old = saved_clusters::look_up(name, environment).map_err(Usage)?;
     let is_same_place = old.as_ref().is_some_and(|old| old.endpoints == cluster.endpoints);
-    let replaced = old.as_ref().filter(|old| old.user != cluster.user).and_then(|old| old.user.clone());
     let previous = Revocation::of(connection, connection)?;
     // Another CA or credential selects another session file.
     let mut displaced = None;
@@ -235,11 +243,6 @@ fn save(name: &str, cluster: &SavedCluster, session: Option<&Session>, connectio
     }
     if session.is_none() {
         session::delete_session(connection)?;
-    }
-    if let Some(PasswordUser { name: user, .. }) = replaced {
-        warn(&stdio::escape(&format!(
-            "this replaces the login of {user}. To keep both, give one of them another name with --cluster NAME"
-        )));
     }
     if !is_same_place {
         members::forget(name, environment)?;
