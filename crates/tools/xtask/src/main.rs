@@ -83,7 +83,7 @@ fn main() -> ExitCode {
         Task::Generate => generate::run(),
         Task::Ci(args) => ci::run(&args),
         Task::ReleaseCheck(args) => release_check::run(&args),
-        Task::Bench(args) => bench::run(&args),
+        Task::Bench(args) => bench::run(&args.options),
         Task::Sim(args) => sim::run(&args),
         Task::Prove(args) => prove::run(&args),
         Task::Previous(args) => previous_release::run(&args),

@@ -46,12 +46,12 @@ pub(crate) struct BenchArgs {
     /// `--profile NAME` selects the Cargo profile, and `--debug` is short for `--profile dev`. `--conclave BINARY` uses
     /// a prebuilt server, and `--prebuilt DIRECTORY` uses the `bench` binary in that directory.
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-    options: Vec<OsString>,
+    pub(crate) options: Vec<OsString>,
 }
 
 /// Runs the selected benchmark.
-pub(crate) fn run(args: &BenchArgs) -> Result<()> {
-    let options = Options::parse(&args.options)?;
+pub(crate) fn run(arguments: &[OsString]) -> Result<()> {
+    let options = Options::parse(arguments)?;
     let name = options.rest.first().and_then(|name| name.to_str()).unwrap_or_default();
     if name == "routes" {
         return routes(&options);

@@ -11,19 +11,19 @@ use crate::step::{Step, cargo_home, root, target};
 /// The oldest supported glibc, which RHEL 8 ships.
 pub(super) const GLIBC: &str = "2.28";
 
-/// Builds the binary in `dir` and returns its path.
-pub(super) fn build(dir: &Path) -> Result<PathBuf> {
-    portable_build(dir)?.args(["--profile", "dist"]).run()?;
+/// Builds the binary in `dir`, with additional compiler flags, and returns its path.
+pub(super) fn build(dir: &Path, rustflags: &[String]) -> Result<PathBuf> {
+    portable_build(dir, rustflags)?.args(["--profile", "dist"]).run()?;
     let binary = dir.join(RUST_TARGET).join("dist/conclave");
     Requirements::of(&binary)?.ensure_portable()?;
     Ok(binary)
 }
 
 /// Returns a reproducible build for this machine's architecture and [`GLIBC`]. The caller selects the profile.
-pub(super) fn portable_build(dir: &Path) -> Result<Step> {
+pub(super) fn portable_build(dir: &Path, rustflags: &[String]) -> Result<Step> {
     let compiler = provision::portable_compiler(&target()?, GLIBC)?;
     // Debuggers find the symbols by this ID, which is a hash of the contents.
-    let rustflags = ["-Clink-arg=-Wl,--build-id".to_owned()];
+    let rustflags = [rustflags, &["-Clink-arg=-Wl,--build-id".to_owned()]].concat();
     Ok(reproducible_build(Step::cargo("build"), RUST_TARGET, dir, &rustflags)?
         .args(["--config", &format!("target.{RUST_TARGET}.linker={}", toml::Value::from(&*compiler.to_string_lossy()))])
         .env("CC", &compiler))

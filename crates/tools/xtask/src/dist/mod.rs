@@ -15,6 +15,7 @@ mod inventory;
 mod libraries;
 mod licenses;
 mod package_files;
+mod pgo;
 mod release;
 mod rpm;
 mod sbom;
@@ -44,6 +45,12 @@ pub(crate) struct DistArgs {
     /// Package the clients in this directory: `linux/conclave`, `windows/conclave.exe` and `macos/conclave`
     #[arg(long, value_name = "DIR")]
     client_binaries: Option<PathBuf>,
+    /// Optimize for this profile of an earlier build, instead of recording a new one
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["binary", "no_pgo"])]
+    pgo_profile: Option<PathBuf>,
+    /// Build once, without profile-guided optimization
+    #[arg(long)]
+    no_pgo: bool,
     /// Output directory, which must not exist (default: `target/dist`, which is recreated)
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
@@ -93,7 +100,8 @@ fn build(args: &DistArgs, build_dir: &Path) -> Result<()> {
     let key = args.signing_key.as_deref().map(SigningKey::new).transpose()?;
     let inventory = Inventory::of_binary()?;
     let clients = build_clients(args, build_dir)?;
-    let binary = args.wants_binary().then(|| build_binary(args, build_dir)).transpose()?;
+    let profile = pgo_profile(args, build_dir)?;
+    let binary = args.wants_binary().then(|| build_binary(args, profile.as_deref(), build_dir)).transpose()?;
 
     let release = Release { version, out: create_output_dir(args.out.as_deref())?, compress: !args.no_compression };
     if let Some(binary) = &binary {
@@ -117,6 +125,10 @@ fn build(args: &DistArgs, build_dir: &Path) -> Result<()> {
     } else {
         bundle::write_checksums(&release)?;
     }
+    // Only a rebuild needs the profile, so it stays out of the bundle.
+    if let Some(profile) = profile {
+        fs::copy(profile, release.out.join(pgo::FILE_NAME))?;
+    }
     print_status(format_args!("dist: wrote the artifacts to {}", release.out.display()))
 }
 
@@ -131,10 +143,22 @@ fn build_clients(args: &DistArgs, build_dir: &Path) -> Result<Vec<Client>> {
     System::ALL.into_iter().map(client).collect()
 }
 
-fn build_binary(args: &DistArgs, build_dir: &Path) -> Result<PathBuf> {
-    match &args.binary {
-        Some(binary) => Ok(absolute(binary)?),
-        None => binary::build(build_dir),
+/// Returns the profile that the binary is to be optimized for, and records one if necessary.
+fn pgo_profile(args: &DistArgs, build_dir: &Path) -> Result<Option<PathBuf>> {
+    if args.no_pgo || args.binary.is_some() || !args.wants_binary() {
+        return Ok(None);
+    }
+    match &args.pgo_profile {
+        Some(profile) => Ok(Some(absolute(profile)?)),
+        None => pgo::train(build_dir).map(Some),
+    }
+}
+
+fn build_binary(args: &DistArgs, profile: Option<&Path>, build_dir: &Path) -> Result<PathBuf> {
+    match (&args.binary, profile) {
+        (Some(binary), _) => Ok(absolute(binary)?),
+        (None, Some(profile)) => pgo::build(build_dir, profile),
+        (None, None) => binary::build(build_dir, &[]),
     }
 }
 
@@ -145,7 +169,7 @@ fn check_input(args: &DistArgs) -> Result<()> {
         ensure!(has_parent, "cannot create {}: its parent directory does not exist", out.display());
     }
     let clients = args.client_binaries.iter().flat_map(|dir| System::ALL.map(|system| system.prebuilt(dir)));
-    let files = [&args.binary, &args.signing_key].into_iter().flatten().cloned();
+    let files = [&args.binary, &args.signing_key, &args.pgo_profile].into_iter().flatten().cloned();
     for input in files.chain(clients) {
         let path = fs::canonicalize(&input).with_context(|| format!("cannot read {}", input.display()))?;
         let is_removed =

@@ -16,7 +16,7 @@ use clap::{Args, ValueEnum};
 
 use super::binary::{GLIBC, Requirements};
 use super::bundle::CHECKSUMS;
-use super::{DistArgs, archive, default_output_dir};
+use super::{DistArgs, archive, default_output_dir, pgo};
 use crate::provision;
 use crate::step::{Step, print_status, target};
 
@@ -120,7 +120,10 @@ fn check_lintian(deb: &Path) -> Result<()> {
 fn check_rebuild(dir: &Path) -> Result<()> {
     let scratch = tempfile::tempdir_in(target()?)?;
     let out = scratch.path().join("dist");
-    super::build(&DistArgs { out: Some(out.clone()), ..DistArgs::default() }, &scratch.path().join("build"))?;
+    // No two training runs record the same profile.
+    let pgo_profile = Some(dir.join(pgo::FILE_NAME)).filter(|profile| profile.exists());
+    let args = DistArgs { out: Some(out.clone()), no_pgo: pgo_profile.is_none(), pgo_profile, ..DistArgs::default() };
+    super::build(&args, &scratch.path().join("build"))?;
     let [first, second] = [dir, &out].map(|dir| fs::read_to_string(dir.join(CHECKSUMS)));
     let first = first?;
     let second = second?;

@@ -23,7 +23,7 @@ pub(crate) fn install_tools() -> Result<()> {
 /// Builds the client for `system` in `dir`, and returns its path.
 pub(crate) fn build(system: System, dir: &Path) -> Result<PathBuf> {
     let cargo = match system {
-        System::Linux => portable_build(dir)?,
+        System::Linux => portable_build(dir, &[])?,
         // conda-forge has no standard library for this platform, and the option that compiles one is unstable.
         System::Windows => cross_build(system, dir, &[format!("-Clinker={WINDOWS_COMPILER}")])?
             .args(["-Zbuild-std=std,panic_unwind"])
