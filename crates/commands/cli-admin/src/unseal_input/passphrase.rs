@@ -83,7 +83,8 @@ mod tests {
             let provider = Passphrase::new(Passphrase::generate_id(), passphrase, PassphraseCost::FLOOR).unwrap();
             Keyring::create(ClusterId([1; 16]), &[&provider], Timestamp::from_millis(1)).is_ok()
         };
-        assert!(takes(MIN_PASSPHRASE_BYTES) && !takes(MIN_PASSPHRASE_BYTES - 1));
+        assert!(takes(MIN_PASSPHRASE_BYTES));
+        assert!(!takes(MIN_PASSPHRASE_BYTES - 1));
     }
 
     #[test]
