@@ -34,6 +34,8 @@ pub(super) struct Inbox {
     held: Vec<u8>,
     /// The number of bytes at the start of `held` that belong to a ping.
     ping_bytes: usize,
+    /// Where in `held` the search for a ping resumes. Starting over at each arrival would take quadratic time.
+    searched: usize,
     /// Follows the bytes that have been passed on.
     position: FramePosition,
     /// How much more input is passed on in portions.
@@ -59,7 +61,7 @@ impl Portion {
 impl Inbox {
     pub(super) fn new(portion: Portion) -> Self {
         let position = FramePosition::of_client();
-        Self { held: Vec::new(), ping_bytes: 0, position, excused_bytes: 0, portion }
+        Self { held: Vec::new(), ping_bytes: 0, searched: 0, position, excused_bytes: 0, portion }
     }
 
     pub(super) const fn is_empty(&self) -> bool {
@@ -138,16 +140,15 @@ impl Inbox {
 
     /// Returns false if no ping is held, or if it would interrupt a frame or a header block.
     fn move_ping_to_front(&mut self) -> bool {
-        let mut start = 0;
         while self.position.is_between_frames()
-            && let Some(frame @ [high, middle, low, ..]) = self.held.get(start..start + PING_BYTES)
+            && let Some(frame @ [high, middle, low, ..]) = self.held.get(self.searched..self.searched + PING_BYTES)
         {
+            self.searched += FRAME_HEADER_BYTES + u32::from_be_bytes([0, *high, *middle, *low]) as usize;
             if frame.starts_with(&PING_HEADER) {
-                self.held[..start + PING_BYTES].rotate_right(PING_BYTES);
+                self.held[..self.searched].rotate_right(PING_BYTES);
                 self.ping_bytes = PING_BYTES;
                 return true;
             }
-            start += FRAME_HEADER_BYTES + u32::from_be_bytes([0, *high, *middle, *low]) as usize;
         }
         false
     }
@@ -157,8 +158,10 @@ impl Inbox {
         let length = target.len().min(self.held.len());
         target[..length].copy_from_slice(self.held.drain(..length).as_slice());
         self.ping_bytes = self.ping_bytes.saturating_sub(length);
+        self.searched = self.searched.saturating_sub(length);
         if self.held.is_empty() {
             self.held = Vec::new();
+            self.searched = 0;
         }
         length
     }
@@ -219,6 +222,27 @@ mod tests {
         client.write_all(&[rest, PING].concat()).await.unwrap();
         assert_eq!(read(&mut inbox, &mut stream, false), b"");
         assert_eq!(read(&mut inbox, &mut stream, true), [rest, PING].concat());
+    }
+
+    #[tokio::test]
+    async fn search_for_pings_resumes_at_a_frame_boundary() {
+        for split in 0..=DATA.len() {
+            for has_turn in [false, true] {
+                let (start, rest) = DATA.split_at(split);
+                let (mut inbox, mut client, mut stream) = after(PREFACE).await;
+                let mut received = Vec::new();
+                for part in [start, rest] {
+                    client.write_all(part).await.unwrap();
+                    assert_eq!(read(&mut inbox, &mut stream, false), b"");
+                    received.extend(read(&mut inbox, &mut stream, has_turn));
+                }
+
+                client.write_all(&[DATA, PING].concat()).await.unwrap();
+                assert_eq!(read(&mut inbox, &mut stream, false), PING, "split at {split}");
+                received.extend(read(&mut inbox, &mut stream, true));
+                assert_eq!(received, DATA.repeat(2));
+            }
+        }
     }
 
     #[tokio::test]
