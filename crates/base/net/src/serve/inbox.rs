@@ -228,6 +228,8 @@ mod tests {
     async fn search_for_pings_resumes_at_a_frame_boundary() {
         for split in 0..=DATA.len() {
             for has_turn in [false, true] {
+                // Tokio makes every read return `Pending` once a task has run for too long.
+                tokio::task::yield_now().await;
                 let (start, rest) = DATA.split_at(split);
                 let (mut inbox, mut client, mut stream) = after(PREFACE).await;
                 let mut received = Vec::new();
