@@ -189,7 +189,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
         &[
             "conclave secret rollback prod/db",
             "conclave secret rollback prod/db --to 6",
-            "conclave secret rollback prod/ --at 14:00 --dry-run",
+            "conclave secret rollback prod/ --at 2h --dry-run",
             "conclave secret rollback prod/ --at 2027-01-04T14:00:00Z --yes",
         ],
     ),
