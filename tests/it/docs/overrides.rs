@@ -216,14 +216,10 @@ pub(super) const GUIDE: &[Page] = &[
             why: "the cluster has no such provider; `encryption/seal/` covers each provider",
             commands: &["conclave operator unseal --with-passphrase", "conclave operator unseal --with-shares"],
         }],
-        before: &[
-            // The replacement of an earlier page never joins, but is an endpoint while its token is pending.
-            ("conclave operator seal-status", "conclave cluster join-token revoke node3.example.com"),
-            (
-                "conclave operator unseal",
-                "for port in 7410 7420 7430; do until (echo > /dev/tcp/127.0.0.1/$port) 2> /dev/null; do sleep 0.2; done; done",
-            ),
-        ],
+        before: &[(
+            "conclave operator unseal",
+            "for port in 7410 7420 7430; do until (echo > /dev/tcp/127.0.0.1/$port) 2> /dev/null; do sleep 0.2; done; done",
+        )],
         ..Page::new("deploy/docs/operations/sealing.md")
     },
     Page {

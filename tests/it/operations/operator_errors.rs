@@ -164,6 +164,15 @@ async fn one_endpoint_unseals_every_node() {
         })
         .unwrap();
     }
+    // Nor does it while the other nodes are starting to serve.
+    for _ in 0..5 {
+        through_first(&["operator", "seal"]).success().unwrap();
+        seal::until_sealed(&cluster, &ids[..2]);
+        cluster.conclave(["operator", "unseal"]).run().unwrap().success().unwrap();
+        for id in &ids[..2] {
+            seal::assert_readable(&cluster, *id).await;
+        }
+    }
 }
 
 #[ignore = "needs `cargo xtask test`"]

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use super::display;
 use crate::unseal_input::{self, AttendedArgs, ShareReader, credential};
 
-/// How long to wait for a newly unsealed node to start serving, which is when it reports the other members.
+/// How long to wait for newly unsealed nodes to start serving, which is when they report the other members.
 const UNSEAL_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long to wait for an unsealed node that reports no cluster. The node may have checked its log too early.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(1);
@@ -103,7 +103,7 @@ impl Unsealing<'_> {
             if !was_given {
                 return Ok(replies);
             }
-            replies = if has_opened { self.wait_for_unsealed_node().await } else { self.nodes.discover().await };
+            replies = if has_opened { self.wait_for_unsealed_nodes().await } else { self.nodes.discover().await };
         }
     }
 
@@ -133,21 +133,32 @@ impl Unsealing<'_> {
         Ok(is_open)
     }
 
-    /// Waits for an unsealed node to report its cluster. While switching from sealed mode to serving, a node is briefly
-    /// unreachable or does not yet know its cluster.
-    async fn wait_for_unsealed_node(&mut self) -> Vec<NodeSealStatus> {
-        let started = Instant::now();
+    /// Waits for the unsealed nodes to respond, and for one of them to report its cluster. Only then can an address that
+    /// belongs to no member be told from a member that is still sealed.
+    async fn wait_for_unsealed_nodes(&mut self) -> Vec<NodeSealStatus> {
+        let is_open = |reply: &NodeSealStatus| !reply.is_sealed() && !reply.is_unreachable();
+        let is_alone = |reply: &NodeSealStatus| reply.status.as_ref().is_ok_and(|status| status.barrier_term == 0);
+        let mut deadline = Instant::now() + UNSEAL_TIMEOUT;
         loop {
             let replies = self.nodes.discover().await;
-            let is_open = |reply: &NodeSealStatus| !reply.is_sealed() && !reply.is_unreachable();
-            let is_alone = |reply: &NodeSealStatus| reply.status.as_ref().is_ok_and(|status| status.barrier_term == 0);
-            let is_settled = replies.iter().any(|reply| is_open(reply) && !is_alone(reply));
-            let has_time = started.elapsed() < if replies.iter().any(is_open) { JOIN_TIMEOUT } else { UNSEAL_TIMEOUT };
-            if is_settled || !has_time {
+            if !replies.iter().any(|reply| self.is_starting(reply)) {
+                if replies.iter().any(|reply| is_open(reply) && !is_alone(reply)) {
+                    return replies;
+                }
+                deadline = deadline.min(Instant::now() + JOIN_TIMEOUT);
+            }
+            if Instant::now() >= deadline {
                 return replies;
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
+    }
+
+    /// Returns whether a node is switching from sealed mode to serving, which makes it briefly unreachable. A peer may
+    /// have unsealed it before this command did.
+    fn is_starting(&self, reply: &NodeSealStatus) -> bool {
+        (reply.is_sealed() && self.opened.contains(&reply.address))
+            || (reply.is_unreachable() && self.taken.contains_key(&reply.address))
     }
 
     fn is_sealed(&self, reply: &NodeSealStatus) -> bool {
