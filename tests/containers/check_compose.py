@@ -121,14 +121,15 @@ def check_dev(sandbox: Sandbox) -> None:
     env = dict(words[index + 1].split("=", 1) for index in range(image) if words[index] == "-e")
     data, network = volume(sandbox, "dev", "/var/lib/conclave"), Network()
     args = sandbox.config["Entrypoint"] + words[image + 1 :]
+    setup = example(page, heading, "sh", 1).splitlines()
+    [ca] = [line.split()[2].removeprefix("conclave:") for line in setup if line.startswith("docker cp")]
+    exports = [line for line in setup if line.startswith("export")]
     # The second start resumes the cluster, as `docker restart` does.
     for command, expected in [("printf %s one | conclave secret create dev", ""), ("conclave secret get dev", "one")]:
         dev = Container(sandbox, "dev", network, args, env, [bind(data, "/var/lib/conclave")])
         dev.wait_for_log("ready")
-        ca = "/var/lib/conclave/dev/operator/client-ca.pem"
         dev.exec("conclave", "probe", "--ca", ca)
         shutil.copy(data / Path(ca).relative_to("/var/lib/conclave"), sandbox.dir)
-        exports = [line for line in example(page, heading, "sh", 1).splitlines() if line.startswith("export")]
         script = "\n".join([*exports, command])
         with forward(7400, network.address):
             assert expected in run("bash", "-ec", script, env=sandbox.host_env(), cwd=sandbox.dir)
