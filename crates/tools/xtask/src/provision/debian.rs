@@ -18,9 +18,10 @@ const SERVICE_BLOCKERS: [(&str, &str, &str); 2] = [
     ("postgresql", "/etc/postgresql-common/createcluster.d/none-for-tests.conf", "create_main_cluster = false\n"),
 ];
 
-/// What the scenarios in `tests/boot/` need. `tpm2-tools` brings the other TPM libraries.
+/// What the scenarios in `tests/boot/` need. The guest has no network, so this includes everything that the deb
+/// recommends. `tpm2-tools` brings the other TPM libraries.
 const GUEST_PACKAGES: &str = "systemd-sysv,systemd-timesyncd,udev,dbus,kmod,procps,linux-image-cloud-amd64,\
-    ca-certificates,sudo,curl,iproute2,nftables,nfs-kernel-server,efitools,haproxy,tpm2-tools,libtss2-rc0";
+    ca-certificates,logrotate,sudo,curl,iproute2,nftables,nfs-kernel-server,efitools,haproxy,tpm2-tools,libtss2-rc0";
 
 /// Installs a Debian package unless its `program` is already installed.
 pub(crate) fn debian_program(program: &str, package: &str) -> Result<()> {
