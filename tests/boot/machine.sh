@@ -66,10 +66,20 @@ export_share() {
     systemctl restart nfs-server
 }
 
-# Drops all packets to the file server, also after a reboot.
-block_share() {
-    echo "table ip site { chain input { type filter hook input priority 0; ip daddr $NAS drop; }; }" > /etc/nftables.conf
+# Drops the packets to the file server that are longer than $1 bytes, also after a reboot.
+drop_packets_over() {
+    rule="ip daddr $NAS ip length > $1 drop"
+    echo "table ip site { chain input { type filter hook input priority 0; $rule; }; }" > /etc/nftables.conf
     systemctl enable --now nftables
+}
+
+block_share() {
+    drop_packets_over 0
+}
+
+# Only a write is this long, so the checks before it succeed. Later calls wait behind it on the same connection.
+block_share_at_next_write() {
+    drop_packets_over 600
 }
 
 # Returns once the share's cached attributes have expired.

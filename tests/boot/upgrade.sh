@@ -64,7 +64,7 @@ check_share_failure_during_write() {
     printf '[audit.file]\npath = "/mnt/backup/audit.json"\n' >> "$CONFIG"
     check_restart
     eventually grep -q GetSecretValue /conclave/audit.json
-    block_share
+    block_share_at_next_write
     has_secret 'correct horse'
     eventually is_waiting_in folio_wait
 
