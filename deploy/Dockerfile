@@ -1,6 +1,6 @@
 # Builds the Conclave image from source. Run this in the repository root, with BuildKit or Podman:
 #
-#   docker build -f deploy/Dockerfile --build-arg CONCLAVE_COMMIT="$(git rev-parse HEAD)" -t conclave:0.7.0 .
+#   docker build -f deploy/Dockerfile --build-arg CONCLAVE_COMMIT="$(git rev-parse HEAD)" -t conclave:0.8.0 .
 #
 # The user, paths and entry point match those of the image from `cargo xtask dist`.
 

@@ -5,7 +5,7 @@
 name: conclave
 
 x-container: &container
-  image: ${CONCLAVE_IMAGE:-conclave:0.7.0}
+  image: ${CONCLAVE_IMAGE:-conclave:0.8.0}
   # The image comes from `docker load`. Never fetch another image of that name from a public registry.
   pull_policy: never
   read_only: true

@@ -13,8 +13,8 @@ use crate::step::{Step, target};
 
 /// The step name in messages.
 const NAME: &str = "previous release";
-/// The commit of release 0.6.0.
-pub(crate) const LAST_RELEASE: &str = "7ddce19b";
+/// The commit of release 0.7.0.
+pub(crate) const LAST_RELEASE: &str = "5becae65";
 
 #[derive(Debug, Args)]
 pub(crate) struct PreviousArgs {

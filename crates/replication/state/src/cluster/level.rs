@@ -38,7 +38,7 @@ impl Level {
     /// The level of a state without a level record.
     pub const FIRST: Self = Self(1);
     /// The level that this release introduces.
-    pub const NEWEST: Self = Self(7);
+    pub const NEWEST: Self = Self(8);
 
     #[must_use]
     pub const fn next(self) -> Self {
