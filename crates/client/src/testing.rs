@@ -13,8 +13,9 @@
 //!
 //! The client is the real one, so retries, watch resumption and caching behave as usual. The cluster stores only the
 //! current value of each secret. It supports CreateSecret, PutSecretValue, GetSecretValue, BatchGetSecretValue (by
-//! name), DescribeSecret, ListSecrets (filtered by name), DeleteSecret (always immediate), WatchSecrets and AssumeRole
-//! (for any role). Other operations fail with UnknownOperation.
+//! name), DescribeSecret, ListSecrets (filtered by name), DeleteSecret (always immediate), WatchSecrets, AssumeRole
+//! (for any role), GetCallerIdentity (always root) and ExplainOwnAccess (without denials). Other operations fail with
+//! UnknownOperation.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -23,7 +24,10 @@ use std::time::{Duration, SystemTime};
 
 use futures_util::stream::unfold;
 use parking_lot::{Mutex, MutexGuard};
-use proto::identity::v1::{AssumeRoleRequest, AssumeRoleResponse, Credentials};
+use proto::console::v1::{ExplainOwnAccessRequest, ExplainOwnAccessResponse};
+use proto::identity::v1::{
+    AssumeRoleRequest, AssumeRoleResponse, Credentials, GetCallerIdentityRequest, GetCallerIdentityResponse,
+};
 use proto::prost::Message;
 use proto::prost::bytes::Bytes;
 use proto::secrets::v1 as pb;
@@ -42,6 +46,8 @@ use crate::link::{MessageStream, Transport};
 use crate::value::SecretValue;
 
 const HISTORY: &[u8] = b"test";
+const ACCOUNT: &str = "123456789012";
+const REGION: &str = "us-east-1";
 const CURRENT: &str = "AWSCURRENT";
 /// Interval between progress events on an idle watch.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
@@ -179,6 +185,10 @@ impl TestCluster {
                 serve(message, |request: pb::DeleteSecretRequest| self.delete_secret(&request))
             }
             AssumeRoleRequest::PATH => serve(message, |_: AssumeRoleRequest| self.assume_role()),
+            GetCallerIdentityRequest::PATH => serve(message, |_: GetCallerIdentityRequest| Ok(root())),
+            ExplainOwnAccessRequest::PATH => {
+                serve(message, |_: ExplainOwnAccessRequest| Ok(ExplainOwnAccessResponse::default()))
+            }
             _ => Err(to_wire_error(&ErrorCode::UnknownOperation.into(), "test")),
         }
     }
@@ -359,7 +369,17 @@ impl StoredSecret {
 }
 
 fn arn(name: &str) -> String {
-    format!("arn:aws:secretsmanager:us-east-1:123456789012:secret:{name}-AbCdEf")
+    format!("arn:aws:secretsmanager:{REGION}:{ACCOUNT}:secret:{name}-AbCdEf")
+}
+
+fn root() -> GetCallerIdentityResponse {
+    GetCallerIdentityResponse {
+        user_id: ACCOUNT.to_owned(),
+        account: ACCOUNT.to_owned(),
+        arn: format!("arn:aws:iam::{ACCOUNT}:root"),
+        region: Some(REGION.to_owned()),
+        ..Default::default()
+    }
 }
 
 fn value(text: Option<String>, bytes: Option<Vec<u8>>) -> Result<SecretValue, ErrorCode> {
