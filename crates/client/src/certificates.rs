@@ -71,7 +71,7 @@ pub struct ClientAuthority {
 }
 
 impl Client {
-    /// Returns every client CA that any member trusts. Nodes before release 0.6.0 return none.
+    /// Returns every client CA that any member trusts.
     ///
     /// # Errors
     /// Returns an [`Error`] if the request fails. It is rejected while the cluster version is 1.

@@ -23,7 +23,7 @@ pub struct RecoveredSecret {
     pub backup_at_ms: u64,
     /// True if the original secret's resource policy was restored too.
     pub policy_restored: bool,
-    /// When the value was first stored. `None` from a node before release 0.7.0, which reports no differences.
+    /// When the value was first stored.
     pub value_created_at_ms: Option<u64>,
     /// How the result differs, or may differ, from the secret at the requested time.
     pub differences: Vec<RecoveryDifference>,

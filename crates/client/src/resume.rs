@@ -46,8 +46,7 @@ pub struct RotationTrial {
     pub tried: u64,
     /// The ARN and failure reason of each secret whose value was not accepted.
     pub failures: Vec<(String, String)>,
-    /// The ARNs in `failures` whose database rejected the password. The other passwords may be correct. Nodes before
-    /// release 0.5.0 report none.
+    /// The ARNs in `failures` whose database rejected the password. The other passwords may be correct.
     pub rejected: Vec<String>,
     /// The ARNs of the rotating secrets that cannot be tested, because they have no value or no built-in rotator.
     pub skipped: Vec<String>,

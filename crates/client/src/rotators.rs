@@ -172,7 +172,7 @@ pub struct RotatorDescription {
     pub at_once: u32,
     /// When the rotator was registered.
     pub created: SystemTime,
-    /// The number of secrets that have rotation enabled with this rotator, or `None` before release 0.6.0.
+    /// The number of secrets that have rotation enabled with this rotator.
     pub secret_count: Option<u64>,
 }
 

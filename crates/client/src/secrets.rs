@@ -237,7 +237,7 @@ pub struct SecretDescription {
     pub rotation: Option<RotationDescription>,
     /// The staging labels of each labeled version, by version ID.
     pub version_ids_to_stages: BTreeMap<String, Vec<String>>,
-    /// The UTC date of the last read in any of the secret's regions. Servers before 0.4.0 report only this region.
+    /// The UTC date of the last read in any of the secret's regions.
     pub last_read_date: Option<SystemTime>,
     /// True if a rotator or the backup schedule needs the secret.
     pub has_dependents: bool,
