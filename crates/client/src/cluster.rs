@@ -37,7 +37,7 @@ pub struct ClusterHealth {
     pub history_conflict: bool,
     /// The status of scheduled backups according to the responding node, or `None` if there is no schedule.
     pub backups: Option<BackupHealth>,
-    /// The members that vote. Before release 0.5.0, this includes every member that is sealed or unreachable.
+    /// The members that vote.
     pub voters: Vec<u64>,
     /// The standbys, each with the age of the oldest committed change that it lacks, if the responding node knows it.
     pub standbys: BTreeMap<u64, Option<Duration>>,
@@ -255,7 +255,7 @@ impl Client {
         let response = self.cluster.call_admin(RetryPolicy::Read, pb::StatusRequest {}).await?;
         let has_none = |node: &&pb::NodeStatus| node.facts.as_ref().is_some_and(|facts| facts.quorum == Some(false));
         let without_quorum = response.nodes.iter().filter(has_none).map(|node| node.id).collect();
-        let voters = response.nodes.iter().filter(|node| is_voter(node)).map(|node| node.id).collect();
+        let voters = response.nodes.iter().filter(|node| node.voter()).map(|node| node.id).collect();
         let standbys = response.nodes.iter().filter(|node| node.standby);
         let standbys = standbys.map(|node| (node.id, node.lag_seconds.map(Duration::from_secs))).collect();
         let nodes = response.nodes.into_iter().map(node_status).collect();
@@ -515,10 +515,6 @@ fn node_remains(node: pb::NodeRemains) -> Result<NodeRemains, Error> {
         Wire::Unknown(why) => Err(why),
     };
     Ok(NodeRemains { id: node.id, result })
-}
-
-fn is_voter(node: &pb::NodeStatus) -> bool {
-    node.voter.unwrap_or_else(|| node.facts.as_ref().is_none_or(|facts| facts.sealed || facts.role() != Role::Learner))
 }
 
 fn node_status(node: pb::NodeStatus) -> NodeStatus {

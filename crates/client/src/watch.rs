@@ -176,7 +176,6 @@ impl Watch {
             rejection: None,
             is_interrupted: false,
             best: BestFailure::default(),
-            unsupported_responses: 0,
             is_over: false,
         };
         let events = unfold(follower, |mut follower| async move {
@@ -256,8 +255,6 @@ struct WatchDriver {
     is_interrupted: bool,
     /// The rejection of a session that has not been replaced yet.
     rejection: Option<AttemptError>,
-    /// Number of consecutive nodes that do not support watches.
-    unsupported_responses: usize,
     is_over: bool,
 }
 
@@ -306,7 +303,6 @@ impl WatchDriver {
 
     fn handle_message(&mut self, message: pb::WatchSecretsResponse) -> Option<Result<WatchEvent, Error>> {
         self.has_reported = true;
-        self.unsupported_responses = 0;
         // Only a progress event resets the backoff: a node that closes each stream right after the first message is not
         // healthy.
         if matches!(message.event, Some(Event::Progress(_))) {
@@ -352,9 +348,7 @@ impl WatchDriver {
                 return Some(Err(error));
             }
         };
-        let nodes = self.cluster.endpoints.count();
         self.failures += 1;
-        self.unsupported_responses = if is_unsupported(&error) { self.unsupported_responses + 1 } else { 0 };
         if self.held.as_ref().is_some_and(|held| held.needs_renewal(&error)) {
             self.rejection = Some(error);
             return None;
@@ -362,8 +356,7 @@ impl WatchDriver {
         self.held = None;
         // If the stream delivered a message, the watch was authorized when it started. Opening the next stream shows
         // whether it is still authorized.
-        let is_final = is_refusal && !self.has_reported;
-        if is_final && (self.unsupported_responses == 0 || self.unsupported_responses >= nodes) {
+        if is_refusal && !self.has_reported {
             self.is_over = true;
             return Some(Err(final_error(error, false, AttemptOutcome::Refused)));
         }
@@ -375,6 +368,7 @@ impl WatchDriver {
         }
         let (error, _) = self.best.record(error, AttemptOutcome::NotApplied);
         // Every node has been tried by now, including the one that served the last stream.
+        let nodes = self.cluster.endpoints.count();
         let is_news = self.failures > nodes && !std::mem::replace(&mut self.is_interrupted, true);
         is_news.then_some(Ok(WatchEvent::Interrupted(error)))
     }
@@ -388,14 +382,6 @@ fn identifies(id: &str, arn: &str, name: &str) -> bool {
 /// Removes the random suffix from a secret's ARN.
 pub(crate) fn partial_arn(arn: &str) -> &str {
     arn.rsplit_once('-').map_or(arn, |(partial, _)| partial)
-}
-
-/// Returns true if the node does not support watches. During a rolling upgrade, other nodes may support them.
-fn is_unsupported(error: &AttemptError) -> bool {
-    match &error.why {
-        Why::Answer(refusal) => refusal.code == Some(ErrorCode::UnknownOperation) || refusal.reason == "Unimplemented",
-        _ => false,
-    }
 }
 
 fn event(event: Event) -> Result<WatchEvent, Error> {

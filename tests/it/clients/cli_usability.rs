@@ -104,7 +104,7 @@ fn errors_have_suggestions_and_distinct_codes() {
     let put = cluster.conclave(["secret", "put", "prod/db", "-o", "table"]).stdin("two").run().unwrap();
     assert!(put.stdout.contains("saved as version 2 ("), "{put:?}");
     assert_eq!(run(&["secret", "get", "prod/db", "--version", "9"]).code, NOT_FOUND);
-    // Release 0.2.0 already had these two.
+    // The manual lists these two as exceptions.
     assert_eq!(run(&["secret", "diff", "prod/db", "1", "9"]).code, REFUSED);
     assert_eq!(run(&["secret", "rollback", "prod/db", "--to", "9"]).code, REFUSED);
 

@@ -58,7 +58,7 @@ pub fn from_wire_error(status: &Status) -> Option<WireError> {
     })
 }
 
-/// Returns the reason for a status from a node of any release.
+/// Returns the reason for a status. One without details, such as one rebuilt from a client error, has only its message.
 pub fn status_reason(status: &Status) -> Option<Reason> {
     let info = status.get_details_error_info().filter(|info| info.domain == ERROR_DOMAIN);
     match info.as_ref().and_then(|info| info.metadata.get(CAUSE)) {

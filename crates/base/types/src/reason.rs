@@ -1,8 +1,8 @@
 //! Typed reasons for failures whose AWS error code is too coarse to act on.
 //!
-//! Code branches on a [`Reason`], never on a message. Some failures arrive as text alone: those from older nodes, those
-//! in the replicated state, and those in the Rust client's `Refusal`, whose fields are stable. Older clients also match
-//! on text. The sentences in this module therefore never change, and only this module recognizes them.
+//! Code branches on a [`Reason`], never on a message. Some failures arrive as text alone: those in the replicated state
+//! and in old audit records, and those in the Rust client's `Refusal`, whose fields are stable. Released clients also
+//! match on text. The sentences in this module therefore never change, and only this module recognizes them.
 
 use crate::error::{ApiError, ErrorCode};
 
@@ -38,7 +38,7 @@ reasons! {
     UnknownCredential,
     /// The request was signed with the wrong secret access key, or was changed afterwards.
     SignatureMismatch,
-    /// The node runs release 0.1.0, whose gRPC API does not accept access keys.
+    /// No supported node reports this reason.
     CertificateRequired,
     /// The identity provider does not publish the key that signed the token.
     UnknownSigningKey,
@@ -148,10 +148,6 @@ const PATTERNS: &[(Reason, &str)] = &[
     (Reason::NotAReplica, "Operation not permitted on a primary/standalone secret."),
     (Reason::ListingDenied, "User: {} is not authorized to perform: secretsmanager:ListSecrets with an explicit deny"),
     (Reason::ListingNotAllowed, "User: {} is not authorized to perform: secretsmanager:ListSecrets because no "),
-    // Only releases before 0.3.0 send these.
-    (Reason::NoQuorum, "This node finds no leader that a quorum follows."),
-    (Reason::UnknownQuota, "1 validation error detected: There is no quota of that name."),
-    (Reason::CertificateRequired, "The gRPC API needs a client certificate, and the connection has none."),
 ];
 
 impl Reason {
@@ -202,8 +198,6 @@ mod tests {
     fn released_messages_are_recognized() {
         for (message, reason) in [
             ("The node is sealed.", Reason::Sealed),
-            ("This node finds no leader that a quorum follows. Nothing was changed.", Reason::NoQuorum),
-            ("1 validation error detected: There is no quota of that name.", Reason::UnknownQuota),
             ("1 validation error detected: Value 'mars-1' at 'region' failed to satisfy", Reason::UnknownRegion),
             ("Secrets Manager can't find the specified secret.", Reason::SecretNotFound),
             ("Secrets Manager can't find the specified secret value for staging label: X", Reason::VersionNotFound),

@@ -1,6 +1,6 @@
 //! Tests of watch failover.
 
-use client::{Client, Error, ErrorCode, WatchEvent, WatchPosition, WatchSecrets};
+use client::{Client, ErrorCode, WatchEvent, WatchPosition, WatchSecrets};
 use proto::secrets::v1 as pb;
 use proto::secrets::v1::watch_secrets_response::Event;
 
@@ -105,25 +105,4 @@ async fn watch_ends_on_rejection_but_survives_outage() {
     let mut watch = pki.client(&[dead_address()]).connect().unwrap().watch("prod/db");
     let interrupted = watch.next().await;
     assert!(matches!(interrupted, Some(Ok(WatchEvent::Interrupted(_)))), "{interrupted:?}");
-}
-
-#[tokio::test]
-async fn nodes_without_watch_support_are_skipped() {
-    let pki = Pki::new();
-    let old = || Reaction::Error(ErrorCode::UnknownOperation);
-    let first = Node::start(&pki, [old()]).await;
-    let second = Node::start(&pki, []).await;
-    let mut watch = client(&pki, &[&first, &second]).watch("prod/db");
-    let (received, _watching) = tokio::join!(version(&mut watch), async {
-        let watching = second.next_watch().await;
-        watching.send_event(5, changed("v-1"));
-        watching
-    });
-    assert_eq!(received, "v-1");
-
-    let first = Node::start(&pki, [old()]).await;
-    let second = Node::start(&pki, [old()]).await;
-    let mut watch = client(&pki, &[&first, &second]).watch("prod/db");
-    let rejected = watch.next().await.unwrap().unwrap_err();
-    assert!(matches!(&rejected, Error::Refused(refusal) if refusal.code == Some(ErrorCode::UnknownOperation)));
 }

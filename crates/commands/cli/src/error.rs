@@ -205,9 +205,6 @@ fn hint(reason: Reason, credential: &Credential) -> Option<String> {
             "to add another Kubernetes cluster with the same issuer, give it a unique URL: `--url https://NAME \
              --token-issuer ISSUER`"
         }
-        Reason::CertificateRequired => {
-            "authenticating with an access key instead of a certificate requires upgrading the nodes to a newer release"
-        }
         Reason::UserHasPassword => "delete the user's password with `conclave iam delete-login-profile USER`",
         Reason::TooManyTags => {
             "existing tags count towards `tags-per-secret` in `conclave cluster quotas`: remove some with `conclave \

@@ -9,7 +9,7 @@ use crate::fetch::MAX_IN_FLIGHT;
 
 /// Tells the user that a [limited](Listing::is_limited) listing has a prefix that is not [covered](covers).
 pub const LIMITED: &str = "note: the listing is limited to the secrets that you have access to";
-/// The largest page of `ListSecrets`, and of a search on a node before 0.7.0.
+/// The largest page of `ListSecrets`.
 const PAGE_SIZE: i32 = 100;
 /// The largest page of a search. For each page, the node authorizes all of the caller's secrets again.
 const SEARCH_PAGE_SIZE: i32 = 10_000;
@@ -73,7 +73,6 @@ pub struct Listing {
     filter: Filter,
     first_page: Option<Vec<Listed>>,
     next_token: Option<String>,
-    search_page_size: i32,
 }
 
 impl Listing {
@@ -100,13 +99,7 @@ impl Listing {
             let denial = predict_denial(client, "secretsmanager:ListSecrets", ANY_SECRET).await?;
             filter.accessible_only = denial.is_some_and(|message| MissingAllow::from_message(&message).is_some());
         }
-        let mut listing = Self {
-            client: client.clone(),
-            filter,
-            first_page: None,
-            next_token: None,
-            search_page_size: SEARCH_PAGE_SIZE,
-        };
+        let mut listing = Self { client: client.clone(), filter, first_page: None, next_token: None };
         let page = match listing.fetch_page().await {
             Err(error) if !listing.is_limited() && may_search_instead(&error) => {
                 listing.filter.accessible_only = true;
@@ -145,15 +138,12 @@ impl Listing {
     }
 
     async fn search(&mut self) -> Result<Vec<Listed>, Error> {
-        let request = SearchSecretsRequest { next_token: self.next_token.clone(), ..search_request(&self.filter) };
-        let large = SearchSecretsRequest { max_results: Some(self.search_page_size), ..request.clone() };
-        let page = match self.client.console().search_secrets(large).await {
-            Err(error) if self.search_page_size > PAGE_SIZE && error.code() == Some(ErrorCode::Validation) => {
-                self.search_page_size = PAGE_SIZE;
-                self.client.console().search_secrets(request).await?
-            }
-            page => page?,
+        let request = SearchSecretsRequest {
+            max_results: Some(SEARCH_PAGE_SIZE),
+            next_token: self.next_token.clone(),
+            ..search_request(&self.filter)
         };
+        let page = self.client.console().search_secrets(request).await?;
         self.next_token = page.next_token;
         let is_listed = |secret: &FoundSecret| self.filter.include_planned_deletion || secret.deletion_date.is_none();
         Ok(page.secrets.into_iter().filter(is_listed).map(|secret| Listed::Found(Box::new(secret))).collect())
@@ -184,7 +174,7 @@ pub async fn predict_denial(client: &Client, action: &str, secret_id: &str) -> R
     let request = ExplainOwnAccessRequest { secret_id: secret_id.to_owned(), action_names: vec![action.to_owned()] };
     match Box::pin(client.console().explain_own_access(request)).await {
         Ok(mut access) => Ok(access.denials.remove(action)),
-        Err(error) if matches!(error.code(), Some(ErrorCode::AccessDenied | ErrorCode::UnknownOperation)) => Ok(None),
+        Err(error) if error.code() == Some(ErrorCode::AccessDenied) => Ok(None),
         Err(error) => Err(error),
     }
 }

@@ -63,8 +63,6 @@ pub(super) async fn run(cache: Arc<Cache>) {
 /// Returns `None` if the cluster made no decision.
 fn classify(error: &client::Error, failure: &Failure) -> Option<Access> {
     Some(match error.code() {
-        // A node that lacks the operation has not rejected the agent.
-        Some(ErrorCode::UnknownOperation) => Access::Accepted,
         _ if error.reason() == Some(Reason::UnknownRegion) => Access::Rejected(BAD_REGION),
         Some(ErrorCode::InvalidSignature) => Access::Rejected(BAD_SIGNATURE),
         _ if failure.is_transient() => return None,

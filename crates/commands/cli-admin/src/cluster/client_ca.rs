@@ -179,8 +179,7 @@ async fn fetch(client: &Client) -> anyhow::Result<Vec<ClientAuthority>> {
     let cas = client.client_authorities().await?;
     anyhow::ensure!(
         !cas.is_empty(),
-        "the node cannot list the client CAs, because it runs a release before 0.6.0 or the cluster has only just \
-         started. Retry on an upgraded node"
+        "the node cannot list the client CAs, because the cluster has only just started. Retry shortly"
     );
     Ok(cas)
 }

@@ -129,11 +129,8 @@ async fn create(args: CreateArgs, replaces: Option<u64>, standby: bool, output: 
     let ttl_seconds = ttl.map(|ttl| ttl.as_secs());
     let request = CreateJoinTokenRequest { hosts: hosts.clone(), ttl_seconds, replaces, highest_issued_id, standby };
     let created = client.join_tokens().create_join_token(request).await?;
-    // An older release ignores the flag. Its token would admit a voter, so nobody may see it.
-    anyhow::ensure!(
-        created.standby || !standby,
-        "standbys require cluster version 5. Upgrade all nodes, then run `conclave cluster upgrade finalize`"
-    );
+    // A token that would admit a voter instead must not be shown.
+    anyhow::ensure!(created.standby || !standby, "the node created a token for a voter instead of a standby");
 
     let id = created.id;
     let expires = time(created.expiration.as_ref());

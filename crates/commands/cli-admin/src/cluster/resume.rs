@@ -25,8 +25,7 @@ For each of them, starting with master secrets:
      password that works, store it with `conclave secret put ARN` instead.
   3. Run `conclave cluster resume` again";
 const RETEST_STEPS: &str = "\
-Their passwords were not changed. Fix the cause, and run `conclave cluster resume` again. During an upgrade from
-release 0.4.0, send it to an upgraded node";
+Their passwords were not changed. Fix the cause, and run `conclave cluster resume` again";
 
 /// The ARN and error of each secret that failed its test.
 type Failures = Vec<(String, String)>;

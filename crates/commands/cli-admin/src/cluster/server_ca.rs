@@ -18,7 +18,7 @@ use crate::operator::Authorities;
 
 const ROLE: AuthorityRole = AuthorityRole::Server;
 const FINISH_COMMAND: &str = "conclave cluster authority rotate server --drop";
-/// How long the running nodes have to renew their certificates. Release 0.4.0 checks them every ten seconds.
+/// How long the running nodes have to renew their certificates.
 const RENEWAL_TIMEOUT: Duration = Duration::from_secs(40);
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 

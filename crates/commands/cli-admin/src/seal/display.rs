@@ -234,7 +234,7 @@ mod tests {
         };
         assert_eq!(provider_text(&shares), "shamir shamir-1, 3 of 5 shares, added 2023-11-14T22:13:20Z");
         assert_eq!(provider_json(&shares)["added"], "2023-11-14T22:13:20Z");
-        // As reported by a node on an older release.
+        // Old keyrings do not record when a provider was added.
         let keyfile = pb::Provider { kind: pb::ProviderKind::Keyfile.into(), id: "k".to_owned(), ..Default::default() };
         assert_eq!(provider_text(&keyfile), "keyfile k");
         assert_eq!(provider_json(&keyfile), json!({ "kind": "keyfile", "id": "k" }));

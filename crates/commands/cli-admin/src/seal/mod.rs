@@ -42,8 +42,7 @@ pub(crate) fn run(command: LiveCommand, output: Output) -> anyhow::Result<()> {
                 let changed = nodes.change(change, credentials).await?;
                 anyhow::ensure!(
                     changed.sessions_revoked || !revoke_sessions,
-                    "the barrier key was rotated, but no session was revoked, because the node runs a release before \
-                     0.5.0. Upgrade the cluster, and run the command again"
+                    "the barrier key was rotated, but no session was revoked. Run the command again"
                 );
                 display::changed(&changed, output)
             }

@@ -89,8 +89,8 @@ pub(crate) async fn run(command: ConfigCommand, output: Output) -> anyhow::Resul
     update(&connect(&options.connection)?, request, output).await
 }
 
-/// Warns about settings that differ between nodes or that a node cannot apply. This is only advice, and older nodes lack
-/// the operation, so a failure is ignored.
+/// Warns about settings that differ between nodes or that a node cannot apply. This is only advice, so a failure
+/// is ignored.
 pub(super) async fn warn_about_problems(client: &Client) {
     if let Ok(Ok(described)) = tokio::time::timeout(WARNING_TIMEOUT, describe(client)).await {
         for problem in show::problems(&described) {

@@ -136,8 +136,7 @@ impl Survey {
         Ok(findings)
     }
 
-    /// Prefers a configured endpoint, then production over a drill, then a node that sees a quorum, and then one
-    /// whose release says which checklist items it has observed.
+    /// Prefers a configured endpoint, then production over a drill, and then a node that sees a quorum.
     fn best(&self) -> Option<&View> {
         let views = self.0.values().filter_map(|target| match &target.response {
             Some(Response::View(view)) => Some((target.is_listed, view)),
@@ -145,9 +144,8 @@ impl Survey {
         });
         let unreachable = |view: &View| view.findings.iter().filter(|finding| finding.is(Check::NodeDown)).count();
         let is_drill = |view: &View| view.history.as_ref().is_some_and(|history| history.is_drill);
-        let rank = |(is_listed, view): &(bool, &View)| {
-            (!is_listed, is_drill(view), !view.has_quorum, unreachable(view), view.checklist.observed.is_empty())
-        };
+        let rank =
+            |(is_listed, view): &(bool, &View)| (!is_listed, is_drill(view), !view.has_quorum, unreachable(view));
         views.min_by_key(rank).map(|(_, view)| view)
     }
 

@@ -7,7 +7,7 @@ use cli::output::Output;
 use consensus::{Finding, Obstacle, RecoveryPlan, StoredNode, SurveyedMember};
 use serde_json::{Value, json};
 use server::StoppedNode;
-use state::{Level, State};
+use state::State;
 use types::Timestamp;
 use types::format::counted;
 
@@ -74,7 +74,7 @@ pub(super) fn print_plan(
         backups.write(out)?;
         writeln!(out, "afterwards    node {node} is the only member; other machines must join it")?;
         writeln!(out, "              all sessions are revoked, and rotations and scheduled deletions are paused")?;
-        write_fencing_limit(&stored.state, out)?;
+        write_fencing_limit(out)?;
         writeln!(out, "warning       never rehearse on a real standby or voter: after `cluster resume`, this node")?;
         writeln!(
             out,
@@ -129,16 +129,12 @@ fn write_losses(
 }
 
 /// Warns about the cases that fencing cannot cover.
-fn write_fencing_limit(state: &State, out: &mut dyn Write) -> io::Result<()> {
+fn write_fencing_limit(out: &mut dyn Write) -> io::Result<()> {
     writeln!(
         out,
         "warning       a majority of the old nodes that runs while it cannot reach the new cluster will accept"
     )?;
-    writeln!(out, "              writes, and those writes will be lost. Keep the old nodes stopped")?;
-    if state.level() < Level(3) {
-        writeln!(out, "              nodes that run release 0.2.0 can do so for a few seconds even if they reach it")?;
-    }
-    Ok(())
+    writeln!(out, "              writes, and those writes will be lost. Keep the old nodes stopped")
 }
 
 fn describe(member: &SurveyedMember) -> String {
@@ -200,7 +196,7 @@ pub(super) fn print_result(
         let cluster = BackupName::short(node.cluster());
         writeln!(out, "node {id} is now the only member of cluster {cluster}")?;
         revoked.iter().try_for_each(|revoked| revoked.write(out))?;
-        write_fencing_limit(state, out)?;
+        write_fencing_limit(out)?;
         next_steps::write(&steps, out)
     })
 }

@@ -44,14 +44,7 @@ pub(super) async fn grant_for(
 ) -> anyhow::Result<()> {
     let duration_seconds = duration.as_secs().try_into()?;
     let request = GrantTemporaryAccessRequest { identity_name, secret_paths: paths.clone(), write, duration_seconds };
-    let response = match client.access().grant_temporary_access(request).await {
-        Err(error) if error.code() == Some(ErrorCode::UnknownOperation) => {
-            anyhow::bail!(
-                "nothing was granted: --for needs a node of release 0.7.0 or later. Pass an upgraded one to --endpoints"
-            )
-        }
-        response => response?,
-    };
+    let response = client.access().grant_temporary_access(request).await?;
     let expiration = response.expiration.as_ref().and_then(from_wire_time);
     let outcome = Outcome {
         identity: response.identity_name,

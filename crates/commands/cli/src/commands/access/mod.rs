@@ -44,9 +44,6 @@ async fn execute(command: AccessCommand, connection: &Connection, output: Output
 
 fn add_advice(error: anyhow::Error) -> anyhow::Error {
     match error.downcast_ref().and_then(client::Error::code) {
-        Some(ErrorCode::UnknownOperation) => {
-            error.context("this command needs a node of release 0.6.0 or later. Pass an upgraded one to --endpoints")
-        }
         Some(ErrorCode::EntityAlreadyExists) if !has_hint(&error) => with_hint(
             error,
             "to replace a credential, use `conclave iam update-login-profile` or `create-access-key`. To join a group, \

@@ -21,8 +21,7 @@ pub(super) async fn find(client: &Client, connection: &Connection) -> anyhow::Re
     let addresses = given.split(',').map(|address| address.trim().trim_start_matches("https://").trim_end_matches('/'));
     let addresses: Vec<_> = addresses.filter(|address| !address.is_empty()).collect();
     let caller = client.sessions().get_caller_identity(GetCallerIdentityRequest {}).await?;
-    let region = caller.region.or_else(|| connection.region.clone());
-    let region = region.ok_or_else(|| Usage("this node does not report its region: pass --region".to_owned()))?;
+    let region = caller.region.ok_or(client::Error::Incomplete("region"))?;
     let cluster = caller.cluster.unwrap_or_default();
     let entrance = addresses.iter().copied().find(|address| is_entrance(address, &cluster));
     let entrance = entrance.or(cluster.shared_address.as_deref());

@@ -51,9 +51,6 @@ pub struct EventArgs {
     /// Name or ARN of a resource, such as a secret; a key's alias; or a folder of secrets, such as `prod/`.
     #[arg(long, aliases = ["secret", "secret-id"], value_name = "NAME")]
     pub(crate) resource: Option<String>,
-    /// Whether `resource` is a name even if it ends with a slash.
-    #[arg(skip)]
-    pub(crate) is_exact: bool,
     /// Caller's access key ID.
     #[arg(long, value_name = "ID")]
     pub(crate) access_key: Option<String>,

@@ -11,9 +11,6 @@ use types::format::counted;
 use crate::output::format::format_timestamp;
 use crate::output::warn;
 
-/// The period that a node searches if it does not report one.
-const OLD_NODE_DAYS: u64 = 90;
-
 #[derive(Default)]
 pub(crate) struct Coverage {
     /// The shortest period that any responding node covers.
@@ -25,12 +22,7 @@ pub(crate) struct Coverage {
 
 impl Coverage {
     pub(crate) fn add_page(&mut self, page: &SearchEventsResponse) {
-        let days = page.covered_days.unwrap_or(OLD_NODE_DAYS);
-        self.add(days, &page.gaps);
-        if page.incomplete() && page.gaps.is_empty() {
-            let description = "a node of an older release lacks audit records of this period".to_owned();
-            self.add(days, &[TrailGap { description, ..TrailGap::default() }]);
-        }
+        self.add(page.covered_days(), &page.gaps);
     }
 
     pub(crate) fn add(&mut self, covered_days: u64, gaps: &[TrailGap]) {

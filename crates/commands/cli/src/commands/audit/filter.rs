@@ -13,7 +13,7 @@ pub(super) fn search_request(args: &EventArgs, now: Timestamp) -> SearchEventsRe
     let source = service.map(event_source);
     let user = args.user.as_deref();
     // ARNs and certificate URIs have a colon, which no secret's name has.
-    let is_folder = !args.is_exact && args.resource.as_ref().is_some_and(|it| it.ends_with('/') && !it.contains(':'));
+    let is_folder = args.resource.as_ref().is_some_and(|it| it.ends_with('/') && !it.contains(':'));
     let attributes = [
         ("EventName", action.map(|(_, name)| name)),
         (audit_event::caller_attribute_key(user.unwrap_or_default()), user),

@@ -73,14 +73,7 @@ fn describe_listing(listing: &ListBackupsResponse, destroyed_index: Option<u64>)
 /// all unreadable files.
 fn describe(backups: &[ListedBackup], destroyed_index: Option<u64>) -> String {
     let may_have_key = |backup: &&ListedBackup| {
-        // Nodes older than release 0.3 report only the backup's name.
-        let from_name = || index_in_name(&backup.name).filter(|_| backup.error.is_none());
-        backup.diverged
-            || backup
-                .log_index
-                .or_else(from_name)
-                .zip(destroyed_index)
-                .is_none_or(|(index, destroyed)| index <= destroyed)
+        backup.diverged || backup.log_index.zip(destroyed_index).is_none_or(|(index, destroyed)| index <= destroyed)
     };
     let unreadable =
         |backup: &ListedBackup| Some(format!("; {} is unreadable: {}", backup.name, backup.error.as_ref()?));
@@ -89,12 +82,6 @@ fn describe(backups: &[ListedBackup], destroyed_index: Option<u64>) -> String {
         0 => "none of the scheduled backups contains it".to_owned(),
         count => format!("{count} of the scheduled backups may contain it{unreadable}"),
     }
-}
-
-/// Returns the log index in a name such as `conclave-7f0c1c9e-e1-i48211907.backup`.
-fn index_in_name(name: &str) -> Option<u64> {
-    let middle = name.strip_prefix("conclave-")?.strip_suffix(".backup")?;
-    middle.split('-').nth(2)?.strip_prefix('i')?.parse().ok()
 }
 
 fn date(ms: u64) -> anyhow::Result<String> {
@@ -156,9 +143,7 @@ mod tests {
             let error = error.map(str::to_owned);
             describe(&[ListedBackup { name: name.to_owned(), log_index, error, ..ListedBackup::default() }], Some(10))
         };
-        for log_index in [Some(99), None] {
-            assert_eq!(listed(NEWER, log_index, None), "none of the scheduled backups contains it");
-        }
+        assert_eq!(listed(NEWER, Some(99), None), "none of the scheduled backups contains it");
         for name in ["monday.backup", NEWER] {
             assert_eq!(listed(name, Some(5), None), "1 of the scheduled backups may contain it");
         }

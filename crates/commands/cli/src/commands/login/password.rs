@@ -12,7 +12,6 @@ use crate::commands::iam::sessions::prompt_mfa_code;
 use crate::commands::{block_on, builder_for};
 use crate::connection::Connection;
 use crate::connection::saved_clusters::PasswordUser;
-use crate::error::with_hint;
 use crate::output::{note, stdio};
 use crate::prompt::password;
 
@@ -61,13 +60,6 @@ async fn complete(client: &Client, request: &mut SignInRequest) -> anyhow::Resul
                 code_attempts += 1;
                 note("The MFA code is incorrect or was already used.");
                 request.token_code = Some(prompt_mfa_code("MFA code (hidden): ")?);
-            }
-            // This is how older nodes reject any call without credentials.
-            Some(ErrorCode::MissingAuthenticationToken) => {
-                return Err(with_hint(
-                    error.into(),
-                    "password login requires nodes of release 0.3.0 or later".to_owned(),
-                ));
             }
             _ => return Err(error.into()),
         }

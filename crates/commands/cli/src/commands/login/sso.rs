@@ -17,7 +17,6 @@ use super::standalone::at_console_node;
 use crate::commands::{block_on, builder_for};
 use crate::connection::Connection;
 use crate::connection::saved_clusters::SsoAccount;
-use crate::error::with_hint;
 use crate::output::format::date;
 use crate::output::{Output, note, stdio};
 
@@ -36,7 +35,7 @@ pub(super) fn sign_in(
     let request = StartDeviceSignInRequest { account: account.account.clone(), role_arn, duration_seconds };
     let credentials = block_on(async {
         let started = at_console_node(connection, async |client| {
-            client.sessions().start_device_sign_in(request.clone()).await.map_err(explain_start_error)
+            Ok(client.sessions().start_device_sign_in(request.clone()).await?)
         })
         .await?;
         print_instructions(&started, output);
@@ -50,15 +49,6 @@ pub(super) fn sign_in(
     let mut session = Session::from_credentials(&credentials)?;
     session.sso = Some(account);
     Ok(session)
-}
-
-fn explain_start_error(error: client::Error) -> anyhow::Error {
-    let is_older_node = matches!(&error, client::Error::Refused(refusal) if refusal.reason == "Unimplemented")
-        || error.code() == Some(ErrorCode::MissingAuthenticationToken);
-    match is_older_node {
-        true => with_hint(error.into(), "single sign-on requires nodes of release 0.3.0 or later".to_owned()),
-        false => error.into(),
-    }
 }
 
 /// Prints to stderr, because stdout carries the result of the login.

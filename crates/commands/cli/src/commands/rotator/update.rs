@@ -67,15 +67,8 @@ pub(super) async fn update(
     }
     updated.timeout = changes.timeout.map_or(current.timeout, Duration::from_secs);
     updated.at_once = changes.at_once.unwrap_or(current.at_once);
-    match client.update_rotator(&current, &updated, account).await {
-        Ok(()) => Ok(updated),
-        // An earlier release treats the request as a second registration.
-        Err(error) if error.code() == Some(ErrorCode::ResourceExists) => anyhow::bail!(
-            "updating a rotator needs cluster version 6. Upgrade every node, then run `conclave cluster upgrade \
-             finalize`"
-        ),
-        Err(error) => Err(error.into()),
-    }
+    client.update_rotator(&current, &updated, account).await?;
+    Ok(updated)
 }
 
 impl RotatorChanges {

@@ -50,7 +50,7 @@ pub(super) async fn number(client: &Client, secret_id: &str, version_id: &str) -
     versions.iter().find(|version| version.version_id == version_id).map(|version| version.number)
 }
 
-/// Makes an unknown version number exit 1 instead of 4, as `diff` and `rollback` did in release 0.2.0.
+/// Makes an unknown version number exit 1 instead of 4, as the manual promises for `diff` and `rollback`.
 pub(super) fn with_released_exit_code(error: anyhow::Error, version: Option<&Version>) -> anyhow::Error {
     match (error.downcast_ref::<client::Error>(), version) {
         (Some(client::Error::Refused(refusal)), Some(Version::Number(_)))

@@ -12,9 +12,6 @@ use crate::output::format::{format_minute, format_timestamp};
 use crate::output::{Output, stdio, warn};
 use crate::values;
 
-const NOT_COMPARED: &str = "the node runs a release before 0.7.0, so the value is that of the last backup, and whether \
-                            it or the rotation, replicas, policy, tags or ARN differ from that time is unknown";
-
 #[derive(Debug, Args)]
 pub struct RecoverArgs {
     /// Secret name or ARN.
@@ -44,9 +41,6 @@ pub(super) async fn recover(client: &Client, args: RecoverArgs, output: Output) 
     let recovered = client.recover_secret(args.secret_id, args.at.as_millis(), args.new_name).await?;
     // A closed stdout must not hide the warnings.
     let printed = output.print_done(&to_json(&recovered), &describe(&recovered), &recovered.version_id);
-    if recovered.value_created_at_ms.is_none() {
-        warn(NOT_COMPARED);
-    }
     for difference in &recovered.differences {
         warn(&stdio::escape(&difference.description));
     }
@@ -65,7 +59,7 @@ fn to_json(recovered: &RecoveredSecret) -> Value {
         "BackupDate": is_from_backup.then(|| format_minute(recovered.backup_at_ms)),
         "PolicyRestored": recovered.policy_restored,
         "ValueCreatedDate": recovered.value_created_at_ms.map(date),
-        "Differences": recovered.value_created_at_ms.map(|_| differences.collect::<Value>()),
+        "Differences": differences.collect::<Value>(),
     })
 }
 

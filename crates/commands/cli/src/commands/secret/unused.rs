@@ -29,7 +29,7 @@ pub(crate) async fn unused(client: &Client, days: u32, output: Output) -> anyhow
         }
     }
     let mut coverage = Coverage::default();
-    // The secret is irrelevant to this action. Nodes of release 0.5.0 reject the question.
+    // The secret is irrelevant to this action.
     let complete = if matches!(predict_denial(client, "cloudtrail:LookupEvents", "any").await, Ok(None)) {
         let confirmed = confirm(client, &mut found, format!("{days}d").parse()?, &mut coverage).await;
         confirmed.inspect_err(|error| warn(&format!("cannot check the audit trail for gaps: {error:#}"))).ok()
@@ -68,7 +68,7 @@ async fn confirm(
         note("the cluster lost data in this period, so each secret is also looked up in the audit trail");
         let mut used = BTreeSet::new();
         for secret in unused.iter() {
-            if !readers(client, secret, since, coverage).await?.is_empty() {
+            if !readers(client, &secret.arn, since, coverage).await?.is_empty() {
                 used.insert(secret.arn.clone());
             }
         }

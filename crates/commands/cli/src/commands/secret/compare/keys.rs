@@ -1,7 +1,5 @@
 //! Compares the keys of two values, and reads the values only if the node cannot list their keys.
 
-use std::sync::Arc;
-
 use client::console::ListSecretFieldsRequest;
 use client::{Client, Error, ErrorCode, GetSecretValue, SecretValue};
 use diff::Outline;
@@ -17,8 +15,6 @@ pub(super) struct Keys {
     secret_id: String,
     version_id: String,
     outline: Option<Outline>,
-    /// Present if the node is too old to list keys.
-    value: Option<Arc<SecretValue>>,
 }
 
 impl Keys {
@@ -66,42 +62,13 @@ impl Keys {
             version_id: id.map(str::to_owned),
             version_stage: label.map(str::to_owned),
         };
-        match Box::pin(client.console().list_secret_fields(request)).await {
-            Ok(listed) => {
-                let outline = listed.outline.as_deref().and_then(Outline::from_json);
-                Ok(Self { secret_id, version_id: listed.version_id, outline, value: None })
-            }
-            Err(error) if error.code() == Some(ErrorCode::UnknownOperation) => {
-                Box::pin(Self::from_value(client, secret_id, id, label)).await
-            }
-            Err(error) => Err(error),
-        }
+        let listed = Box::pin(client.console().list_secret_fields(request)).await?;
+        let outline = listed.outline.as_deref().and_then(Outline::from_json);
+        Ok(Self { secret_id, version_id: listed.version_id, outline })
     }
 
-    async fn from_value(
-        client: &Client,
-        secret_id: String,
-        id: Option<&str>,
-        label: Option<&str>,
-    ) -> Result<Self, Error> {
-        let mut request = GetSecretValue::new(&secret_id);
-        if let Some(id) = id {
-            request = request.version_id(id);
-        }
-        if let Some(label) = label {
-            request = request.version_stage(label);
-        }
-        let secret = client.get_secret_value(request).await?;
-        let value = secret.value;
-        let outline = value.expose_str().map_or_else(|| Outline::of_binary(value.expose_bytes()), Outline::of_text);
-        Ok(Self { secret_id, version_id: secret.version_id, outline, value: Some(Arc::new(value)) })
-    }
-
-    async fn read(&self, client: &Client) -> Result<Arc<SecretValue>, Error> {
-        if let Some(value) = &self.value {
-            return Ok(Arc::clone(value));
-        }
+    async fn read(&self, client: &Client) -> Result<SecretValue, Error> {
         let request = GetSecretValue::new(&self.secret_id).version_id(&self.version_id);
-        Ok(Arc::new(Box::pin(client.get_secret_value(request)).await?.value))
+        Ok(Box::pin(client.get_secret_value(request)).await?.value)
     }
 }

@@ -155,7 +155,7 @@ impl Item {
         let request = DescribeSecretHistoryRequest { secret_id: secret.arn.clone() };
         let history = client.console().describe_secret_history(request).await?;
         self.records_timeline = history.records_timeline.unwrap_or_default();
-        match past(&secret, &history, at.time()) {
+        match past(&history, at.time()) {
             Past::Deleted => self.absence = (!is_deleted).then_some("was scheduled for deletion at that time"),
             Past::NoValue if history.versions.is_empty() => self.restores = is_deleted,
             Past::NoValue => self.absence = (!is_deleted).then_some("had no value at that time"),
@@ -277,18 +277,14 @@ fn explain_missing(error: Error, name: &str, at: Moment) -> anyhow::Error {
     with_hint(error.into(), hint)
 }
 
-fn past(secret: &SecretDescription, history: &DescribeSecretHistoryResponse, at: SystemTime) -> Past {
+fn past(history: &DescribeSecretHistoryResponse, at: SystemTime) -> Past {
     let has_started = |start| system_time(start).is_some_and(|start| start <= at);
-    match history.timeline.iter().rev().find(|period| has_started(period.start_date)) {
-        Some(period) => match (period.state.as_str(), period.number) {
-            ("version", Some(number)) => Past::Version(number),
-            ("no-value", _) => Past::NoValue,
-            ("deleted", _) => Past::Deleted,
-            _ => Past::Unknown,
-        },
-        // A node before 0.7.0 sends no timeline.
-        None if secret.deleted_date.is_some_and(|deleted| deleted <= at) => Past::Deleted,
-        None => Past::Unknown,
+    let period = history.timeline.iter().rfind(|period| has_started(period.start_date));
+    match period.map(|period| (period.state.as_str(), period.number)) {
+        Some(("version", Some(number))) => Past::Version(number),
+        Some(("no-value", _)) => Past::NoValue,
+        Some(("deleted", _)) => Past::Deleted,
+        _ => Past::Unknown,
     }
 }
 
