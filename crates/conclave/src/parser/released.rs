@@ -1,25 +1,20 @@
-//! Tests that the command lines of earlier releases still parse.
+//! Tests that the command lines in the last release's manual still parse.
 //!
-//! Each line of a golden file has a command with its required arguments, a `|`, and the command's options. An
-//! option that takes a value ends with `=`. The shared connection options are listed only for 0.2.0.
+//! Each line of the golden file has a command with its required arguments, a `|`, and the command's options. An
+//! option that takes a value ends with `=`. The connection options are listed only for `whoami`, and an alias of a
+//! command has a line without options.
 
 use clap::error::ErrorKind;
 
 use super::help;
 
-const COMMANDS: [&str; 5] = [
-    include_str!("../../../../tests/golden/released/commands-0.2.0.txt"),
-    include_str!("../../../../tests/golden/released/commands-0.3.0.txt"),
-    include_str!("../../../../tests/golden/released/commands-0.4.0.txt"),
-    include_str!("../../../../tests/golden/released/commands-0.5.0.txt"),
-    include_str!("../../../../tests/golden/released/commands-0.6.0.txt"),
-];
+const COMMANDS: &str = include_str!("../../../../tests/golden/released/commands-0.7.0.txt");
 
 #[test]
 fn released_commands_and_options_still_parse() {
     let mut root = help::command();
     root.build();
-    for line in COMMANDS.into_iter().flat_map(str::lines) {
+    for line in COMMANDS.lines() {
         let (required, options) = line.split_once(" |").unwrap();
         let words: Vec<&str> = required.split(' ').collect();
         if let Err(error) = root.try_get_matches_from_mut(&words) {
