@@ -140,7 +140,7 @@ fn errors_have_suggestions_and_distinct_codes() {
     assert!(accounts.contains("CREATED") && accounts.contains("DELETION DATE"), "{accounts}");
     let described = run(&["secret", "describe", "prod/db"]).success().unwrap();
     assert!(!described.contains('.'), "times are shown to the second: {described}");
-    let nothing = run(&["audit", "lookup", "--secret", "unknown"]);
+    let nothing = run(&["audit", "lookup", "--resource", "unknown"]);
     assert!(nothing.code == OK && !nothing.stderr.contains("--all-accounts"), "{nothing:?}");
 
     assert_eq!(run(&["secret", "delete", "prod/db"]).code, OK);

@@ -106,7 +106,7 @@ fn set_and_copy_keep_values_exact() {
     for version in ["1", "AWSPREVIOUS", history["Versions"][1]["VersionId"].as_str().unwrap()] {
         assert_eq!(stdout(&cluster, &format!("secret get db --version {version}")), first);
         assert!(stdout(&cluster, &format!("secret diff db {version} AWSCURRENT")).contains("port"));
-        write(&cluster, &format!("secret stage db blue --to {version}"), "");
+        write(&cluster, &format!("secret stage db blue --move-to-version-id {version}"), "");
         write(&cluster, &format!("secret rollback db --to {version}"), "");
         assert_eq!(stdout(&cluster, "secret get db"), first);
         write(&cluster, "secret rollback db --to 2", "");
@@ -199,8 +199,8 @@ fn stage_accepts_a_label_as_long_as_an_id() {
     let cluster = Cluster::start(1).unwrap();
     let label = "release-candidate-of-the-payment-service";
     write(&cluster, "secret create db", "one");
-    write(&cluster, &format!("secret stage db {label} --to 1"), "");
-    write(&cluster, &format!("secret stage db blue --to {label}"), "");
+    write(&cluster, &format!("secret stage db {label} --move-to-version-id 1"), "");
+    write(&cluster, &format!("secret stage db blue --move-to-version-id {label}"), "");
     assert_eq!(stdout(&cluster, "secret get db --version blue"), "one");
 }
 

@@ -96,9 +96,11 @@ fn due_secrets_are_listed(cluster: &Cluster) {
 
 fn new_value_keeps_the_date(cluster: &Cluster) {
     let run = |line: &str| conclave(cluster, line).run().unwrap();
-    for line in
-        ["secret put later", "secret update later --from-file -", "secret stage later AWSCURRENT --to 2 --from 3"]
-    {
+    for line in [
+        "secret put later",
+        "secret update later --from-file -",
+        "secret stage later AWSCURRENT --move-to-version-id 2 --remove-from-version-id 3",
+    ] {
         assert!(run(line).stderr.contains("still 2999-06-30"), "{line}");
     }
     let imported = conclave(cluster, "import env - --to later --on-conflict update").stdin("A=1").run().unwrap();

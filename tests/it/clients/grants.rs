@@ -54,7 +54,7 @@ const EVERYDAY: &[(Access, &str, &str)] = &[
     (Access::Write, "secret update {name} --description new --expires never", "{name}"),
     (Access::Write, "import env dotenv --to {name} --on-conflict update", "update"),
     (Access::Write, "secret copy dev/db {name} --overwrite", "AWSCURRENT"),
-    (Access::Write, "secret stage {name} old --to 1", "{name}"),
+    (Access::Write, "secret stage {name} old --move-to-version-id 1", "{name}"),
     (Access::Write, "secret rollback {name} --to 2", ""),
     (Access::Write, "secret delete {name}", "{name}"),
     (Access::Write, "secret restore {name}", "{name}"),
@@ -115,7 +115,7 @@ const SIDE_EFFECTS: &[SideEffect] = &[
     SideEffect {
         withheld: "RotateSecret, to pass off a value as rotated",
         // Version 2 was the copy for the rotator's test.
-        attempt: &[PLANT, ("secret stage {name} AWSCURRENT --to 3 --from 1", "arn:")],
+        attempt: &[PLANT, ("secret stage {name} AWSCURRENT --move-to-version-id 3 --remove-from-version-id 1", "arn:")],
         check: ("secret describe {name} -o json", "LastRotatedDate", false),
     },
     // `label_history.rs` in the tests of `state` repeats this with old versions.

@@ -243,7 +243,7 @@ async fn cli_registers_rotators_and_shows_rotations() {
         let (status, _, errors) = run(&[&["secret", "rotate", "a"], rotator].concat());
         assert!(status == Some(1) && errors.contains(hint), "{errors}");
     }
-    let (status, shown, errors) = run(&["secret", "rotate", "a", "--rotation-lambda-arn", &arn, "--wait"]);
+    let (status, shown, errors) = run(&["secret", "rotate", "a", "--rotator", &arn, "--wait"]);
     assert_eq!(status, Some(0), "{errors}");
     assert_eq!((&shown["progress"]["result"], &shown["enabled"]), (&"succeeded".into(), &true.into()), "{shown}");
     assert_eq!(shown["progress"]["done"].as_array().unwrap().len(), 4);

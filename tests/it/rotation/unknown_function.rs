@@ -81,8 +81,7 @@ async fn unknown_function_is_rejected_without_side_effects() {
     assert_eq!(error.code(), Some(ErrorCode::AccessDenied));
     client.cancel_rotate_secret("rotated").await.unwrap();
     let run = |arguments: &[&str]| cluster.conclave([&["secret"], arguments].concat()).run().unwrap();
-    let rotated =
-        run(&["rotate", "rotated", "--rotation-lambda-arn", FUNCTION, "--schedule-expression", "rate(1 day)"]);
+    let rotated = run(&["rotate", "rotated", "--rotator", FUNCTION, "--schedule-expression", "rate(1 day)"]);
     assert_eq!(rotated.code, Some(1));
     assert!(rotated.stderr.contains("AccessDeniedException"), "{}", rotated.stderr);
     assert_eq!(run(&["cancel-rotate", "rotated"]).code, Some(0));

@@ -212,7 +212,7 @@ fn hint(reason: Reason, credential: &Credential) -> Option<String> {
         }
         Reason::TooManyStagingLabels => {
             "the custom labels of all versions count towards `labels-per-secret` in `conclave cluster quotas`: remove \
-             one with `conclave secret stage SECRET LABEL --from VERSION`"
+             one with `conclave secret stage SECRET LABEL --remove-from-version-id VERSION`"
         }
         Reason::NotAReplica => {
             "the secret in this region is not a replica. `conclave secret describe` lists its replicas, if any: to \

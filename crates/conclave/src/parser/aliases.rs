@@ -219,7 +219,6 @@ mod tests {
         {
             assert!(error_text(line).contains(intended), "{}", error_text(line));
         }
-        assert!(read(&words("conclave audit lookup --secret prod/db")).is_ok());
     }
 
     #[test]

@@ -91,7 +91,7 @@ pub struct RestoreArgs {
     /// Revoke all credentials, so that any revoked after the last backup do not become valid again. Deactivates access
     /// keys and MFA devices, and removes passwords, certificate bindings and the client IDs of identity providers. Each
     /// account keeps one root certificate.
-    #[arg(long, visible_alias = "deactivate-access-keys")]
+    #[arg(long)]
     pub(crate) revoke_credentials: bool,
     /// Root certificate that an account keeps with --revoke-credentials; repeat for other accounts [default: each
     /// account's oldest root certificate binding].

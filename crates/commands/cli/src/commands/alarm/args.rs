@@ -74,7 +74,7 @@ pub struct PutArgs {
     /// Alarm name.
     pub(super) alarm_name: String,
     /// Metric name, such as AccessDenied or RotationFailed.
-    #[arg(long, alias = "metric-name", value_name = "NAME")]
+    #[arg(long, value_name = "NAME")]
     pub(super) metric: String,
     /// Namespace of the metric.
     #[arg(long, default_value = "Conclave/Security")]

@@ -49,7 +49,7 @@ pub struct EventArgs {
     #[arg(allow_hyphen_values = true)]
     pub(crate) subject: Option<String>,
     /// Name or ARN of a resource, such as a secret; a key's alias; or a folder of secrets, such as `prod/`.
-    #[arg(long, aliases = ["secret", "secret-id"], value_name = "NAME")]
+    #[arg(long, value_name = "NAME")]
     pub(crate) resource: Option<String>,
     /// Caller's access key ID.
     #[arg(long, value_name = "ID")]

@@ -57,7 +57,7 @@ pub struct AwsArgs {
     #[arg(long, value_name = "R")]
     pub(super) source_region: Option<String>,
     /// Endpoint of the source [default: from the AWS configuration, or AWS itself].
-    #[arg(long, value_name = "URL", alias = "endpoint-url")]
+    #[arg(long, value_name = "URL")]
     pub(super) address: Option<String>,
     /// CA certificate for verifying the source (PEM) [default: from the AWS configuration, or the system's CAs].
     #[arg(long, value_name = "FILE")]

@@ -280,7 +280,7 @@ pub struct MessageArgs {
     #[arg(long, value_name = "FILE")]
     pub(crate) from_file: Option<PathBuf>,
     /// Signing algorithm [default: the key's first algorithm, which requires kms:DescribeKey].
-    #[arg(long, alias = "signing-algorithm", value_name = "ALGORITHM", value_parser = signing_algorithm())]
+    #[arg(long, value_name = "ALGORITHM", value_parser = signing_algorithm())]
     pub(crate) algorithm: Option<SigningAlgorithm>,
 }
 

@@ -21,7 +21,7 @@ pub struct LoginArgs {
     #[arg(long, env = "CONCLAVE_PROFILE", value_name = "NAME")]
     pub(crate) profile: Option<String>,
     /// Log in as this user with a console password. The password and the MFA code are read from prompts or stdin.
-    #[arg(long, aliases = ["user-name", "username"], value_name = "NAME", conflicts_with_all = ["mfa_serial", "cert", "key"])]
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["mfa_serial", "cert", "key"])]
     pub(crate) user: Option<String>,
     /// Log in with single sign-on. Prints a console address and a code to enter there, from a browser on any machine.
     #[arg(long, conflicts_with_all = ["mfa_serial", "cert", "key", "role_session_name", "external_id"])]

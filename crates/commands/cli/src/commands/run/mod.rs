@@ -124,7 +124,7 @@ impl RunArgs {
 #[derive(Debug, Args)]
 pub(crate) struct NamingArgs {
     /// Put this text before variable names that are derived from secret names and keys.
-    #[arg(long, alias = "prefix", value_name = "TEXT")]
+    #[arg(long, value_name = "TEXT")]
     env_prefix: Option<String>,
     /// Convert keys to upper case, and replace their punctuation with underscores.
     #[arg(long)]
@@ -150,7 +150,7 @@ enum OnChange {
     /// Stop the program and start it with the new values.
     Restart,
     /// Send SIGHUP. The program's environment keeps the old values.
-    #[value(name = "HUP", alias = "SIGHUP")]
+    #[value(name = "HUP")]
     Hup,
     /// Stop the program and exit, so that a service manager restarts it.
     Exit,

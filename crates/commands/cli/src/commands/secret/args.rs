@@ -222,10 +222,10 @@ pub enum SecretCommand {
         #[arg(value_name = "LABEL")]
         version_stage: String,
         /// Version to attach the label to, by number, ID or staging label; if omitted, the label is removed.
-        #[arg(long, visible_alias = "to", value_name = "VERSION", group = "versions")]
+        #[arg(long, value_name = "VERSION", group = "versions")]
         move_to_version_id: Option<Version>,
         /// Version that currently has the label; required if the label is in use.
-        #[arg(long, visible_alias = "from", value_name = "VERSION", group = "versions")]
+        #[arg(long, value_name = "VERSION", group = "versions")]
         remove_from_version_id: Option<Version>,
     },
     /// Show who has read a secret and who still has an old version.

@@ -20,7 +20,7 @@ use crate::output::progress::report_progress;
 #[derive(Debug, Args)]
 pub struct RotationArgs {
     /// Rotator to use, by name or ARN [default: the secret's current rotator].
-    #[arg(long = "rotator", visible_alias = "rotation-lambda-arn", value_name = "ROTATOR")]
+    #[arg(long = "rotator", value_name = "ROTATOR")]
     pub(crate) rotation_lambda_arn: Option<String>,
     /// Rotation interval in days, 1 to 1000.
     #[arg(long, value_name = "DAYS", conflicts_with = "schedule_expression")]
