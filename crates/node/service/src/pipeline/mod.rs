@@ -41,7 +41,7 @@ use state::{Command, Outcome, Refusal, State};
 use tasks::Supervisor;
 use types::{ApiError, ErrorCode, Namespace, Principal, ProposalId, Region, Timestamp, limits};
 
-use audit::{IS_AUDITED, OpenRecord, Recorder, Recording};
+use audit::{OpenRecord, Recorder, Recording};
 use authenticate::access_key_usage::KeyUses;
 use authenticate::{Authenticated, Authenticator};
 use authorize::{Action, authorize_any, depends_on_tags, must_be_admitted};
@@ -192,7 +192,7 @@ impl<R: Replicated> Pipeline<R> {
 
     /// Writes an audit intent record before authentication, if this node recognizes the credential.
     fn record_intent(&self, caller: &Caller, call: &mut dyn DynUseCase, record: &mut OpenRecord<'_>) {
-        if !IS_AUDITED || !self.recording.trail.intents_enabled() {
+        if !self.recording.trail.intents_enabled() {
             return;
         }
         let published = self.replicated.local_state();

@@ -1,14 +1,11 @@
 //! Builds the server and the `bench` binary, unless prebuilt ones were given.
 
-use std::fs;
 use std::path::PathBuf;
 
 use anyhow::{Result, ensure};
 
 use super::options::Options;
 use crate::step::{Step, target};
-
-const WITHOUT_AUDIT: &str = "service/unsafe-without-audit";
 
 /// Returns the path of the `bench` binary.
 pub(super) fn bench(options: &Options) -> Result<PathBuf> {
@@ -33,19 +30,6 @@ pub(super) fn example(options: &Options, package: &str, name: &str) -> Result<Pa
         Some(directory) => existing(directory.join(path)),
         None => build(options, &["--package", package, "--example", name], &path),
     }
-}
-
-/// Builds a server without auditing. It gets a separate path, so that nothing mistakes it for a release.
-pub(super) fn server_without_audit(options: &Options) -> Result<PathBuf> {
-    let directory = target()?.join("baseline");
-    fs::create_dir_all(&directory)?;
-    let binary = directory.join("unsafe-without-audit");
-    Step::cargo("baseline build")
-        .args(["rustc", "--package", "conclave", "--bin", "conclave", "--locked", "--profile", &options.profile])
-        .args(["--features", WITHOUT_AUDIT, "--"])
-        .args([format!("--emit=link={}", binary.display())])
-        .run()?;
-    existing(binary)
 }
 
 /// Builds the target that `selection` names, and returns its `path` within the profile's directory.

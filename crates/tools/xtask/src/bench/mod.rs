@@ -38,8 +38,7 @@ pub(crate) struct BenchArgs {
     ///
     /// Worst cases: `routes` (the longest CPU time without a yield, and the peak allocation, of every route).
     ///
-    /// Audit: `aged` (every operation that touches the audit trail, on an old cluster) and `audit-cost` (the standard
-    /// load, against a build without the audit trail).
+    /// Audit: `aged` (every operation that touches the audit trail, on an old cluster).
     ///
     /// Reads: `sessions` (with a session token) and `monitoring` (with metrics and alarms).
     ///
@@ -59,12 +58,9 @@ pub(crate) fn run(arguments: &[OsString]) -> Result<()> {
     if name == "crypto" {
         return Step::new("bench crypto", binaries::example(&options, "key-service", "committed_rate")?).run();
     }
-    let (subcommand, leading) = subcommand_of(name);
-    let arguments = &options.rest[usize::from(leading.is_some())..];
-    let step = Step::new("bench", binaries::bench(&options)?)
-        .args([subcommand])
-        .args(leading.unwrap_or_default())
-        .args(arguments);
+    // Any other first argument is for the load generator.
+    let subcommand = (!matches!(name, "aged" | "backup" | "failover" | "listings")).then_some("load");
+    let step = Step::new("bench", binaries::bench(&options)?).args(subcommand).args(&options.rest);
     if options.has(&HELP) {
         step.run()?;
         return print_status(BUILD_HELP);
@@ -85,22 +81,9 @@ fn routes(options: &Options) -> Result<()> {
         .run()
 }
 
-/// Returns the subcommand that runs the benchmark `name`, and the arguments that replace the name. `None` means that
-/// the load generator interprets the first argument itself.
-fn subcommand_of(name: &str) -> (&str, Option<&'static [&'static str]>) {
-    match name {
-        "aged" | "backup" | "failover" | "listings" => (name, Some(&[])),
-        "audit-cost" => ("load", Some(&[rivals::WITHOUT_ETCD, rivals::WITHOUT_VAULT])),
-        _ => ("load", None),
-    }
-}
-
 /// Builds or installs what the benchmark `name` needs, and passes it to `step`.
 fn prepare(name: &str, mut step: Step, options: &Options) -> Result<Step> {
     match name {
-        "audit-cost" => {
-            step = step.args([OsString::from("--against"), binaries::server_without_audit(options)?.into()])
-        }
         "fleet" => step = step.args(rivals::provide_etcd(options)?),
         _ if name.is_empty() || name.starts_with('-') => step = step.args(rivals::provide(options)?),
         _ => {}

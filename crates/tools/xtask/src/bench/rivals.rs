@@ -9,8 +9,8 @@ use super::options::Options;
 use crate::provision::{sources, unpack_from_release};
 use crate::step::{exists, target};
 
-pub(super) const WITHOUT_ETCD: &str = "--without-etcd";
-pub(super) const WITHOUT_VAULT: &str = "--without-vault";
+const WITHOUT_ETCD: &str = "--without-etcd";
+const WITHOUT_VAULT: &str = "--without-vault";
 const ETCD: &str = "--etcd";
 const VAULT: &str = "--vault";
 

@@ -58,8 +58,6 @@ pub(crate) use resources::{Subject, subject};
 /// The target of log events. Log filters refer to it, so it is independent of the module path.
 const LOG_TARGET: &str = "service::record";
 
-/// False only in the baseline build for `cargo xtask bench audit-cost`.
-pub(crate) const IS_AUDITED: bool = !cfg!(feature = "unsafe-without-audit");
 /// CloudTrail's error code for a denial.
 const ACCESS_DENIED: &str = "AccessDenied";
 /// CloudTrail's resource type for secrets.
@@ -300,9 +298,7 @@ impl<'a> OpenRecord<'a> {
     /// Captures the recordable request fields, before the input is parsed.
     pub(crate) fn capture_request(&mut self, operation: &'static Operation, input: &mut dyn Input) {
         self.operation = Some(operation);
-        if IS_AUDITED {
-            self.parameters = Parameters::of(operation.request, input);
-        }
+        self.parameters = Parameters::of(operation.request, input);
     }
 
     /// Returns whether this read's response may contain a secret. Other reads write no intent record, so if they do
@@ -351,9 +347,6 @@ impl<'a> OpenRecord<'a> {
 
     /// Captures the recordable response fields.
     pub(crate) fn capture_response(&mut self, output: &dyn Output, applied_index: u64) {
-        if !IS_AUDITED {
-            return;
-        }
         let (service, name) = self.event();
         self.applied_index = Some(applied_index);
         self.response = RecordedResponse::of(service, output, !is_read_only(name) || name.starts_with("AssumeRole"));
@@ -432,9 +425,6 @@ impl<'a> OpenRecord<'a> {
             outcome,
             duration: self.caller.arrived.elapsed(),
         });
-        if !IS_AUDITED {
-            return;
-        }
         let failure = match outcome {
             RequestOutcome::Abandoned => {
                 Some(Failure { code: ABANDONED.to_owned(), message: ABANDONED_TEXT.to_owned(), reason: None })

@@ -21,7 +21,7 @@ use super::misplaced::is_generated_key_id;
 use super::request_fields::Members;
 use super::rotation_event::RotationEvent;
 use super::unauthenticated::UnauthenticatedLimiter;
-use super::{IS_AUDITED, LOG_TARGET, Recorder, failure_of, is_read_only, issued_resource, shortened};
+use super::{Recorder, failure_of, is_read_only, issued_resource, shortened};
 use crate::pipeline::Pipeline;
 use crate::pipeline::authenticate::Authenticator;
 use crate::pipeline::authorize::Action;
@@ -95,12 +95,6 @@ impl Recording {
         configured_regions: Arc<Vec<Region>>,
         state: impl Fn() -> Arc<Published> + Send + Sync + 'static,
     ) -> Self {
-        if !IS_AUDITED {
-            tracing::error!(
-                target: LOG_TARGET,
-                "this is a benchmark build: requests are not written to the audit trail"
-            );
-        }
         Self {
             recorder,
             authenticator,
