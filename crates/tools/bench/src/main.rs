@@ -4,8 +4,6 @@
 
 mod aged;
 mod backup;
-mod client_failover;
-mod failover;
 mod listings;
 mod load;
 mod output;
@@ -22,7 +20,6 @@ enum Benchmark {
     // Each subcommand takes its help text from its `Args`. A doc comment here would replace that text.
     Aged(aged::Args),
     Backup(backup::Args),
-    Failover(failover::Args),
     Listings(listings::Args),
     Load(Box<load::Args>),
 }
@@ -31,7 +28,6 @@ fn main() -> Result<()> {
     match Benchmark::parse() {
         Benchmark::Aged(args) => aged::run(&args),
         Benchmark::Backup(args) => run_until_interrupted(backup::run(&args)),
-        Benchmark::Failover(args) => run_until_interrupted(failover::run(&args)),
         Benchmark::Listings(args) => run_until_interrupted(listings::run(&args)),
         Benchmark::Load(args) => load::run(&args),
     }

@@ -1,4 +1,4 @@
-//! Command-line options of the comparison and the scale benchmark.
+//! Command-line options of the comparison.
 
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
@@ -43,7 +43,7 @@ pub(crate) enum Measure {
     Puts,
     /// Puts over HTTPS.
     HttpsPuts,
-    /// ECDSA P-256 signatures over HTTPS. Builds without signing keys are skipped.
+    /// ECDSA P-256 signatures over HTTPS.
     HttpsSigns,
     /// Time from killing the leader to the next successful put.
     Failover,
@@ -118,14 +118,12 @@ pub(crate) struct PlanArgs {
     output: Output,
 }
 
-/// The defaults of one benchmark.
+/// The defaults of a full or a quick comparison.
 #[derive(Debug)]
 pub(crate) struct Preset {
     pub(crate) measures: &'static [Measure],
     pub(crate) clients: &'static [usize],
     pub(crate) rounds: usize,
-    /// `None` for the same number as `rounds`.
-    pub(crate) restarts: Option<usize>,
     pub(crate) run: Duration,
     pub(crate) put_run: Duration,
     /// Whether Conclave continues after `put_run` until the end of a checkpoint cycle.
@@ -165,7 +163,7 @@ impl PlanArgs {
             https_secrets: self.https_secrets.min(secrets),
             value_bytes: self.value_bytes,
             rounds,
-            restarts: self.restarts.or(preset.restarts).unwrap_or(rounds),
+            restarts: self.restarts.unwrap_or(rounds),
             run: self.seconds.unwrap_or(preset.run),
             put_run: self.put_seconds.or(self.seconds).unwrap_or(preset.put_run),
             whole_cycles: preset.whole_cycles && self.put_seconds.or(self.seconds).is_none(),

@@ -30,7 +30,6 @@ const FULL: Preset = Preset {
     ],
     clients: &[1, 64],
     rounds: 5,
-    restarts: None,
     run: Duration::from_secs(2),
     put_run: Duration::from_secs(15),
     whole_cycles: true,

@@ -15,13 +15,10 @@ mod dataset;
 mod driver;
 mod file_system;
 mod fleet;
-mod monitoring;
 mod report;
 mod resource_usage;
 mod restart;
 mod rounds;
-mod scale;
-mod sessions;
 mod sync_calls;
 mod systems;
 
@@ -35,9 +32,6 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use comparison::ComparisonArgs;
 use fleet::FleetArgs;
-use monitoring::MonitoringArgs;
-use scale::ScaleArgs;
-use sessions::SessionArgs;
 
 /// The generator uses one thread for this many CPUs, and leaves the rest to the servers.
 const CPUS_PER_THREAD: usize = 4;
@@ -57,14 +51,6 @@ pub(crate) struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Task {
-    /// Compare clusters with different numbers of secrets.
-    ///
-    /// By default, measures one restart, and gets at 64 clients in five rounds of two seconds.
-    Scale(ScaleArgs),
-    /// Compare reads using session credentials with reads using a long-term key, over HTTPS.
-    Sessions(SessionArgs),
-    /// Compare reads with and without request counting and alarm evaluation.
-    Monitoring(MonitoringArgs),
     /// Measure thousands of watching clients during a simultaneous start, restarts and overload.
     Fleet(FleetArgs),
 }
@@ -84,9 +70,6 @@ pub(crate) fn run(args: &Args) -> Result<()> {
 
 async fn run_task(args: &Args) -> Result<()> {
     match &args.task {
-        Some(Task::Scale(args)) => Box::pin(scale::run(args)).await,
-        Some(Task::Sessions(args)) => Box::pin(sessions::run(args)).await,
-        Some(Task::Monitoring(args)) => Box::pin(monitoring::run(args)).await,
         Some(Task::Fleet(args)) => Box::pin(fleet::run(args)).await,
         None => Box::pin(comparison::run(&args.comparison)).await,
     }

@@ -44,17 +44,17 @@ impl Metric {
 
 /// The results of all contestants for one metric of one subject.
 #[derive(Debug)]
-pub(crate) struct Row {
+struct Row {
     api: Api,
-    pub(crate) metric: Metric,
+    metric: Metric,
     /// The workload or the nodes that the metric refers to.
-    pub(crate) subject: String,
+    subject: String,
     /// Each contestant's value in each round. Empty for a contestant that did not take part.
     values: Vec<Vec<f64>>,
 }
 
 impl Row {
-    pub(crate) fn label(&self) -> String {
+    fn label(&self) -> String {
         let subject = &self.subject;
         match self.metric {
             Metric::Rate => format!("{subject}: requests per second"),
@@ -77,7 +77,7 @@ impl Row {
     }
 
     /// Returns the median of the per-round ratios of two contestants.
-    pub(crate) fn ratio(&self, numerator: usize, denominator: usize) -> Option<f64> {
+    fn ratio(&self, numerator: usize, denominator: usize) -> Option<f64> {
         median(self.ratios(numerator, denominator).into_iter())
     }
 
@@ -108,10 +108,6 @@ pub(crate) struct Report {
 impl Report {
     pub(crate) fn new(contestants: Vec<String>, ratios: Vec<(usize, usize)>) -> Self {
         Self { contestants, ratios, ..Self::default() }
-    }
-
-    pub(crate) fn rows(&self) -> &[Row] {
-        &self.rows
     }
 
     pub(crate) fn note(&mut self, note: String) {
@@ -267,7 +263,7 @@ fn api_name(api: Api) -> &'static str {
     }
 }
 
-pub(crate) fn median(values: impl Iterator<Item = f64>) -> Option<f64> {
+fn median(values: impl Iterator<Item = f64>) -> Option<f64> {
     let mut values: Vec<f64> = values.collect();
     values.sort_unstable_by(f64::total_cmp);
     let lower = values.len().checked_sub(1)? / 2;

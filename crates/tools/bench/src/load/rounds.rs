@@ -21,7 +21,7 @@ use super::systems::{Api, NODES, System};
 use super::{file_system, progress, resource_usage};
 
 /// The start of the subject of repeated reads.
-pub(crate) const GETS: &str = "Gets";
+const GETS: &str = "Gets";
 /// The most secrets that gRPC requests are spread over. Each must be read once beforehand, which takes time. A sample
 /// of this size is already far larger than the CPU caches.
 const MAX_WORKING_SET: usize = 200_000;
@@ -287,9 +287,6 @@ impl Bench<'_> {
         for Contestant { name, system, dataset } in self.contestants.iter_mut() {
             let created = Box::pin(system.create_signing_key()).await;
             dataset.public_key = created.with_context(|| format!("cannot create a key in {name}"))?.map(Arc::from);
-            if dataset.public_key.is_none() && system.serves(Api::Https) {
-                self.report.note(format!("{name} has no signing keys."));
-            }
         }
         self.https("P-256 signatures", Operation::Sign).await
     }

@@ -23,15 +23,6 @@ pub(super) fn server(options: &Options) -> Result<PathBuf> {
     }
 }
 
-/// Returns the path of an example of `package`.
-pub(super) fn example(options: &Options, package: &str, name: &str) -> Result<PathBuf> {
-    let path = format!("examples/{name}");
-    match &options.prebuilt {
-        Some(directory) => existing(directory.join(path)),
-        None => build(options, &["--package", package, "--example", name], &path),
-    }
-}
-
 /// Builds the target that `selection` names, and returns its `path` within the profile's directory.
 fn build(options: &Options, selection: &[&str], path: &str) -> Result<PathBuf> {
     // Selecting the server's package keeps the features of its dependencies, so that they are compiled only once.

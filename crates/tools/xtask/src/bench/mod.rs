@@ -30,17 +30,13 @@ pub(crate) struct BenchArgs {
     /// Without a name, compares Conclave with etcd and Vault. `cargo xtask bench --help` lists its options, and
     /// `--quick` gives a first estimate. A leading name selects another benchmark.
     ///
-    /// Faults: `failover` (leader loss) and `fleet` (thousands of clients during a simultaneous start, restarts and
-    /// overload).
+    /// Faults: `fleet` (thousands of clients during a simultaneous start, restarts and overload).
     ///
-    /// Resource usage: `backup` (the cost of backups), `scale` (many secrets), `listings` (who has access, and a
-    /// developer's secrets) and `crypto` (encryption speed).
+    /// Resource usage: `backup` (the cost of backups) and `listings` (who has access, and a developer's secrets).
     ///
     /// Worst cases: `routes` (the longest CPU time without a yield, and the peak allocation, of every route).
     ///
     /// Audit: `aged` (every operation that touches the audit trail, on an old cluster).
-    ///
-    /// Reads: `sessions` (with a session token) and `monitoring` (with metrics and alarms).
     ///
     /// `--profile NAME` selects the Cargo profile, and `--debug` is short for `--profile dev`. `--conclave BINARY` uses
     /// a prebuilt server, and `--prebuilt DIRECTORY` uses the `bench` binary in that directory.
@@ -55,11 +51,8 @@ pub(crate) fn run(arguments: &[OsString]) -> Result<()> {
     if name == "routes" {
         return routes(&options);
     }
-    if name == "crypto" {
-        return Step::new("bench crypto", binaries::example(&options, "key-service", "committed_rate")?).run();
-    }
     // Any other first argument is for the load generator.
-    let subcommand = (!matches!(name, "aged" | "backup" | "failover" | "listings")).then_some("load");
+    let subcommand = (!matches!(name, "aged" | "backup" | "listings")).then_some("load");
     let step = Step::new("bench", binaries::bench(&options)?).args(subcommand).args(&options.rest);
     if options.has(&HELP) {
         step.run()?;

@@ -72,8 +72,8 @@ mod tests {
 
     #[test]
     fn build_options_do_not_reach_the_benchmark() {
-        let options = parse("--profile=dist scale --conclave /a --sizes=1k --prebuilt /b").unwrap();
-        let rest = ["scale", "--sizes", "1k"].map(OsString::from).to_vec();
+        let options = parse("--profile=dist aged --conclave /a --sizes=1k --prebuilt /b").unwrap();
+        let rest = ["aged", "--sizes", "1k"].map(OsString::from).to_vec();
         let conclave = Some("/a".into());
         let prebuilt = Some("/b".into());
         assert_eq!(options, Options { profile: "dist".to_owned(), conclave, prebuilt, rest });

@@ -23,9 +23,8 @@ use super::NODES;
 use crate::load::clients::{Credentials, Protocol, SIGNING_ALIAS, Target};
 use crate::load::dataset::{self, MAX_SECRETS};
 
-/// `conclave dev` uses short log segments, so the benchmark sets the production size of the release under test.
+/// `conclave dev` uses short log segments, so the benchmark sets the production size.
 const SEGMENT_VARIABLE: &str = "CONCLAVE_STORAGE_LOG_SEGMENT_BYTES";
-const SEGMENT_BYTES_BEFORE_0_4: u64 = 64 << 20;
 /// The name of the user that assumes the role, and of the role.
 const ROLE: &str = "bench";
 /// The number of statements in the role's policy, of which the last one applies.
@@ -46,9 +45,7 @@ impl Conclave {
     /// Starts an empty cluster with additional `settings`. Without `threads`, the nodes use the binary's default.
     pub(crate) async fn start(binary: &Path, threads: Option<NonZeroUsize>, settings: &[(&str, &str)]) -> Result<Self> {
         let count = threads.map(|threads| threads.to_string());
-        let is_old = ["0.1.", "0.2.", "0.3."].contains(&super::version(binary)?.get(..4).unwrap_or_default());
-        let segment_bytes =
-            if is_old { SEGMENT_BYTES_BEFORE_0_4 } else { types::limits::LOG_SEGMENT_BYTES }.to_string();
+        let segment_bytes = types::limits::LOG_SEGMENT_BYTES.to_string();
         let mut settings = [&[(SEGMENT_VARIABLE, segment_bytes.as_str())], settings].concat();
         settings.extend(count.as_deref().map(|count| (THREADS_VARIABLE, count)));
         let conclave = Self { cluster: Cluster::start_build(binary, NODES, &settings)?, role: OnceCell::new() };
@@ -91,13 +88,6 @@ impl Conclave {
         self.aws(variable("AWS_ACCESS_KEY_ID")?, variable("AWS_SECRET_ACCESS_KEY")?, None)
     }
 
-    /// Returns the AWS API, authenticated with new session credentials for root.
-    pub(crate) async fn https_in_session(&self) -> Result<Target> {
-        let session = self.cluster.signed(self.cluster.ids()?[0])?.sts("GetSessionToken", &[]).await?.success()?;
-        let element = |name| session.element(name);
-        self.aws(element("AccessKeyId")?, element("SecretAccessKey")?, Some(element("SessionToken")?))
-    }
-
     /// Returns the AWS API, authenticated as a role, like a typical service. The session lasts an hour.
     pub(crate) async fn https_in_role(&self) -> Result<Target> {
         self.role.get_or_try_init(|| Box::pin(self.assume_new_role())).await.cloned()
@@ -128,15 +118,11 @@ impl Conclave {
         self.aws(element("AccessKeyId")?, element("SecretAccessKey")?, Some(element("SessionToken")?))
     }
 
-    /// Creates a P-256 key that the role may sign with, and returns its public key. Returns `None` if the build
-    /// predates signing keys.
-    pub(super) async fn create_signing_key(&self) -> Result<Option<Vec<u8>>> {
+    /// Creates a P-256 key that the role may sign with, and returns its public key.
+    pub(super) async fn create_signing_key(&self) -> Result<Vec<u8>> {
         let root = self.cluster.signed(self.cluster.ids()?[0])?;
         let kms = root.kms();
         let created = kms.call("CreateKey", &json!({ "KeySpec": "ECC_NIST_P256", "KeyUsage": "SIGN_VERIFY" })).await?;
-        if created.error_code() == "UnsupportedOperationException" {
-            return Ok(None);
-        }
         let arn = &created.success()?.json()?["KeyMetadata"]["Arn"];
         kms.call("CreateAlias", &json!({ "AliasName": SIGNING_ALIAS, "TargetKeyId": arn })).await?.success()?;
 
@@ -148,7 +134,7 @@ impl Conclave {
         root.iam("PutRolePolicy", &parameters).await?.success()?;
 
         let key = kms.call("GetPublicKey", &json!({ "KeyId": arn })).await?.success()?.json()?;
-        Ok(Some(STANDARD.decode(key["PublicKey"].as_str().context("the response has no public key")?)?))
+        Ok(STANDARD.decode(key["PublicKey"].as_str().context("the response has no public key")?)?)
     }
 
     pub(super) async fn leader(&self) -> Result<usize> {

@@ -58,7 +58,7 @@ impl System {
     /// Creates a P-256 signing key and returns its public key in DER, or `None` if the system cannot sign.
     pub(crate) async fn create_signing_key(&self) -> Result<Option<Vec<u8>>> {
         match self {
-            Self::Conclave(conclave) => conclave.create_signing_key().await,
+            Self::Conclave(conclave) => conclave.create_signing_key().await.map(Some),
             Self::Etcd(_) => Ok(None),
             Self::Vault(vault) => vault.create_signing_key().await.map(Some),
         }
