@@ -8,6 +8,7 @@ use proto::identity::v1::{AssumeRoleRequest, AssumeRoleWithWebIdentityRequest, C
 use tokio::io::AsyncReadExt;
 use tokio::time::timeout;
 use types::ErrorCode;
+use types::text::strip_byte_order_mark;
 use zeroize::Zeroizing;
 
 use crate::caller::Credential;
@@ -140,7 +141,7 @@ impl WebIdentity {
         let file = tokio::fs::File::open(&self.token_file).await?;
         file.take(MAX_TOKEN_FILE_BYTES.into()).read_to_string(&mut token).await?;
         let mut request = AssumeRoleWithWebIdentityRequest::default();
-        token.trim_start_matches('\u{feff}').trim().clone_into(&mut request.web_identity_token);
+        strip_byte_order_mark(&token).trim().clone_into(&mut request.web_identity_token);
         if request.web_identity_token.is_empty() {
             return Err(std::io::Error::other("it is empty"));
         }

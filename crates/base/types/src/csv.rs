@@ -2,7 +2,7 @@
 
 /// The byte-order mark to write at the start of a file. Without it, Excel decodes the file with the system's code page
 /// instead of UTF-8.
-pub const BYTE_ORDER_MARK: &str = "\u{feff}";
+pub const BYTE_ORDER_MARK: &str = crate::text::BYTE_ORDER_MARK;
 
 /// Encodes a row, including its line ending. A cell that a spreadsheet would evaluate as a formula is prefixed with an
 /// apostrophe.

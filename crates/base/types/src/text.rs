@@ -4,7 +4,8 @@ use zeroize::Zeroize;
 
 use crate::pem::BinaryFormat;
 
-const UTF8_MARK: &[u8] = b"\xef\xbb\xbf";
+/// The character that many Windows programs write at the start of a text file.
+pub const BYTE_ORDER_MARK: &str = "\u{feff}";
 
 /// Why a file is not valid text. Error messages never quote the file's content.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -30,13 +31,18 @@ pub fn decode(mut bytes: Vec<u8>) -> Result<String, TextDecodeError> {
         [0xff, 0xfe, rest @ ..] => decode_utf16(rest, u16::from_le_bytes),
         [0xfe, 0xff, rest @ ..] => decode_utf16(rest, u16::from_be_bytes),
         all => {
-            let mark = if all.starts_with(UTF8_MARK) { UTF8_MARK.len() } else { 0 };
+            let mark = if all.starts_with(BYTE_ORDER_MARK.as_bytes()) { BYTE_ORDER_MARK.len() } else { 0 };
             bytes.drain(..mark);
             decode_utf8(std::mem::take(&mut bytes))
         }
     };
     bytes.zeroize();
     decoded.and_then(reject_nul).map_err(|error| binary.map_or(error, TextDecodeError::Binary))
+}
+
+/// Removes all byte-order marks from the start of text that is already decoded, such as a secret's value.
+pub fn strip_byte_order_mark(text: &str) -> &str {
+    text.trim_start_matches(BYTE_ORDER_MARK)
 }
 
 fn reject_nul(mut text: String) -> Result<String, TextDecodeError> {

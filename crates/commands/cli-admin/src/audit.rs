@@ -22,6 +22,7 @@ use files::read_text;
 use key_service::Barrier;
 use serde_json::{Value, json};
 use types::format::{counted, exact_duration, grouped, node_list};
+use types::text::BYTE_ORDER_MARK;
 use types::{ClusterId, NodeId, Timestamp, VerifyProgress};
 
 /// First word of an anchor line.
@@ -167,7 +168,7 @@ fn anchors(text: &str, barrier: &Barrier) -> anyhow::Result<Vec<Anchor>> {
         serde_json::from_value(document["anchors"].take()).context("it has no `anchors` list")?
     } else {
         // Concatenated files can have a byte-order mark in the middle.
-        text.replace("\r\n", "\n").split(['\n', '\r']).map(|line| line.replace('\u{feff}', "")).collect()
+        text.replace("\r\n", "\n").split(['\n', '\r']).map(|line| line.replace(BYTE_ORDER_MARK, "")).collect()
     };
     let numbered = (1..).zip(&lines).filter(|(_, line)| !line.trim().is_empty());
     let parse = |(number, line): (usize, &String)| anchor(line, barrier).with_context(|| format!("line {number}"));

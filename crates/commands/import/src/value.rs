@@ -2,12 +2,13 @@
 
 use client::SecretValue;
 use inject::json::{JsonObject, quote};
+use types::text::strip_byte_order_mark;
 use zeroize::Zeroizing;
 
 /// Removes the white space and unnecessary escapes from valid JSON. Numbers and key order are preserved.
 pub(crate) fn compact(json: &str) -> Zeroizing<String> {
     let mut compacted = Zeroizing::new(String::with_capacity(json.len()));
-    let mut rest = json.trim_start_matches('\u{feff}');
+    let mut rest = strip_byte_order_mark(json);
     while let Some(start) = rest.find('"') {
         compacted.extend(rest[..start].split_ascii_whitespace());
         let (string, after) = rest[start..].split_at(string_length(&rest[start..]));

@@ -8,6 +8,7 @@ use std::fmt;
 use anyhow::Context;
 use serde::de::{Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
+use types::text::strip_byte_order_mark;
 use zeroize::Zeroizing;
 
 /// Why a text cannot be read as a JSON object.
@@ -59,7 +60,7 @@ impl<'t> Field<'t> {
         if self.0.starts_with(['"', 'n']) {
             return Some(quote(text));
         }
-        let raw: &RawValue = serde_json::from_str(text.trim_start_matches('\u{feff}')).ok()?;
+        let raw: &RawValue = serde_json::from_str(strip_byte_order_mark(text)).ok()?;
         (Field(raw.get()).type_name() == self.type_name()).then(|| Zeroizing::new(raw.get().to_owned()))
     }
 
@@ -85,7 +86,7 @@ pub struct JsonObject<'t> {
 impl<'t> JsonObject<'t> {
     /// Parses an object, ignoring a byte-order mark.
     pub fn parse(text: &'t str) -> Result<Self, JsonError> {
-        let json = text.trim_start_matches('\u{feff}');
+        let json = strip_byte_order_mark(text);
         if !json.trim_start().starts_with('{') {
             return Err(JsonError::NotAnObject);
         }
@@ -105,7 +106,7 @@ impl<'t> JsonObject<'t> {
     /// # Errors
     /// Fails if the value resembles an object but is invalid. A password that merely starts with `{` is plain text.
     pub fn detect(text: &'t str) -> Result<Option<Self>, JsonError> {
-        let content = text.trim_start_matches('\u{feff}').trim();
+        let content = strip_byte_order_mark(text).trim();
         let first_key = content.get(1..).unwrap_or_default().trim_start().strip_prefix(['"', '\'', '“']);
         let has_quoted_key = first_key.is_some_and(|rest| rest.ends_with('}') || rest.contains(['"', '\'', '”']));
         let resembles_object = content.contains(':') && (has_quoted_key || content.contains(char::is_whitespace));
@@ -164,7 +165,7 @@ fn is_wrapped_object(text: &str) -> bool {
 
 /// Returns the elements if the text is an array, ignoring a byte-order mark.
 pub(crate) fn array(text: &str) -> Option<Vec<Field<'_>>> {
-    Field(text.trim_start_matches('\u{feff}')).elements()
+    Field(strip_byte_order_mark(text)).elements()
 }
 
 /// Encodes text as a JSON string.

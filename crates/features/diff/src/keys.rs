@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 use serde_json::value::RawValue;
+use types::text::strip_byte_order_mark;
 
 use crate::{is_json_string, unquoted};
 
@@ -65,7 +66,7 @@ pub(crate) fn is_object(text: &str) -> bool {
 }
 
 pub(crate) fn object(text: &str) -> Option<Object<'_>> {
-    let text = text.trim_start_matches('\u{feff}').trim_start();
+    let text = strip_byte_order_mark(text).trim_start();
     // The parser's error would hold a copy of a string.
     if text.starts_with('{') { serde_json::from_str(text).ok() } else { None }
 }

@@ -20,6 +20,7 @@ use serde::de::{Deserializer, Error, MapAccess, Visitor};
 use serde_json::value::RawValue;
 use similar::algorithms::{Capture, Replace, diff_slices_deadline};
 use similar::{Algorithm, DiffTag};
+use types::text::strip_byte_order_mark;
 use zeroize::Zeroizing;
 
 pub use crate::keys::KeyChanges;
@@ -245,7 +246,7 @@ fn raw_fields(value: &str) -> Option<Vec<(String, &str)>> {
         }
     }
 
-    let mut reader = serde_json::Deserializer::from_str(value.trim_start_matches('\u{feff}'));
+    let mut reader = serde_json::Deserializer::from_str(strip_byte_order_mark(value));
     let members = reader.deserialize_map(InOrder).ok()?;
     reader.end().ok().map(|()| members)
 }

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use serde_json::Value;
+use types::text::strip_byte_order_mark;
 
 use crate::keys::{MAX_DEPTH, MAX_PATH_BYTES, Object, is_object, object};
 
@@ -84,7 +85,7 @@ fn write_keys(json: &mut String, fields: Object<'_>, prefix_bytes: usize, depth:
 
 /// Configuration formats are too many to recognize, so text of several lines must show that it is *not* one.
 fn is_single_value(text: &str) -> bool {
-    let content = text.trim_start_matches('\u{feff}').trim();
+    let content = strip_byte_order_mark(text).trim();
     if content.contains(['\n', '\r']) {
         return is_pem(content) || is_base64(content);
     }

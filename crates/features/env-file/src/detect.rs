@@ -1,8 +1,10 @@
 //! Recognizes a dotenv file that is stored as a single value.
 
+use types::text::strip_byte_order_mark;
+
 /// Returns whether `text` is probably a dotenv file, even one that the parser would reject.
 pub fn looks_like_dotenv(text: &str) -> bool {
-    let lines = text.trim_start_matches('\u{feff}').split(['\n', '\r']).map(str::trim);
+    let lines = strip_byte_order_mark(text).split(['\n', '\r']).map(str::trim);
     let lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
     let mut lines = lines.map(assignment);
     let Some(Some((name, value))) = lines.next() else { return false };

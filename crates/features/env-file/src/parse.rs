@@ -3,13 +3,13 @@
 use std::collections::HashMap;
 use std::fmt;
 
+use types::text::strip_byte_order_mark;
 use zeroize::Zeroizing;
 
 use crate::expand::{Expansion, Variables};
 use crate::foreign::foreign_value;
 
 pub(crate) const REFERENCE: &str = "conclave://";
-const BYTE_ORDER_MARK: char = '\u{feff}';
 const BLANKS: [char; 3] = [' ', '\t', '\r'];
 /// Characters that end or quote a word in a shell.
 const SHELL_SYNTAX: [char; 12] = [' ', '\t', ';', '&', '|', '<', '>', '(', ')', '\'', '"', '`'];
@@ -220,7 +220,7 @@ pub(crate) fn has_interpolation(text: &str) -> bool {
 /// Consumes an assignment, a comment or a blank line.
 fn statement<'t>(rest: &mut &'t str, variables: &mut Variables) -> Result<Option<(&'t str, Value)>, Problem> {
     // Concatenated files can have a byte-order mark on any line.
-    let start = rest.trim_start_matches(BYTE_ORDER_MARK);
+    let start = strip_byte_order_mark(rest);
     *rest = start;
     let line = take_line(rest);
     if is_blank_or_comment(line) {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer};
 use serde_json::Value as Json;
+use types::text::BYTE_ORDER_MARK;
 
 use super::{EventTime, History, Operation, Outcome, Request, Value};
 
@@ -16,7 +17,6 @@ pub const MAX_OPERATIONS: usize = 5_000_000;
 /// The maximum total size of the distinct keys, values and process names.
 pub const MAX_TEXT_BYTES: usize = 512 << 20;
 
-const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 /// A first timestamp later than an hour does not count from the start of the run.
 const MAX_FIRST_NANOS: u64 = 3_600_000_000_000;
 /// Added to timestamps while parsing, because some clocks return negative ones.
@@ -92,7 +92,7 @@ impl Parser {
         if bytes.strip_suffix(b"\n").unwrap_or(bytes).len() > MAX_LINE_BYTES {
             return Err(format!("the line is longer than {MAX_LINE_BYTES} bytes"));
         }
-        let bytes = bytes.strip_prefix(BYTE_ORDER_MARK).unwrap_or(bytes);
+        let bytes = bytes.strip_prefix(BYTE_ORDER_MARK.as_bytes()).unwrap_or(bytes);
         match bytes.trim_ascii_start().first() {
             None => return Ok(()),
             Some(b'{') => {}

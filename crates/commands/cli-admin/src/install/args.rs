@@ -13,6 +13,7 @@ use cli::prompt;
 use key_service::pkcs11::Token;
 use key_service::{Barrier, Keyring, ProviderKind, RootKeyProvider};
 use types::report::{Usage, with_causes};
+use types::text::strip_byte_order_mark;
 use types::{AccountId, ClusterId, NodeId};
 use zeroize::Zeroizing;
 
@@ -298,7 +299,7 @@ impl JoinArgs {
         }
         for _ in 0..=MAX_BLANK_LINES {
             let Some(line) = prompt::line("Join token (not shown): ")? else { break };
-            let token = line.trim_start_matches('\u{feff}').trim();
+            let token = strip_byte_order_mark(&line).trim();
             if !token.is_empty() {
                 return Ok(Some(Zeroizing::new(token.to_owned())));
             }

@@ -4,8 +4,9 @@ use std::io::{self, IsTerminal};
 
 use anyhow::Context;
 use cli::output::warn;
-use cli::prompt::{BYTE_ORDER_MARK, line};
+use cli::prompt::line;
 use key_service::Share;
+use types::text::BYTE_ORDER_MARK;
 use zeroize::Zeroizing;
 
 /// The minimum length of a new passphrase, in bytes. Nodes enforce the same limit.

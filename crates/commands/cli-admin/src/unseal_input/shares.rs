@@ -3,8 +3,9 @@
 use std::fmt;
 use std::io::{self, BufRead, IsTerminal};
 
-use cli::prompt::{BYTE_ORDER_MARK, line, print_hint, raw_line};
+use cli::prompt::{line, print_hint, raw_line};
 use key_service::{Share, ShareSet};
+use types::text::BYTE_ORDER_MARK;
 use zeroize::Zeroizing;
 
 /// Number of consecutive empty lines after which piped input is rejected.

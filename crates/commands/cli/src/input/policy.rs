@@ -11,6 +11,7 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
 use types::limits;
+use types::text::strip_byte_order_mark;
 
 use super::json::diagnose_json;
 use crate::output::warn;
@@ -33,7 +34,7 @@ enum Charset {
 
 /// Reads an IAM policy from an argument: inline JSON, `file://PATH`, a plain path, or `-` for stdin.
 pub(crate) fn policy_from_argument(argument: &str) -> anyhow::Result<String> {
-    let text = argument.trim_start_matches('\u{feff}');
+    let text = strip_byte_order_mark(argument);
     if text.trim_start().starts_with('{') {
         return checked_policy(text, Charset::Latin1).context("cannot parse the policy");
     }

@@ -11,6 +11,7 @@ use anyhow::Context;
 use clap::Args;
 use client::{ErrorCode, Refusal};
 use types::report::Usage;
+use types::text::BYTE_ORDER_MARK;
 use types::{Plaintext, limits};
 use zeroize::Zeroizing;
 
@@ -141,7 +142,7 @@ fn invisible_byte_warnings(value: &[u8]) -> impl Iterator<Item = &'static str> {
             "the value begins or ends with a space, which will be stored",
         ),
         (
-            value.starts_with(b"\xef\xbb\xbf"),
+            value.starts_with(BYTE_ORDER_MARK.as_bytes()),
             "the value begins with a byte-order mark, which will be stored; save the file as UTF-8 without one",
         ),
         (

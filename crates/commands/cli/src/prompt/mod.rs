@@ -17,7 +17,6 @@ use crate::output::stdio;
 pub(crate) use self::terminal::{on_continue, on_interrupt};
 
 const MAX_LINE_BYTES: usize = 4 << 10;
-pub const BYTE_ORDER_MARK: char = '\u{feff}';
 
 /// Credentials that the operator enters at a prompt or passes on stdin, one per line: the passphrase, then the shares,
 /// then any new passphrase. Once enough shares have been entered, an empty line ends the list of shares.

@@ -6,9 +6,10 @@ use anyhow::{Context, ensure};
 use clap::Args;
 use types::limits;
 use types::report::Usage;
+use types::text::BYTE_ORDER_MARK;
 use zeroize::Zeroizing;
 
-use super::{BYTE_ORDER_MARK, line};
+use super::line;
 
 /// A hidden option that catches a password on the command line, so that it can be rejected with an explanation.
 #[derive(Debug, Args)]

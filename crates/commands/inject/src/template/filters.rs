@@ -5,6 +5,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use minijinja::value::{Rest, ValueKind};
 use minijinja::{Environment, Error, ErrorKind, State, Value};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use types::text::strip_byte_order_mark;
 
 use super::printer::Printer;
 use super::value::{Json, prefer_text};
@@ -83,7 +84,7 @@ fn json(printer: &Printer, value: &Value) -> Result<String, Error> {
 fn nested_json(printer: &Printer, value: &Value, depth: usize) -> Result<String, Error> {
     let value = &prefer_text(value);
     if let Some(json) = value.downcast_object_ref::<Json>() {
-        return Ok(json.raw.trim_start_matches('\u{feff}').trim().to_owned());
+        return Ok(strip_byte_order_mark(&json.raw).trim().to_owned());
     }
     let nested = |value: Value| nested_json(printer, &value, depth + 1);
     let list = |element: &dyn Fn(Value) -> Result<String, Error>| {

@@ -4,6 +4,7 @@ use std::fmt;
 
 use rotation::Failure;
 use serde_json::{Map, Value};
+use types::text::strip_byte_order_mark;
 use types::{Plaintext, TlsMode};
 use zeroize::Zeroize;
 
@@ -28,7 +29,7 @@ impl Login {
     /// # Errors
     /// Fails if a field is missing or invalid. The message never quotes the value.
     pub(super) fn parse(value: &Plaintext) -> Result<Self, Failure> {
-        let text = str::from_utf8(value.expose_secret()).unwrap_or_default().trim_start_matches('\u{feff}');
+        let text = strip_byte_order_mark(str::from_utf8(value.expose_secret()).unwrap_or_default());
         let Ok(Value::Object(members)) = serde_json::from_str(text) else {
             return Err(Failure::new(r#"it must be a JSON object with "engine", "host", "username" and "password""#));
         };

@@ -16,6 +16,7 @@ use cryptoki::object::{Attribute, AttributeType, KeyType, ObjectClass, ObjectHan
 use cryptoki::session::{Session, UserType};
 use cryptoki::slot::{Slot, TokenInfo};
 use cryptoki::types::AuthPin;
+use types::text::strip_byte_order_mark;
 use zeroize::Zeroizing;
 
 use super::protocol::{self, HelperResponse, Request};
@@ -332,7 +333,7 @@ fn parse_pin(content: &[u8]) -> Result<Zeroizing<String>, String> {
         return Err(format!("the PIN is too long: the file has more than {MAX_PIN_BYTES} bytes"));
     }
     let text = Zeroizing::new(types::text::decode(content.to_vec()).map_err(|error| error.to_string())?);
-    let mut lines = text.trim_start_matches('\u{feff}').split(['\r', '\n']).filter(|line| !line.trim().is_empty());
+    let mut lines = strip_byte_order_mark(&text).split(['\r', '\n']).filter(|line| !line.trim().is_empty());
     match (lines.next(), lines.next()) {
         (pin, None) => Ok(Zeroizing::new(pin.unwrap_or_default().to_owned())),
         (_, Some(_)) => Err("it has more than one line, but must contain only the PIN".to_owned()),

@@ -9,6 +9,7 @@ use anyhow::{Context, ensure};
 use platform::{System, programs};
 use tempfile::TempDir;
 use tokio::process::Command;
+use types::text::BYTE_ORDER_MARK;
 use zeroize::Zeroizing;
 
 use crate::connection::Environment;
@@ -133,7 +134,7 @@ fn privacy_options(name: &str) -> &'static [&'static str] {
 }
 
 fn without_additions<'t>(text: &'t str, original: &str) -> &'t str {
-    let text = text.strip_prefix('\u{feff}').filter(|_| !original.starts_with('\u{feff}')).unwrap_or(text);
+    let text = text.strip_prefix(BYTE_ORDER_MARK).filter(|_| !original.starts_with(BYTE_ORDER_MARK)).unwrap_or(text);
     match text.strip_suffix('\n') {
         Some(line) if original.ends_with('\r') => line,
         Some(line) if !original.ends_with('\n') => line.strip_suffix('\r').unwrap_or(line),

@@ -6,6 +6,7 @@
 use anyhow::{Context, bail, ensure};
 use inject::json::{self, Field, JsonObject};
 use serde_json::value::RawValue;
+use types::text::strip_byte_order_mark;
 use zeroize::Zeroizing;
 
 /// A change to one key.
@@ -48,7 +49,7 @@ pub(super) fn apply(document: &str, key: &str, change: Change<'_>) -> anyhow::Re
 
 /// The parser's message is discarded, because it could quote the value.
 fn parse(text: &str) -> anyhow::Result<&str> {
-    match serde_json::from_str::<&RawValue>(text.trim_start_matches('\u{feff}')) {
+    match serde_json::from_str::<&RawValue>(strip_byte_order_mark(text)) {
         Ok(raw) => Ok(raw.get()),
         Err(error) => bail!("the value has invalid JSON on line {}, column {}", error.line(), error.column()),
     }
