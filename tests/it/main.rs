@@ -1,6 +1,6 @@
 //! Integration tests of cluster guarantees, with real processes, sockets and clients. Each module covers one area.
 //!
-//! They are marked as ignored, because they need the binary and the tools that `cargo xtask test` provides.
+//! They are marked as ignored, and the attribute lists what `cargo xtask test` must provide. See `tests/README.md`.
 //! Each test starts its own cluster, which takes seconds, so a test makes several assertions.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 

@@ -81,7 +81,7 @@ async fn call(channel: &mut Channel, method: &MethodDescriptor) {
 
 /// A test in `service` checks the declarations of all operations. This test checks that every path through the request
 /// pipeline passes the operation's input to the audit record.
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn denied_changes_record_resource_and_caller() {
     let cluster = Cluster::start(1).unwrap();
@@ -116,7 +116,7 @@ async fn denied_changes_record_resource_and_caller() {
     assert_eq!(removal["resources"][0]["ARN"], "arn:aws:conclave:::node/7");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn commands_show_session_role_and_truncation() {
     let cluster = Cluster::start(1).unwrap();
@@ -157,7 +157,7 @@ async fn commands_show_session_role_and_truncation() {
     }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn secret_access_counts_replica_reads() {
     let cluster = Cluster::start(1).unwrap();
@@ -172,7 +172,7 @@ fn secret_access_counts_replica_reads() {
     }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn master_secret_is_not_unused_and_its_deletion_warns() {
     let cluster = Cluster::start(1).unwrap();
@@ -205,7 +205,7 @@ fn master_secret_is_not_unused_and_its_deletion_warns() {
     assert!(run("secret describe idle").stdout.contains("deletion     requested 2"));
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn rejected_url_password_never_leaks() {
     let cluster = Cluster::start(1).unwrap();

@@ -144,7 +144,7 @@ impl Senders {
     }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, essential"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_request_outcome_is_recorded() {
     let requests = scaled(REQUESTS);
@@ -179,7 +179,7 @@ async fn every_request_outcome_is_recorded() {
     assert!(equal.is_ok(), "{equal:?}: {sent:?} were sent, and {found:?} are recorded");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_value_served_is_recorded_despite_crashes() {
     let cluster = Cluster::start(3).unwrap();
@@ -218,7 +218,7 @@ async fn every_value_served_is_recorded_despite_crashes() {
     cluster.settled().await.unwrap();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, essential"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_machine_records_survive_node_crash() {
     let cluster = Cluster::start_with(3, &[("CONCLAVE_AUDIT_DURABLE", "two-machines")]).unwrap();
@@ -356,7 +356,7 @@ fn copy_files(from: &Path, to: &Path) -> Result<()> {
     Ok(())
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, mount"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn full_audit_disk_rejects_reads() {
     let cluster = Cluster::start_with(3, &SHORT_LOG).unwrap();
@@ -403,7 +403,7 @@ async fn full_audit_disk_rejects_reads() {
     .unwrap();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, strace"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn record_is_synced_before_response() {
     // Use a single node, so that it writes no audit records for peers.

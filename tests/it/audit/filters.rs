@@ -17,7 +17,7 @@ fn count(conclave: &Program, filters: &str) -> usize {
     found["events"].as_array().unwrap().len()
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tenant_follows_sessions_and_aliases() {
     let cluster = Cluster::start(1).unwrap();

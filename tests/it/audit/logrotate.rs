@@ -10,7 +10,7 @@ use uuid::Uuid;
 
 const ROTATIONS: usize = 4;
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, logrotate"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_record_is_in_one_rotated_file() {
     let home = tempfile::tempdir().unwrap();

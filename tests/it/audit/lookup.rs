@@ -34,7 +34,7 @@ fn lookup_events(cli: &AwsCli, attribute: &str) -> (Vec<String>, Vec<Value>) {
     (ids, records.collect())
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python, node"]
 #[test]
 fn unmodified_clients_find_secret_readers() {
     let cluster = Cluster::start(1).unwrap();
@@ -81,7 +81,7 @@ fn unmodified_clients_find_secret_readers() {
     assert_eq!(run_json(cluster.conclave(["secret", "unused", "--output", "json"]))["secrets"], json!([]));
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, aws-cli"]
 #[test]
 fn aws_cli_2_finds_secret_readers() {
     let cluster = Cluster::start(1).unwrap();
@@ -101,7 +101,7 @@ fn aws_cli_2_finds_secret_readers() {
     assert!(records["events"][0]["userAgent"].as_str().unwrap().contains("aws-cli/2."), "{records}");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn tail_streams_each_event_once() {
     let cluster = Cluster::start(1).unwrap();
@@ -120,7 +120,7 @@ fn tail_streams_each_event_once() {
     tail.wait().unwrap();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python"]
 #[test]
 fn no_secret_appears_in_audit_events() {
     let cluster = Cluster::start(1).unwrap();

@@ -55,7 +55,7 @@ fn known_gaps(node: &Restored<'_>) -> Option<Vec<Vec<Value>>> {
     Some(report["nodes"].as_array().unwrap().iter().map(gaps).collect())
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn restore_keeps_trail_and_reports_exact_gap() {
     let cluster = Cluster::start(3).unwrap();
@@ -116,7 +116,7 @@ async fn restore_keeps_trail_and_reports_exact_gap() {
     .unwrap();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, seaweedfs"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn trail_restores_from_bucket_or_reports_loss() {
     let mut cluster = Cluster::start(1).unwrap();

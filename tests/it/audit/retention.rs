@@ -9,7 +9,7 @@ const REQUESTS: u64 = 400;
 /// The per-second limit on individual records for one address, plus one summary record for each of the two errors.
 const RECORDS_PER_SECOND: usize = 50 + 2;
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unknown_keys_are_summarized_with_exact_counts() {
     let cluster = Cluster::start(1).unwrap();

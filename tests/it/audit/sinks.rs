@@ -134,7 +134,7 @@ fn configure(home: &Path, port: u16) -> (CertificateAuthority, String) {
     (ca, syslog)
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, rsyslog"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rsyslog_receives_the_backlog_of_a_removed_node() {
     let directory = tempfile::tempdir().unwrap();
@@ -165,7 +165,7 @@ async fn rsyslog_receives_the_backlog_of_a_removed_node() {
     .unwrap();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, rsyslog"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rsyslog_receives_every_record_across_restarts() {
     let directory = tempfile::tempdir().unwrap();

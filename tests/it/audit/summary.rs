@@ -10,7 +10,7 @@ const SECRETS: usize = 20;
 /// The number of batch reads between two checks for the summary.
 const READS: usize = 50;
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn summary_survives_a_crash_but_not_a_downgrade() {
     let cluster = Cluster::start(1).unwrap();

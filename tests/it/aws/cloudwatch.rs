@@ -98,7 +98,7 @@ fn commands_under(heading: &str) -> String {
     section.split_once("```sh\n").unwrap().1.split_once("```").unwrap().0.to_owned()
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python, node, aws-cli"]
 #[test]
 fn clients_drive_metrics_alarms_topics_and_logs() {
     let receivers = Receivers::start();
@@ -153,7 +153,7 @@ fn clients_drive_metrics_alarms_topics_and_logs() {
     cluster.terminate().unwrap();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python, slow"]
 #[test]
 fn documented_commands_deliver_notifications() {
     let receivers = Receivers::start();
@@ -193,7 +193,7 @@ fn documented_commands_deliver_notifications() {
     assert!(report("table").success().unwrap().ends_with("so far: 0.000025 USD\n"));
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python"]
 #[test]
 fn disallowed_receiver_is_never_contacted() {
     let receivers = Receivers::start();
@@ -215,7 +215,7 @@ fn disallowed_receiver_is_never_contacted() {
     assert_eq!(receivers.received("connection"), [] as [Value; 0]);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn notification_ids_survive_leader_crashes() {
     let receivers = Receivers::start();

@@ -22,7 +22,7 @@ fn aws_error(cli: &AwsCli, arguments: &[&str]) -> String {
     done.stderr
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python"]
 #[test]
 fn aws_cli_manages_users_and_policies() {
     let cluster = Cluster::start(3).unwrap();
@@ -92,7 +92,7 @@ fn text(value: &Value) -> String {
     value.as_str().unwrap().to_owned()
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python"]
 #[test]
 fn boto3_manages_every_identity_kind() {
     let cluster = Cluster::start(1).unwrap();
@@ -101,7 +101,7 @@ fn boto3_manages_every_identity_kind() {
     assert_eq!(printed.lines().last(), Some("done"), "{printed}");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn conclave_cli_manages_identities() {
     let cluster = Cluster::start(1).unwrap();
@@ -140,7 +140,7 @@ fn conclave_cli_manages_identities() {
 }
 
 /// Covers the lifecycle of a service's client certificate, from issuance to revocation.
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn certificate_gets_only_its_bound_role() {
     const TRUST: &str = r#"{"Version":"2012-10-17","Statement":{"Effect":"Allow","Principal":{"AWS":"*"},
@@ -214,7 +214,7 @@ fn administrator_log_lines(log: &Path) -> Vec<String> {
     text.lines().filter(|line| line.contains("administration operation=")).map(str::to_owned).collect()
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn only_administrator_changes_are_logged() {
     const ADMIN: &str = "arn:aws:iam::aws:policy/AdministratorAccess";

@@ -41,7 +41,7 @@ async fn expect_error(client: &SignedClient, operation: &str, body: Value) -> (S
     (response.error_code(), message.to_owned())
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python"]
 #[test]
 fn boto3_and_the_aws_cli_use_keys_unchanged() {
     let cluster = Cluster::start(3).unwrap();
@@ -150,7 +150,7 @@ fn assert_reads_between(reads: &[Read], from: Instant, until: Instant, must: Opt
     within.len()
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, essential"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disabling_a_key_takes_effect_everywhere_immediately() {
     const SECRET: &str = "keyed";
@@ -208,7 +208,7 @@ async fn toggle_under_load(cluster: &Cluster, key: &str, request: &KeyUse) {
     }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn shared_endpoint_rejects_cross_service_signatures() {
     let cluster = Cluster::start(1).unwrap();
@@ -246,7 +246,7 @@ async fn shared_endpoint_rejects_cross_service_signatures() {
     assert_eq!(response.error_code(), "SerializationException");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn grant_dry_runs_change_nothing() {
     let cluster = Cluster::start(1).unwrap();
@@ -274,7 +274,7 @@ async fn grant_dry_runs_change_nothing() {
     assert_eq!(expect_error(&kms, "RetireGrant", missing).await.0, "NotFoundException");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rust_client_and_cli_use_keys() {
     let cluster = Cluster::start(3).unwrap();

@@ -21,7 +21,7 @@ async fn wait_for_date(node: &SignedClient, name: &str) {
     .unwrap();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn date_reaches_other_nodes() {
     let cluster = Cluster::start(3).unwrap();
@@ -30,7 +30,7 @@ async fn date_reaches_other_nodes() {
     wait_for_date(&cluster.signed(ids[1]).unwrap(), "read").await;
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn date_survives_graceful_shutdown() {
     let cluster = Cluster::start(1).unwrap();

@@ -25,7 +25,7 @@ async fn value(node: &SignedClient, id: &str) -> Value {
     ok(node, "GetSecretValue", json!({ "SecretId": id })).await["SecretString"].clone()
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn replica_tracks_and_outlives_its_primary() {
     let cluster = Cluster::start(3).unwrap();

@@ -55,7 +55,7 @@ async fn create(node: &SignedClient, name: &str) {
     ok(node, "CreateSecret", json!({"Name": name, "ClientRequestToken": token, "SecretString": "v"})).await;
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn policies_are_replicated_durable_and_encrypted() {
     let cluster = Cluster::start(3).unwrap();
@@ -139,7 +139,7 @@ async fn policies_are_replicated_durable_and_encrypted() {
 }
 
 /// boto3 maps the errors to exception classes that it generates from the model.
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python"]
 #[test]
 fn boto3_manages_resource_policies() {
     let cluster = Cluster::start(1).unwrap();

@@ -17,7 +17,7 @@ const ISOLATED: &str = "CONCLAVE_TEST_LOOPBACK_ONLY";
 const ISSUER: &str = "https://kubernetes.example";
 const VALUE: &str = "correct horse";
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python, node, aws-cli, sops, ip"]
 #[test]
 fn role_requests_go_to_the_cluster() {
     if env::var_os(ISOLATED).is_none() {

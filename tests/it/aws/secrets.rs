@@ -22,7 +22,7 @@ fn token() -> String {
     Uuid::new_v4().to_string()
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, essential"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn both_apis_match_aws_behavior() {
     let cluster = Cluster::start(3).unwrap();

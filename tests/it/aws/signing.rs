@@ -43,7 +43,7 @@ const LONGEST: &[u8] = &[0xff; 4_096];
 const LARGE_FILE: &[u8] = &[0xa5; 10_000];
 const OTHER: &[u8] = b"another message";
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python, openssl, exclusive"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn openssl_verifies_every_kind_of_signature() {
     let cluster = Cluster::start(1).unwrap();

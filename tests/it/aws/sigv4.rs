@@ -10,7 +10,7 @@ use testkit::signed_client::AwsResponse;
 
 const MINUTE: Duration = Duration::from_secs(60);
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, essential"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bad_signatures_get_aws_error_codes() {
     let cluster = Cluster::start(3).unwrap();

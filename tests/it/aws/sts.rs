@@ -35,7 +35,7 @@ fn script(name: &str) -> String {
     source_root().join("tests/clients/python").join(name).display().to_string()
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python"]
 #[test]
 fn mfa_code_is_single_use_across_nodes() {
     let cluster = Cluster::start(3).unwrap();
@@ -53,7 +53,7 @@ fn mfa_code_is_single_use_across_nodes() {
     expect_clean(&cluster, &scanner, "after a checkpoint");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sessions_are_valid_and_revocable_everywhere() {
     let cluster = Cluster::start(3).unwrap();

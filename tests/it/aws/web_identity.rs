@@ -18,7 +18,7 @@ fn sign(key: &Ed25519KeyPair, claims: &Value) -> String {
     format!("{signed}.{}", URL_SAFE_NO_PAD.encode(key.sign(signed.as_bytes())))
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn cli_checks_trust_and_session_claims() {
     let cluster = Cluster::start(1).unwrap();

@@ -14,7 +14,7 @@ const ISSUER: &str = "https://gitlab.example.com";
 const ASSUME_ROLE: &str = "login --role-arn arn:aws:iam::123456789012:role/oncall";
 const OWN_PASSWORD: &str = "a password of her own";
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn identities_work_until_they_are_removed() {
     let cluster = Cluster::start_with(1, &[]).unwrap();

@@ -14,7 +14,7 @@ use crate::support::token_signer::TokenSigner;
 const KUBEADM: &str = "https://kubernetes.default.svc.cluster.local";
 const POD: &str = "system:serviceaccount:shop:billing";
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn access_admits_only_those_it_names() {
     let cluster = Cluster::start_with(1, &[]).unwrap();

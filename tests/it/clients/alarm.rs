@@ -4,7 +4,7 @@ use testkit::Cluster;
 
 use super::run::conclave;
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn alarms_are_managed_and_unknown_names_are_reported() {
     // No notification is ever sent, because the alarm is muted before it fires.

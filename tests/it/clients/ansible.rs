@@ -3,7 +3,7 @@
 use testkit::Cluster;
 use testkit::provision::source_root;
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python, retry, on-change=ansible"]
 #[test]
 fn modules_manage_roles_users_keys_and_secrets() {
     let cluster = Cluster::start(1).unwrap();

@@ -11,7 +11,7 @@ const CERTIFICATE: &[u8] = b"the signed part of a certificate";
 const SPIRE_ALIAS: &str = "alias/SPIRE_SERVER/example_org/server-1/x509-CA-A";
 const SPIRE_DESCRIPTION: &str = "SPIRE_SERVER_KEY/example_org/x509-CA-A";
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, openssl"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn spire_and_step_ca_manage_their_keys() {
     let cluster = Cluster::start(1).unwrap();

@@ -14,7 +14,7 @@ const OK: Option<i32> = Some(0);
 const USAGE: Option<i32> = Some(2);
 const NOT_FOUND: Option<i32> = Some(4);
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, essential, contract"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn dev_keeps_its_contract() {
     let dir = tempfile::tempdir().unwrap();
@@ -41,7 +41,7 @@ async fn dev_keeps_its_contract() {
     assert_eq!(get(&cluster, "kept").stdout.trim_end(), "over a restart of everything");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, contract"]
 #[test]
 fn dev_accepts_emulator_style_options() {
     let dir = tempfile::tempdir().unwrap();
@@ -73,7 +73,7 @@ fn dev_accepts_emulator_style_options() {
     assert!(arn.starts_with("arn:aws:secretsmanager:eu-west-1:000000000042:secret:here-"), "{arn}");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, essential, contract"]
 #[test]
 fn commands_use_documented_exit_codes() {
     let cluster = Cluster::start(1).unwrap();

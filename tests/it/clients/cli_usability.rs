@@ -40,7 +40,7 @@ fn user(cluster: &Cluster, name: &str) -> [String; 2] {
     ["AccessKeyId", "SecretAccessKey"].map(|member| key["AccessKey"][member].as_str().unwrap().to_owned())
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, contract"]
 #[test]
 fn login_saves_access_key_without_its_secret() {
     let cluster = Cluster::start(3).unwrap();
@@ -76,7 +76,7 @@ fn login_saves_access_key_without_its_secret() {
     assert_eq!(run(&cluster, &["whoami"], &nothing).code, USAGE);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, contract"]
 #[test]
 fn errors_have_suggestions_and_distinct_codes() {
     let cluster = Cluster::start(1).unwrap();

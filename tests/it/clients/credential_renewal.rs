@@ -77,7 +77,7 @@ fn issue_key(cluster: &Cluster) -> [String; 2] {
     key
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn secret_is_followed_across_credential_lifetimes() {
     let cluster = Cluster::start(1).unwrap();
@@ -124,7 +124,7 @@ fn secret_is_followed_across_credential_lifetimes() {
     assert_eq!(fs::read_to_string(&run.log).unwrap().matches("value-").count(), 4, "a renewal restarted the program");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn new_login_is_used_only_for_the_same_principal() {
     let cluster = Cluster::start(1).unwrap();

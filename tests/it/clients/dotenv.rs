@@ -33,7 +33,7 @@ const REFUSED: [&str; 6] = ["both ' and \"", "it's $HOME", r"trailing\", r"a\\b"
 const PYTHON: &str = "import dotenv, json; print(json.dumps(dotenv.dotenv_values('out')))";
 const NODE: &str = "console.log(JSON.stringify(require('dotenv').parse(require('fs').readFileSync('out'))))";
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python, node"]
 #[test]
 fn exported_values_are_portable_or_refused() {
     let cluster = Cluster::start(1).unwrap();

@@ -24,7 +24,7 @@ fn draft(cluster: &Cluster) -> PathBuf {
     fs::read_to_string(cluster.dir().join("draft")).unwrap().into()
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn edit_overwrites_nothing_and_loses_nothing() {
     let cluster = Cluster::start(1).unwrap();
@@ -69,7 +69,7 @@ fn edit_overwrites_nothing_and_loses_nothing() {
     }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, vim"]
 #[test]
 fn vim_leaves_no_plaintext() {
     let cluster = Cluster::start(1).unwrap();
@@ -92,7 +92,7 @@ fn vim_leaves_no_plaintext() {
     }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn set_and_copy_keep_values_exact() {
     let cluster = Cluster::start(1).unwrap();
@@ -172,7 +172,7 @@ fn set_and_copy_keep_values_exact() {
     assert_eq!(stdout(&other, "secret get db"), stdout(&cluster, "secret get db"));
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test]
 async fn set_and_edit_write_the_first_value() {
     let cluster = Cluster::start(1).unwrap();
@@ -193,7 +193,7 @@ async fn set_and_edit_write_the_first_value() {
     assert_eq!(conclave(&cluster, "secret set missing k").stdin("new").run().unwrap().code, Some(4));
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn stage_accepts_a_label_as_long_as_an_id() {
     let cluster = Cluster::start(1).unwrap();
@@ -204,7 +204,7 @@ fn stage_accepts_a_label_as_long_as_an_id() {
     assert_eq!(stdout(&cluster, "secret get db --version blue"), "one");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rollback_and_diff_reach_all_of_a_hundred_versions() {
     let cluster = Cluster::start(1).unwrap();

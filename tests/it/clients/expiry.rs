@@ -18,7 +18,7 @@ tags = [{"Key": "conclave:expires", "Value": date.isoformat()}]
 boto3.client("secretsmanager").create_secret(Name="vendor", SecretString="old", Tags=tags)
 "#;
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python, slow"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn boto3_date_raises_an_alarm_until_renewal() {
     let webhook = Webhook::start().await.unwrap();
@@ -44,7 +44,7 @@ async fn boto3_date_raises_an_alarm_until_renewal() {
     finding.clears();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn dates_are_set_listed_and_mentioned() {
     let cluster = Cluster::start(1).unwrap();

@@ -3,7 +3,7 @@
 use client::{CreateSecret, PutSecretValue, SecretValue};
 use testkit::Cluster;
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, essential"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn client_fails_over_transparently() {
     let cluster = Cluster::start(3).unwrap();

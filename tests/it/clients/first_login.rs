@@ -54,7 +54,7 @@ fn invite(cluster: &Cluster, name: &str) -> [String; 3] {
     ]
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn saved_login_follows_the_members() {
     let cluster = Cluster::start(3).unwrap();
@@ -86,7 +86,7 @@ fn saved_login_follows_the_members() {
     .unwrap();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn saved_login_outlives_its_ca_file_and_concurrent_logins() {
     let cluster = Cluster::start(1).unwrap();
@@ -129,7 +129,7 @@ fn saved_login_outlives_its_ca_file_and_concurrent_logins() {
     }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unverified_server_never_receives_the_password() {
     let now = SystemTime::now();

@@ -3,7 +3,7 @@
 use testkit::go::{Module, library_directory};
 use testkit::{Program, Provision};
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, go"]
 #[test]
 fn unit_tests_pass() {
     let provision = Provision::from_environment().unwrap();

@@ -136,7 +136,7 @@ const SIDE_EFFECTS: &[SideEffect] = &[
     },
 ];
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn side_effects_of_writing_replace_no_withheld_permission() {
     let cluster = Cluster::start(1).unwrap();
@@ -167,7 +167,7 @@ async fn side_effects_of_writing_replace_no_withheld_permission() {
     }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn temporary_grant_ends_on_every_node_across_a_leader_change() {
     /// Past the grant's end, and within the tolerance of signatures, because the clients' clock stays as it is.
@@ -220,7 +220,7 @@ async fn temporary_grant_ends_on_every_node_across_a_leader_change() {
     }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn grant_allows_everyday_work_and_nothing_else() {
     let regions = json!([REGIONS[0], REGIONS[1], "us-west-2"]).to_string();

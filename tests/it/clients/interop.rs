@@ -10,7 +10,7 @@ use crate::support::python::{generate, script};
 
 const SECRET: &str = "my-twitter-api-key";
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python"]
 #[test]
 fn all_clients_interoperate_on_every_node() {
     let cluster = Cluster::start(3).unwrap();

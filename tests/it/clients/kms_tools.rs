@@ -13,7 +13,7 @@ use testkit::{Cluster, tool};
 
 use crate::docs::example;
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python, sops, retry"]
 #[test]
 fn sops_survives_rotation_and_honors_disabled_keys() {
     const PLAINTEXT: &str = "password: correct horse\n";
@@ -40,7 +40,7 @@ fn sops_survives_rotation_and_honors_disabled_keys() {
     assert!(rejected.code != Some(0) && rejected.stderr.contains("DisabledException"), "{}", rejected.stderr);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python, cosign, retry"]
 #[test]
 fn cosign_follows_the_guide_offline() {
     let cluster = Cluster::start(1).unwrap();
@@ -88,7 +88,7 @@ fn refusing_proxy() -> (String, Receiver<String>) {
     (url, requests)
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python, mongodb, retry, on-change=kms"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn mongodb_encrypts_fields_and_rewraps_keys() {
     let cluster = Cluster::start(1).unwrap();

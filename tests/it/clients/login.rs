@@ -55,7 +55,7 @@ async fn enable_mfa(cluster: &Cluster) -> Device {
     device
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn password_is_managed_and_used_without_being_stored() {
     let cluster = Cluster::start(1).unwrap();
@@ -108,7 +108,7 @@ fn password_is_managed_and_used_without_being_stored() {
     write(&cluster, "iam delete-user anna", "");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn login_warns_when_a_certificate_overrides_the_access_key() {
     let cluster = Cluster::start(1).unwrap();
@@ -120,7 +120,7 @@ fn login_warns_when_a_certificate_overrides_the_access_key() {
     assert!(login.stderr.contains("unset CONCLAVE_CERT CONCLAVE_KEY"), "{login:?}");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn mfa_code_is_required_works_once_and_carries_over_to_a_role() {
     let cluster = Cluster::start(1).unwrap();
@@ -144,7 +144,7 @@ async fn mfa_code_is_required_works_once_and_carries_over_to_a_role() {
     assert_eq!(run(&cluster, "whoami", "").code, Some(1));
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn login_revokes_the_previous_session_and_logout_reports_failure() {
     let cluster = Cluster::start(1).unwrap();
@@ -165,7 +165,7 @@ fn login_revokes_the_previous_session_and_logout_reports_failure() {
     assert_eq!(run(&cluster, "logout", "").success().unwrap().trim(), "no active session");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn run_restarts_an_expired_login_only_on_a_terminal() {
     let cluster = Cluster::start(1).unwrap();

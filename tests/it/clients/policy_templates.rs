@@ -16,7 +16,7 @@ use crate::support::terminal::Terminal;
 const ROLE: &str = "arn:aws:iam::123456789012:role/my-app";
 const READ: &str = "secret get my-app/db";
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn every_template_does_what_its_title_says() {
     for editor in ["inline", "trust", "resource", "key"] {
@@ -41,7 +41,7 @@ fn every_template_does_what_its_title_says() {
     }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn folder_grant_needs_no_template() {
     let cluster = &Cluster::start(1).unwrap();

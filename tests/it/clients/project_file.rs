@@ -32,7 +32,7 @@ fn in_repository(cluster: &Cluster, line: &str) -> Program {
     conclave(cluster, line).in_directory(&cluster.dir().join("shop/src"))
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn repository_needs_no_options() {
     let cluster = start_with_repository();
@@ -75,7 +75,7 @@ fn repository_needs_no_options() {
     assert_eq!(conclave(&cluster, "run -- true").run().unwrap().code, Some(2));
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn every_write_reports_a_stale_copy() {
     const OLD: &str = r#"{"PW":"hunter2","URL":"pg://shop:hunter2@db"}"#;

@@ -96,7 +96,7 @@ impl Drop for Background {
     }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, essential"]
 #[test]
 fn run_becomes_the_program_or_starts_nothing() {
     let cluster = Cluster::start(1).unwrap();
@@ -167,7 +167,7 @@ fn run_becomes_the_program_or_starts_nothing() {
     }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn on_change_follows_secrets_through_an_outage() {
     let cluster = Cluster::start(1).unwrap();
@@ -203,7 +203,7 @@ fn on_change_follows_secrets_through_an_outage() {
     signal(narrow_pids[1], Signal::KILL);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn on_change_survives_the_loss_of_its_node() {
     let cluster = Cluster::start(3).unwrap();
@@ -226,7 +226,7 @@ async fn on_change_survives_the_loss_of_its_node() {
     assert_eq!(fs::read_to_string(&service.log).unwrap().lines().count(), 4);
 }
 
-#[ignore = "a measurement for release builds; see tests/benchmarks.md"]
+#[ignore = "cluster, release-build"]
 #[test]
 fn run_overhead_with_ten_secrets() {
     const ROUNDS: usize = 200;
@@ -254,7 +254,7 @@ fn run_overhead_with_ten_secrets() {
     );
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn render_and_export_write_everything_or_nothing() {
     const AWKWARD: &str = "it's \"$(touch ran)\"\n`touch ran`\\";
@@ -304,7 +304,7 @@ fn render_and_export_write_everything_or_nothing() {
     assert_eq!(Terminal::start(&conclave(&cluster, "export other")).wait_for_exit().0, Some(2));
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn keys_cannot_run_code_or_silently_redirect_traffic() {
     let cluster = Cluster::start(1).unwrap();

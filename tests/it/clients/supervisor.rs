@@ -20,7 +20,7 @@ fn supervisor(cluster: &Cluster, launcher: &[&str]) -> Program {
     program.args("run --env V=app/a --on-change restart --".split(' ')).in_directory(cluster.dir())
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn program_gets_each_signal_once() {
     let cluster = Cluster::start(1).unwrap();
@@ -81,7 +81,7 @@ fn program_gets_each_signal_once() {
     }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disappearance_is_not_an_update() {
     let cluster = Cluster::start(1).unwrap();

@@ -107,7 +107,7 @@ impl<'a> Terraform<'a> {
     }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, terraform, slow, retry, on-change=terraform"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn plan_applies_updates_and_destroys() {
     let cluster = Cluster::start_with(3, &RECEIVERS).unwrap();

@@ -191,7 +191,7 @@ impl Drop for WatchCommand {
     }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cli_watch_survives_node_crashes() {
     const KEPT: &str = "watched/kept";
@@ -263,7 +263,7 @@ fn is_end(event: &Event) -> bool {
     matches!(event, Event::Changed(changed) if changed.secret.as_ref().is_some_and(|secret| secret.name == END))
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn watcher_misses_nothing_across_crashes() {
     let cluster = Cluster::start(3).unwrap();
@@ -340,7 +340,7 @@ async fn watcher_misses_nothing_across_crashes() {
     expect_clean(&cluster, &Canary::new([("a value", canary.as_bytes())]).unwrap(), "after a watch");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn watcher_sees_nothing_after_revocation() {
     let cluster = Cluster::start(3).unwrap();

@@ -197,7 +197,7 @@ fn race_duration() -> Duration {
     Duration::from_secs(scaled(RACE_SECONDS))
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, exclusive"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn racing_writes_are_totally_ordered() {
     let cluster = Cluster::start(3).unwrap();
@@ -326,7 +326,7 @@ fn replay(created: &pb::CreateSecretResponse, root: &str, written: &[Acknowledge
     states
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, exclusive"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn racing_on_one_token_creates_one_version() {
     let cluster = Cluster::start(3).unwrap();

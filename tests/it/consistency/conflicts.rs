@@ -30,7 +30,7 @@ async fn change_attachment(node: SignedClient, action: &str, number: usize) {
     iam(&node, action, &[("RoleName", "app"), ("PolicyArn", &policy)]).await;
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn conflicting_writes_succeed_without_client_retries() {
     let cluster = Cluster::start(3).unwrap();

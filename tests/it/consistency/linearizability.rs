@@ -5,7 +5,7 @@ use testkit::{Program, Provision, scaled, settings};
 /// The number of consecutive seeds.
 const SEEDS: u64 = 1;
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, exclusive"]
 #[test]
 fn guarantees_hold_under_faults() {
     let first = settings::seed();

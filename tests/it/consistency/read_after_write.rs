@@ -20,7 +20,7 @@ const WRITES: u64 = 80;
 /// The number of secrets that are created and deleted while other nodes read them.
 const LIFECYCLES: usize = 30;
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, exclusive"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn reads_see_all_previously_acked_writes() {
     let cluster = Cluster::start(3).unwrap();

@@ -19,7 +19,7 @@ const RELAXED_READS_ENABLED: [(&str, &str); 2] =
     [("CONCLAVE_READS_LEASE", "true"), ("CONCLAVE_READS_STALE_MAX_AGE_MS", "60000")];
 const RELAXED: [&str; 3] = ["stale", "stale; max-age=5", "lease"];
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, essential"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn relaxed_reads_are_opt_in() {
     let cluster = Cluster::start(3).unwrap();

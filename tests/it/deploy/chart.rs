@@ -21,7 +21,7 @@ fn chart_has_the_current_alerting_rules() {
     assert!(is_current, "copy deploy/observability/rules.yml to {CHART}/files");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, kubernetes, on-change=chart"]
 #[test]
 fn secrets_are_written_once_and_outlive_the_release() {
     let programs = tool("kubernetes").unwrap();

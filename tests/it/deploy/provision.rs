@@ -155,7 +155,7 @@ impl Site {
     }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn lost_volume_rejoins_and_never_creates_a_second_cluster() {
     let mut site = Site::new();
@@ -206,7 +206,7 @@ fn lost_volume_rejoins_and_never_creates_a_second_cluster() {
     site.assert_first_waits("check the policy of the IAM user conclave-join");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn invalid_input_changes_nothing() {
     let site = Site::new();
@@ -219,7 +219,7 @@ fn invalid_input_changes_nothing() {
     assert!(!site.path("volume0").exists() && !site.path("cluster").exists());
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn exposed_dev_cluster_serves_other_addresses() {
     let mut site = Site::new();

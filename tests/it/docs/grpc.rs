@@ -13,7 +13,7 @@ const GUIDE: &str = "deploy/docs/guides/grpc.md";
 const REFERENCE: &str = "deploy/docs/reference/grpc.md";
 const SECRET: &str = "prod/db";
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python, node, go, jq, contract"]
 #[test]
 fn programs_fail_over_to_another_node() {
     let cluster = Cluster::start(3).unwrap();

@@ -7,7 +7,7 @@ use testkit::{Cluster, VaultServer, tool};
 use super::overrides::MIGRATION;
 use super::run_pages;
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python, vault, jq, contract"]
 #[tokio::test]
 async fn guide_examples_run() {
     let cluster = Cluster::start(1).unwrap();

@@ -29,7 +29,7 @@ use crate::support::python::install_library;
 /// The number of characters of command output to show on failure.
 const SHOWN_CHARS: usize = 1_500;
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python, compose, jq, openssl, contract"]
 #[test]
 fn readme_examples_run() {
     let cluster = Cluster::start_with_faults(3).unwrap();
@@ -48,7 +48,7 @@ fn readme_examples_run() {
     });
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python, jq, contract"]
 #[test]
 fn operator_guide_examples_run() {
     install::follow();

@@ -141,7 +141,7 @@ fn data_keys(state: &State, materials: &[KeyMaterial]) -> Vec<[u8; 32]> {
     keys
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sealing_erases_keys_from_memory() {
     let cluster = Cluster::start(3).unwrap();
@@ -199,7 +199,7 @@ fn may_read(pid: u32) -> bool {
     as_nobody("sh", &["-c", &read]).stdout(Stdio::null()).stderr(Stdio::null()).status().unwrap().success()
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, setpriv"]
 #[test]
 fn node_memory_is_unreadable_by_its_user() {
     let dir = tempfile::tempdir().unwrap();

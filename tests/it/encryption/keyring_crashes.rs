@@ -126,13 +126,13 @@ async fn crash_leader_at_each_step(command: &'static str) {
     .unwrap();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, strace"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn barrier_rotation_survives_crash_at_each_step() {
     crash_leader_at_each_step("rotate-barrier").await;
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, strace"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn root_rotation_survives_crash_at_each_step() {
     crash_leader_at_each_step("rotate-root").await;

@@ -104,7 +104,7 @@ fn seal_reason(cluster: &Cluster, id: u64) -> String {
     seal_statuses(cluster)[&id]["why"].as_str().unwrap_or_default().to_owned()
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, softhsm"]
 #[test]
 fn token_auto_unseals_without_retrying_bad_pin() {
     let hsm = SoftHsm::new();
@@ -184,7 +184,7 @@ fn cluster_mentions(cluster: &ManualCluster, text: &str) -> usize {
     cluster.logged(3).matches(text).count()
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, softhsm"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn missing_token_falls_back_to_second_provider() {
     let hsm = SoftHsm::new();
@@ -250,7 +250,7 @@ async fn missing_token_falls_back_to_second_provider() {
     }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, softhsm"]
 #[test]
 fn node_joins_with_the_token() {
     let hsm = SoftHsm::new();

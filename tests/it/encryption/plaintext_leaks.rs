@@ -18,7 +18,7 @@ fn canary(kind: &str) -> String {
     format!("canary-{kind}-{}", Uuid::new_v4().simple())
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, essential"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_plaintext_on_disk_or_in_logs() {
     let cluster = Cluster::start(3).unwrap();
@@ -52,7 +52,7 @@ async fn no_plaintext_on_disk_or_in_logs() {
     super::support_bundle::expect_clean_bundles(&cluster, needles);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn agent_leaks_no_names_values_or_credentials() {
     let cluster = Cluster::start(1).unwrap();
@@ -95,7 +95,7 @@ fn agent_leaks_no_names_values_or_credentials() {
     assert!(scan.files == 2 && scan.findings.is_empty(), "{scan:?}");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn mistyped_credentials_reach_no_error_or_audit_record() {
     let cluster = Cluster::start(1).unwrap();

@@ -116,7 +116,7 @@ pub(super) fn state_on_disk(cluster: &Cluster, node: &Node) -> Result<(State, Ar
     Ok((loaded.context("there is no checkpoint")?.state, barrier))
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, heavy"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rewrap_survives_leader_crashes_transparently() {
     let count = scaled(SECRETS);

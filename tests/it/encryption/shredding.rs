@@ -39,7 +39,7 @@ fn shred_status(cluster: &Cluster, key: &str, more: &[&str]) -> Value {
     conclave(cluster, &[&["key", "shred-status", key], more].concat())
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn compaction_erases_old_ciphertext() {
     let cluster = Cluster::start(3).unwrap();
@@ -100,7 +100,7 @@ fn terms(cluster: &Cluster) -> Vec<Vec<u32>> {
     nodes.map(|node| Keyring::load(&node.data_dir.join("keyring")).unwrap().terms().collect()).collect()
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn barrier_term_retires_only_when_unused() {
     let at_once = [("CONCLAVE_KEYS_RETIRE_BARRIER_TERMS", "true"), ("CONCLAVE_KEYS_BARRIER_TERM_GRACE_HOURS", "0")];

@@ -27,7 +27,7 @@ const ED25519_HEADER: &[u8] = b"\x30\x2e\x02\x01\x00\x30\x05\x06\x03\x2b\x65\x70
 /// Short enough that the line breaks of PEM cannot split every needle.
 const NEEDLE_BYTES: usize = 16;
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, openssl"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn keys_stay_encrypted_and_survive_rotation_and_restore() {
     scanner_finds_plaintext_keys();

@@ -28,7 +28,7 @@ fn missed(default: u64) -> (u64, Duration) {
     (missed, TIMEOUT_PER_THOUSAND * u32::try_from(missed / 1_000 + 1).unwrap())
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, heavy"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_catches_up_from_log_under_load() {
     let caught_up = miss_writes(MISSED, &[("CONCLAVE_STORAGE_KEPT_LOG_ENTRIES", "1000000")]).await;
@@ -36,7 +36,7 @@ async fn node_catches_up_from_log_under_load() {
     assert_eq!(caught_up.snapshots, 0);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, heavy"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_catches_up_from_snapshot_under_load() {
     let caught_up = miss_writes(MISSED_WITH_SHORT_LOG, &bulk::SHORT_LOG).await;

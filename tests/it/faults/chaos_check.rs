@@ -24,7 +24,7 @@ fn check(dir: &Path, history: &str, output: &str) -> std::process::Output {
     conclave.args(["chaos", "check", "history.jsonl", "--report", ".", "--output", output]).command().output().unwrap()
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn exit_code_is_the_verdict() {
     let dir = tempfile::tempdir().unwrap();
@@ -46,7 +46,7 @@ fn exit_code_is_the_verdict() {
     assert!(String::from_utf8(malformed.stderr).unwrap().contains("history.jsonl: line 3: "));
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, node, chromium, on-change=chaos-report"]
 #[test]
 fn reports_render_offline_without_console_errors() {
     let [passing, failing] = [(); 2].map(|()| tempfile::tempdir().unwrap());

@@ -26,7 +26,7 @@ fn assert_nothing_is_left(home: &Path) {
     assert_eq!(pids.filter(|pid| belongs_to(*pid, &temporary)).count(), 0);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn failing_command_fails_a_run_whose_guarantees_held() {
     let script = r#"
@@ -58,7 +58,7 @@ fn failing_command_fails_a_run_whose_guarantees_held() {
     assert_nothing_is_left(home.path());
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn run_that_is_too_short_is_inconclusive() {
     let home = tempfile::tempdir().unwrap();
@@ -74,7 +74,7 @@ fn run_that_is_too_short_is_inconclusive() {
     assert_nothing_is_left(home.path());
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn leader_is_elected_while_all_disks_are_slow() {
     let home = tempfile::tempdir().unwrap();
@@ -87,7 +87,7 @@ fn leader_is_elected_while_all_disks_are_slow() {
     assert!(guarantees.any(|it| it["name"] == "availability" && it["verdict"] == "held"), "{report:#}");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn interrupted_switch_is_completed() {
     let home = tempfile::tempdir().unwrap();
@@ -100,7 +100,7 @@ fn interrupted_switch_is_completed() {
     assert!(guarantees.any(|it| it["name"] == "progress" && it["verdict"] == "held"), "{report:#}");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn interrupt_stops_the_cluster_and_the_command() {
     let home = tempfile::tempdir().unwrap();
@@ -114,7 +114,7 @@ fn interrupt_stops_the_cluster_and_the_command() {
     assert_nothing_is_left(home.path());
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn invalid_options_are_usage_errors() {
     let home = tempfile::tempdir().unwrap();

@@ -56,7 +56,7 @@ fn names_with_verdict<'a>(report: &'a Value, verdict: &str) -> Vec<&'a str> {
     guarantees.filter(|it| it["verdict"] == verdict).map(|it| it["name"].as_str().unwrap()).collect()
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test]
 async fn reports_an_outage_and_leaves_other_data_alone() {
     let cluster = Cluster::start(3).unwrap();
@@ -80,7 +80,7 @@ async fn reports_an_outage_and_leaves_other_data_alone() {
     assert!(!keys.is_empty() && keys.iter().all(|key| key.contains("PendingDeletion")), "{keys:?}");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn cleans_up_after_a_signal() {
     let cluster = Cluster::start(1).unwrap();
@@ -96,7 +96,7 @@ fn cleans_up_after_a_signal() {
     assert_eq!(test_keys(&cluster), [""; 0]);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test]
 async fn checks_without_permission_are_inconclusive() {
     let cluster = Cluster::start(1).unwrap();

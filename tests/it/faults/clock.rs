@@ -22,7 +22,7 @@ fn count_in_log(cluster: &Cluster, message: &str) -> usize {
     fs::read_to_string(cluster.node(1).unwrap().log).unwrap().matches(message).count()
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn starts_with_wrong_clock_are_undone() {
     let cluster = Cluster::start_with_faults(1).unwrap();
@@ -42,7 +42,7 @@ fn starts_with_wrong_clock_are_undone() {
     succeed(&cluster, "cluster health");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn brief_jump_rejects_no_certificate() {
     let cluster = Cluster::start_with_faults_and(1, &[("CONCLAVE_TLS_CERTIFICATE_LIFETIME_S", "10")]).unwrap();

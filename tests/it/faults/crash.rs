@@ -51,7 +51,7 @@ struct Tally {
     hit: [u32; Crash::ALL.len()],
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, heavy"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn acked_writes_survive_checkpoint_and_snapshot_crashes() {
     let crashes = scaled(CRASHES);

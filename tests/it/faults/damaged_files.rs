@@ -46,7 +46,7 @@ impl Damage {
     }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_survives_damage_to_any_file() {
     let seed = seed();
@@ -82,7 +82,7 @@ async fn node_survives_damage_to_any_file() {
     cluster.common_digest().await.unwrap();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn running_node_rewrites_small_files() {
     let cluster = Cluster::start_with(1, &[("CONCLAVE_TLS_CERTIFICATE_LIFETIME_S", "30")]).unwrap();

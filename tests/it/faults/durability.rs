@@ -9,7 +9,7 @@ const WRITERS: usize = 16;
 /// The number of acknowledged writes required between faults.
 const PROGRESS: u64 = 50;
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, essential, heavy"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn acked_writes_survive_leader_and_cluster_crashes() {
     let cluster = Cluster::start(3).unwrap();

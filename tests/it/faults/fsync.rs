@@ -20,7 +20,7 @@ pub(crate) const SLOW_SYNC: &str = "inject=fdatasync:delay_enter=20000";
 /// Enough large secrets to fill several log segments.
 const LARGE: usize = 45;
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, strace, heavy"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn write_is_synced_on_quorum_before_ack() {
     let cluster = Cluster::start(3).unwrap();
@@ -93,7 +93,7 @@ fn synced_writes(calls: &[Call], log: &Path) -> Vec<(u64, u64)> {
     synced.collect()
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, strace, heavy"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn checkpoint_is_synced_before_log_purge() {
     let cluster = Cluster::start_with(1, &SHORT_LOG).unwrap();

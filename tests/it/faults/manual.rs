@@ -28,7 +28,7 @@ fn wait_for_leader(cluster: &Cluster, accept: impl Fn(&Value) -> bool) {
         .unwrap();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn faults_take_effect_and_heal_removes_them() {
     let (mut cluster, _) = Cluster::with_links(3).await.unwrap();
@@ -72,7 +72,7 @@ async fn faults_take_effect_and_heal_removes_them() {
     assert_fails(&cluster, "heal", 1, "--faults");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn directory_can_switch_modes_after_dev_is_killed() {
     let parent = tempfile::tempdir().unwrap();
@@ -95,7 +95,7 @@ fn directory_can_switch_modes_after_dev_is_killed() {
     assert_fails(&third, "status", 1, "--faults");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn machine_faults_take_effect_and_leave_no_files() {
     let mut cluster = Cluster::start_with_faults(1).unwrap();
@@ -121,7 +121,7 @@ fn machine_faults_take_effect_and_leave_no_files() {
     assert!(!cluster.dir().join("nodes/1/faults").exists());
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn reused_pid_is_not_signalled() {
     let dir = tempfile::tempdir().unwrap();

@@ -14,7 +14,7 @@ async fn start(faults: &[FaultKind]) -> LocalCluster {
     LocalCluster::start(Provision::from_environment().unwrap().binary(), 3, faults).await.unwrap()
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cancelled_replacement_is_completed() {
     let cluster = start(&[]).await;
@@ -39,7 +39,7 @@ async fn cancelled_replacement_is_completed() {
     assert_eq!(cluster.crashes().unwrap(), []);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn exits_from_power_cuts_and_disk_errors_are_not_crashes() {
     let faults = [FaultKind::PowerAll, FaultKind::DiskError];
@@ -61,7 +61,7 @@ async fn exits_from_power_cuts_and_disk_errors_are_not_crashes() {
     assert_eq!(cluster.crashes().unwrap(), []);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unexpected_exit_is_reported_and_nothing_is_left_behind() {
     let cluster = start(&[]).await;

@@ -42,7 +42,7 @@ enum Cut {
     Outbound,
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, essential, heavy"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn partitioned_leader_serves_nothing_and_is_replaced() {
     let (cluster, links) = Cluster::with_links(3).await.unwrap();
@@ -82,7 +82,7 @@ async fn partitioned_leader_serves_nothing_and_is_replaced() {
     .unwrap();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, heavy"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn isolated_node_keeps_its_raft_term() {
     let (cluster, links) = Cluster::with_links(3).await.unwrap();
@@ -123,7 +123,7 @@ async fn isolated_node_keeps_its_raft_term() {
     println!("{:?}", followed.assert_converged(&cluster, load).await);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, essential, heavy"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn resumed_leader_serves_nothing_stale() {
     let cluster = Cluster::start(3).unwrap();

@@ -28,7 +28,7 @@ async fn until_ready(cluster: &Cluster, id: u64, expected: (StatusCode, &str)) {
     .unwrap();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn minority_reports_no_quorum_until_healed() {
     const READY: (StatusCode, &str) = (StatusCode::OK, "ready\n");
@@ -73,7 +73,7 @@ async fn minority_reports_no_quorum_until_healed() {
 }
 
 /// The cluster has no client traffic, which shows that round trips are measured regardless.
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leader_on_slow_link_transfers_leadership() {
     let (cluster, links) = Cluster::with_links(3).await.unwrap();
@@ -93,7 +93,7 @@ async fn leader_on_slow_link_transfers_leadership() {
 }
 
 /// All links have the same latency, so the timers adapt and every node serves.
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cluster_serves_and_elects_over_slow_links() {
     let (cluster, links) = Cluster::with_links(3).await.unwrap();

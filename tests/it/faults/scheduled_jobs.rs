@@ -150,7 +150,7 @@ fn find_tasks(path: &Path, names: &mut BTreeSet<String>) {
     }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, very-slow"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn jobs_run_after_suspension_shutdown_and_clock_step() {
     let site = Site::start(Webhook::start().await.unwrap());

@@ -54,7 +54,7 @@ async fn assert_steps_aside_until_healed(cluster: &Cluster, sick: u64) {
     wait_for_write(cluster, sick).await;
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn hung_leader_steps_aside_during_key_rotation() {
     let cluster = Cluster::start_with_faults(3).unwrap();
@@ -72,7 +72,7 @@ async fn hung_leader_steps_aside_during_key_rotation() {
     cluster.common_digest().await.unwrap();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leader_whose_writes_block_resigns() {
     let cluster = Cluster::start_with_faults(3).unwrap();
@@ -83,7 +83,7 @@ async fn leader_whose_writes_block_resigns() {
     Box::pin(assert_steps_aside_until_healed(&cluster, leader)).await;
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn slow_leader_steps_aside() {
     let cluster = Cluster::start_with_faults(3).unwrap();
@@ -92,7 +92,7 @@ async fn slow_leader_steps_aside() {
     Box::pin(assert_steps_aside_until_healed(&cluster, leader)).await;
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn equally_slow_nodes_keep_serving() {
     let cluster = Cluster::start_with_faults(3).unwrap();

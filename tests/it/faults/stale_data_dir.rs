@@ -13,7 +13,7 @@ use crate::support::server::{Running, issue_arguments, server};
 
 const OLDER_COPY: &str = "is a stale copy of node";
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, exclusive"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_rolled_back_node_must_rejoin() {
     let cluster = Cluster::start(3).unwrap();
@@ -79,7 +79,7 @@ async fn only_rolled_back_node_must_rejoin() {
 }
 
 /// The copy has the latest boot count, so only the leader can detect the rollback.
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, exclusive"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leader_rejects_copy_missing_acked_entries() {
     let cluster = Cluster::start(3).unwrap();
@@ -114,7 +114,7 @@ async fn leader_rejects_copy_missing_acked_entries() {
     write(&cluster, "after-all");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, exclusive"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rollback_with_lagging_peer_loses_no_writes() {
     let cluster = Cluster::start(3).unwrap();

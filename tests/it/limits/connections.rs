@@ -48,7 +48,7 @@ pub(crate) async fn sign_in(cluster: &Cluster) -> String {
     cookie.split(';').next().unwrap().to_owned()
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test]
 async fn idle_connections_cannot_block_the_console() {
     let cluster = Cluster::start(1).unwrap();

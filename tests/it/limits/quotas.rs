@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use testkit::Cluster;
 use uuid::Uuid;
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn quotas_apply_everywhere_and_survive_restarts() {
     let cluster = Cluster::start(3).unwrap();
@@ -90,7 +90,7 @@ async fn restart_all(cluster: &Cluster, ids: &[u64]) {
     cluster.settled().await.unwrap();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stored_bytes_are_bounded_until_secrets_are_deleted() {
     let cluster = Cluster::start(1).unwrap();

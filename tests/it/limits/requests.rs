@@ -59,7 +59,7 @@ const READ_INTERVAL: Duration = Duration::from_millis(25);
 /// Throttling must start within this many wrong signatures.
 const GUESSES: usize = 1_000;
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, heavy"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bad_input_is_rejected_without_disruption() {
     let cluster = Cluster::start(1).unwrap();
@@ -73,7 +73,7 @@ async fn bad_input_is_rejected_without_disruption() {
     pulse.stop(&cluster, before, 0).await;
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, heavy"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn idle_and_partial_requests_use_bounded_memory() {
     let idle = scaled(IDLE_CONNECTIONS);
@@ -107,7 +107,7 @@ async fn idle_and_partial_requests_use_bounded_memory() {
 }
 
 /// Each node has a single thread. Without a work budget, these requests would occupy it for minutes.
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, exclusive"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn expensive_requests_cause_no_election() {
     let cluster = Cluster::start(3).unwrap();
@@ -181,7 +181,7 @@ async fn leadership(cluster: &Cluster, leader: u64) -> (u64, u64) {
 }
 
 /// The credentials cannot be checked, so the node holds each body until the deadline.
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, heavy"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unauthenticated_bodies_are_not_amplified_in_memory() {
     let cluster = Cluster::start(3).unwrap();

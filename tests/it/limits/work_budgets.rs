@@ -6,7 +6,7 @@ use types::limits;
 
 use crate::limits::connections::{console_address, post_form, sign_in};
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test]
 async fn review_page_size_is_bounded() {
     let cluster = Cluster::start(1).unwrap();

@@ -129,7 +129,7 @@ async fn interrupt_backup(cluster: &Cluster, destination: &Path, victim: Option<
     Ok(())
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn backups_are_complete_despite_crashes() {
     let kills = scaled(KILLS);
@@ -187,7 +187,7 @@ fn wait_for_scheduled_backup(cluster: &Cluster, has_failed: bool) -> Result<Valu
     })
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn schedule_writes_backups_to_a_directory() {
     let cluster = Cluster::start(3).unwrap();
@@ -219,7 +219,7 @@ async fn schedule_writes_backups_to_a_directory() {
     assert_eq!(check_all(&cluster, elsewhere.path()).unwrap(), 1);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, seaweedfs, retry"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stores_receive_manual_and_scheduled_backups() {
     let cluster = Cluster::start(3).unwrap();
@@ -267,7 +267,7 @@ async fn stores_receive_manual_and_scheduled_backups() {
     assert!(refused.stderr.contains("mkdir -p") && !unmounted.exists(), "{refused:?}");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, seaweedfs, on-change=backup-store"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn proxied_versioned_bucket_lists_deleted_backups() {
     let store = StoreServer::start().await.unwrap();

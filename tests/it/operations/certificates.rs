@@ -135,7 +135,7 @@ async fn wait_for_no_pending_nodes(cluster: &Cluster) {
     .unwrap();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn renewal_and_ca_rotation_fail_no_requests() {
     let cluster = Cluster::start_with(3, &SHORT_LIFETIME).unwrap();
@@ -206,7 +206,7 @@ fn log_of(cluster: &Cluster) -> String {
     fs::read_to_string(cluster.node(1).unwrap().log).unwrap()
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn reload_ignores_invalid_certificate_files() {
     let cluster = Cluster::start(1).unwrap();
@@ -270,7 +270,7 @@ async fn until_metrics_have(connect: impl Fn() -> Channel, line: &str) {
     .unwrap();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, faketime"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn offline_cluster_recovers_after_expiry() {
     let cluster = Cluster::start(3).unwrap();

@@ -62,7 +62,7 @@ async fn until_metric(cluster: &Cluster, id: u64, line: &str) {
     until_async(line, WAIT_TIMEOUT, look).await.unwrap();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stopped_and_sealed_nodes() {
     let cluster = Cluster::start_with(3, &[("CONCLAVE_KEYS_PEER_UNSEAL", "false")]).unwrap();
@@ -140,7 +140,7 @@ async fn stopped_and_sealed_nodes() {
     until_healthy(&all);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn paused_and_partitioned_nodes() {
     let (cluster, links) = Cluster::with_links(3).await.unwrap();
@@ -168,7 +168,7 @@ async fn paused_and_partitioned_nodes() {
     until_healthy(&all);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn audit_trail_and_sink() {
     let home = tempfile::tempdir().unwrap();
@@ -202,7 +202,7 @@ async fn audit_trail_and_sink() {
     restart.wait().unwrap();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn backups_and_restore() {
     let cluster = Cluster::start(1).unwrap();
@@ -255,7 +255,7 @@ async fn backups_and_restore() {
     until_healthy(&all);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn expiring_certificates() {
     let cluster = Cluster::start(1).unwrap();
@@ -336,7 +336,7 @@ async fn expiring_certificates() {
     until_healthy(&all);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn undelivered_alarm() {
     let webhook = Webhook::start().await.unwrap();
@@ -381,7 +381,7 @@ async fn undelivered_alarm() {
     assert!(denied.stdout.is_empty() && denied.stderr.contains("AccessDenied"), "{}", denied.stderr);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, faketime"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn skewed_cluster_time_is_repaired() {
     let cluster = Cluster::start(1).unwrap();
@@ -400,7 +400,7 @@ async fn skewed_cluster_time_is_repaired() {
     until_healthy(&health(&cluster));
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, faketime"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn skewed_clock() {
     let cluster = Cluster::start(3).unwrap();
@@ -429,7 +429,7 @@ async fn skewed_clock() {
     until_healthy(&health(&cluster));
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, mount"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn filling_disk() {
     let cluster = Cluster::start(1).unwrap();
@@ -443,7 +443,7 @@ async fn filling_disk() {
     until_healthy(&health(&cluster));
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, mount"]
 #[test]
 fn filling_backup_destination() {
     let cluster = Cluster::start(1).unwrap();
@@ -462,7 +462,7 @@ fn filling_backup_destination() {
     full.clears();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, strace"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn hanging_follower() {
     let cluster = Cluster::start(3).unwrap();
@@ -491,7 +491,7 @@ async fn hanging_follower() {
     drop(hang);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unauthorized_callers_learn_nothing() {
     let cluster = Cluster::start(2).unwrap();
@@ -521,7 +521,7 @@ async fn unauthorized_callers_learn_nothing() {
     }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn new_cluster_and_lost_disk() {
     let mut cluster = JoinedCluster::start(1);

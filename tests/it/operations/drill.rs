@@ -25,7 +25,7 @@ const WRITE_INTERVAL: Duration = Duration::from_millis(250);
 const DRILL_MARKER: &str = "only-in-the-drill";
 const FIRST_PASSWORD: &str = "the first";
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, postgres, slow"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn drill_leaves_production_and_the_next_restore_intact() {
     let mut site = Site::start().await;

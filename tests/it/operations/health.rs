@@ -45,7 +45,7 @@ async fn grpc_health(cluster: &Cluster, address: &str) -> ServingStatus {
     HealthClient::new(channel).check(HealthCheckRequest::default()).await.unwrap().get_ref().status()
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn metrics_default_to_the_client_port() {
     let cluster = Cluster::start(1).unwrap();
@@ -81,7 +81,7 @@ async fn metrics_default_to_the_client_port() {
     .unwrap();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn missing_audit_trail_fails_readiness() {
     let cluster = Cluster::start(1).unwrap();
@@ -102,7 +102,7 @@ async fn missing_audit_trail_fails_readiness() {
     assert!(restart.wait().unwrap().success());
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, strace"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn hanging_disk_makes_a_node_unready() {
     let cluster = Cluster::start(1).unwrap();
@@ -122,7 +122,7 @@ async fn until_readyz_reports(cluster: &Cluster, matches: impl Fn(&str) -> bool)
     until_async("a response of /readyz", WAIT_TIMEOUT, look).await.unwrap().0.as_u16()
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test]
 async fn node_hidden_from_the_leader_is_not_ready() {
     let cluster = Cluster::start(3).unwrap();

@@ -36,7 +36,7 @@ fn is_in_use(dir: &Path) -> bool {
     pids.any(|pid| belongs_to(pid, dir))
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn signal_removes_temporary_data() {
     let cluster = Cluster::start(1).unwrap();

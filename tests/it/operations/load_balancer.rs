@@ -26,7 +26,7 @@ node.request('OPTIONS', '/readyz')
 print(node.getresponse().status, end='')
 ";
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python, haproxy, nginx"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn proxied_clients_survive_faults_and_keep_their_address() {
     let cluster = Cluster::start_with_faults(3).unwrap();

@@ -21,7 +21,7 @@ fn alerts_table_is_current() {
     assert_rows(ALERTS, rules.into_iter().map(|rule| alert_row(rule, &page)));
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, contract"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn metrics_table_is_current() {
     // Some metrics exist only with a sink, a backup, a standby or another voter.

@@ -25,7 +25,7 @@ const OK: Option<i32> = Some(0);
 const REFUSED: Option<i32> = Some(1);
 const USAGE: Option<i32> = Some(2);
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, contract"]
 #[test]
 fn add_node_verifies_the_peer_identity() {
     let cluster = Cluster::start(1).unwrap();
@@ -75,7 +75,7 @@ fn add_node_verifies_the_peer_identity() {
     assert!(elsewhere.stderr.contains(&format!("--peer-addr {peer_addr} ")), "{}", elsewhere.stderr);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, contract"]
 #[test]
 fn node_id_is_issued_only_once() {
     let cluster = Cluster::start(1).unwrap();
@@ -117,7 +117,7 @@ fn names_in(dir: &Path) -> BTreeSet<String> {
     fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect()
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, contract"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_endpoint_unseals_every_node() {
     let cluster = Cluster::start(3).unwrap();
@@ -175,7 +175,7 @@ async fn one_endpoint_unseals_every_node() {
     }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, contract"]
 #[test]
 fn status_ignores_a_removed_endpoint() {
     let cluster = Cluster::start(3).unwrap();
@@ -201,7 +201,7 @@ fn status_ignores_a_removed_endpoint() {
     .unwrap();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, contract"]
 #[test]
 fn unseal_shares_are_never_echoed() {
     let cluster = Cluster::start_with(1, &[("CONCLAVE_KEYS_PEER_UNSEAL", "false")]).unwrap();
@@ -249,7 +249,7 @@ fn unseal_shares_are_never_echoed() {
     assert!(interrupted.echoes(), "terminal echo was not restored");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, contract"]
 #[test]
 fn rekey_handles_an_interrupt_before_any_prompt() {
     let cluster = Cluster::start(1).unwrap();
@@ -266,7 +266,7 @@ fn rekey_handles_an_interrupt_before_any_prompt() {
     assert_eq!((has_shares, rekey.wait().unwrap().code()), (true, Some(130)));
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, contract"]
 #[test]
 fn sealing_the_cluster_requires_confirmation() {
     let cluster = Cluster::start(1).unwrap();
@@ -282,7 +282,7 @@ fn sealing_the_cluster_requires_confirmation() {
     seal::until_sealed(&cluster, &[1]);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, contract"]
 #[test]
 fn init_and_issue_node_output_works() {
     let own = TempDir::with_prefix("conclave operator ").unwrap();
@@ -303,7 +303,7 @@ fn init_and_issue_node_output_works() {
     until("the first node to serve", WAIT_TIMEOUT, || Ok((sourced.run()?.code == OK).then_some(()))).unwrap();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, contract"]
 #[test]
 fn process_list_hides_root_access_key() {
     const SECRET: &str = "canary-of-the-root-access-key";
@@ -317,7 +317,7 @@ fn process_list_hides_root_access_key() {
     }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, contract"]
 #[test]
 fn check_and_start_reject_readable_keys() {
     let cluster = Cluster::start(1).unwrap();
@@ -338,7 +338,7 @@ fn check_and_start_reject_readable_keys() {
     assert_eq!(server(&["--check"]).code, REFUSED);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, contract"]
 #[test]
 fn sole_voter_that_lost_data_is_salvaged() {
     let mut cluster = Cluster::start(1).unwrap();
@@ -375,7 +375,7 @@ fn sole_voter_that_lost_data_is_salvaged() {
     .unwrap();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, contract"]
 #[test]
 fn dev_reports_exit_of_restarted_node() {
     let cluster = Cluster::start(3).unwrap();
@@ -395,7 +395,7 @@ fn dev_reports_exit_of_restarted_node() {
     deaths(2);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, contract"]
 #[test]
 fn dev_accepts_new_options_after_failed_start() {
     let dir = TempDir::new().unwrap();
@@ -422,7 +422,7 @@ fn dev_accepts_new_options_after_failed_start() {
     assert_eq!(cluster.conclave(["secret", "get", "s"]).run().unwrap().stdout.trim_end(), "value");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, contract"]
 #[test]
 fn dev_explains_how_to_resume_a_sealed_cluster() {
     let dir = TempDir::new().unwrap();
@@ -441,7 +441,7 @@ fn dev_explains_how_to_resume_a_sealed_cluster() {
     });
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, contract"]
 #[test]
 fn closed_stdout_is_not_an_error() {
     let cluster = Cluster::start(1).unwrap();
@@ -476,7 +476,7 @@ impl Drop for Server {
     }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, contract"]
 #[test]
 fn foreign_node_error_names_both_cas() {
     let cluster = Cluster::start(1).unwrap();
@@ -504,7 +504,7 @@ fn foreign_node_error_names_both_cas() {
     }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, contract"]
 #[test]
 fn commands_report_a_missing_quorum() {
     let cluster = Cluster::start(3).unwrap();

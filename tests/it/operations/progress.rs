@@ -7,7 +7,7 @@ use crate::operations::restore::backup;
 use crate::support::restored_node::Restored;
 use crate::support::terminal::Terminal;
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn backup_progress_requires_a_terminal() {
     let cluster = Cluster::start(1).unwrap();

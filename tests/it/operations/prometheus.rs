@@ -35,7 +35,7 @@ fn found(pattern: &str, text: &str) -> BTreeSet<String> {
     Regex::new(pattern).unwrap().captures_iter(text).map(|found| found[1].to_owned()).collect()
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, prometheus, retry, on-change=observability"]
 #[test]
 fn alerts_fire_only_for_affected_nodes() {
     let alerts = found(r"- alert: (\w+)", &file("rules.yml"));
@@ -49,7 +49,7 @@ fn alerts_fire_only_for_affected_nodes() {
         .unwrap();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, prometheus, contract, retry"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn prometheus_queries_work_and_detect_node_loss() {
     let home = tempfile::tempdir().unwrap();

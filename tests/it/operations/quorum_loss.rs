@@ -139,7 +139,7 @@ fn write_through(cluster: &Cluster, id: u64, stop: &watch::Sender<bool>) -> Join
     })
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_plan_and_one_apply_recover_a_survivor() {
     let cluster = Cluster::start(3).unwrap();
@@ -180,7 +180,7 @@ async fn one_plan_and_one_apply_recover_a_survivor() {
     assert!(Canary::new([("value", VALUE)]).unwrap().scan([&data_dir]).unwrap().findings.is_empty());
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn returning_majority_loses_no_acknowledged_write() {
     let mut random = random();
@@ -237,7 +237,7 @@ async fn returning_majority_loses_no_acknowledged_write() {
     }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn killed_apply_is_completed_by_the_same_command() {
     let cluster = Cluster::start(3).unwrap();
@@ -280,7 +280,7 @@ async fn killed_apply_is_completed_by_the_same_command() {
     }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn survivor_with_the_longer_log_is_taken() {
     let mut random = random();
@@ -313,7 +313,7 @@ async fn survivor_with_the_longer_log_is_taken() {
     }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn surviving_leader_keeps_every_acknowledged_write() {
     let cluster = Cluster::start(3).unwrap();
@@ -358,7 +358,7 @@ fn join_at(cluster: &Cluster, survivor: u64, old: u64) -> Running {
     Running::start(&server.args([dir.join("conclave.toml")]), &dir)
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn fenced_disk_is_rescued_into_a_backup() {
     let cluster = Cluster::start(3).unwrap();
@@ -420,7 +420,7 @@ async fn fenced_disk_is_rescued_into_a_backup() {
     assert_eq!(restored.conclave(["secret", "get", "lost"]).run().unwrap().success().unwrap().trim_end(), VALUE);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn sealed_nodes_block_the_plan_and_hold_back_old_nodes() {
     const PASSPHRASE: &str = "correct horse battery staple";
@@ -486,7 +486,7 @@ fn sealed_nodes_block_the_plan_and_hold_back_old_nodes() {
     cluster.assert_readable(3, "before", VALUE);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread")]
 async fn new_epoch_is_backed_up_at_once() {
     let cluster = Cluster::start(2).unwrap();
@@ -505,7 +505,7 @@ async fn new_epoch_is_backed_up_at_once() {
     wait_for_epoch(2);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn requested_revocation_is_never_skipped() {
     let cluster = Cluster::start(3).unwrap();
@@ -527,7 +527,7 @@ fn requested_revocation_is_never_skipped() {
     assert!(repeated.code == Some(0) && repeated.stderr.contains("already been applied"), "{repeated:?}");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn mistaken_recovery_can_be_undone() {
     let cluster = Cluster::start(3).unwrap();

@@ -18,37 +18,37 @@ use crate::support::restored_node::Restored;
 /// The placeholder for the directory path in an archive's text files.
 const DIRECTORY: &str = "@DIR@";
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python"]
 #[tokio::test]
 async fn release_0_1_data_loads_intact() {
     check_release_data(&Release::new("07e8c15")).await;
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python"]
 #[tokio::test]
 async fn release_0_2_data_loads_intact() {
     check_release_data(&Release::new("02a9ccf")).await;
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python"]
 #[tokio::test]
 async fn release_0_3_data_loads_intact() {
     check_release_data(&Release::new("a267556")).await;
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python"]
 #[tokio::test]
 async fn release_0_4_data_loads_intact() {
     check_release_data(&Release::new("9b80ecf")).await;
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python, openssl, same-ports"]
 #[tokio::test]
 async fn release_0_5_data_loads_intact() {
     check_release_data(&Release::new("514b62e")).await;
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python, openssl, same-ports"]
 #[tokio::test]
 async fn release_0_6_data_loads_intact() {
     check_release_data(&Release::new("7ddce19")).await;

@@ -72,7 +72,7 @@ fn unseal_after_a_year(mut cluster: JoinedCluster, option: &str, credentials: &s
     until_prints(&get, "correct horse");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, faketime"]
 #[test]
 fn year_off_is_survived_with_a_passphrase() {
     let passphrase = "correct horse battery staple\n";
@@ -80,7 +80,7 @@ fn year_off_is_survived_with_a_passphrase() {
     unseal_after_a_year(JoinedCluster::init(&options, passphrase).0, "--with-passphrase", passphrase);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, faketime"]
 #[test]
 fn year_off_is_survived_with_shares() {
     let (cluster, created) =
@@ -104,7 +104,7 @@ fn renumber(cluster: &mut JoinedCluster, id: u64) -> String {
     format!("{HOST}:{peer}")
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn nodes_change_their_addresses() {
     let mut cluster = JoinedCluster::start(3);
@@ -154,7 +154,7 @@ fn nodes_change_their_addresses() {
     cluster.assert_readable(joined, "db", "correct horse");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn lost_operator_directory_is_rebuilt() {
     let mut cluster = JoinedCluster::start(2);
@@ -214,7 +214,7 @@ fn lost_operator_directory_is_rebuilt() {
     cluster.assert_readable(joined, "db", "correct horse");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn unfencing_is_audited() {
     let mut cluster = JoinedCluster::start(3);

@@ -94,7 +94,7 @@ fn status(node: &Restored<'_>) -> Value {
     node.conclave(["cluster", "status", "--output", "json"]).run().unwrap().json().unwrap()
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn restore_keeps_credentials_revoked() {
     let mut cluster = Cluster::start(3).unwrap();
@@ -220,7 +220,7 @@ fn old_nodes_are_fenced(cluster: &Cluster, node: &Restored<'_>) {
     assert_eq!(after["nodes"][0]["term"], before["nodes"][0]["term"], "a node of the old cluster has voted");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, slow"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn incremental_backup_restores_later_writes() {
     let mut cluster = Cluster::start(1).unwrap();
@@ -270,7 +270,7 @@ async fn incremental_backup_restores_later_writes() {
     assert_eq!(node.conclave(["secret", "get", "restore/gone"]).run().unwrap().code, Some(4));
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, essential"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clone_and_recover_leave_the_cluster_intact() {
     let cluster = Cluster::start(1).unwrap();
@@ -319,7 +319,7 @@ async fn clone_and_recover_leave_the_cluster_intact() {
     assert!(!rejected.status.is_success(), "an access key works in the clone");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn new_provider_triggers_a_decryptable_backup() {
     let cluster = Cluster::start(1).unwrap();
@@ -344,7 +344,7 @@ async fn new_provider_triggers_a_decryptable_backup() {
     assert!(listed.contains("emptied.backup") && listed.contains("unreadable: "), "{listed}");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, seaweedfs"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn restore_from_object_finds_newer_backups() {
     let cluster = Cluster::start(1).unwrap();
@@ -370,7 +370,7 @@ async fn restore_from_object_finds_newer_backups() {
     assert!(missing.code == Some(1) && missing.stderr.contains("contains no backups"), "{missing:?}");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn rehearsal_that_reads_no_secret_is_inconclusive() {
     let cluster = Cluster::start(1).unwrap();

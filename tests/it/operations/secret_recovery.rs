@@ -8,7 +8,7 @@ use testkit::{Cluster, WAIT_TIMEOUT, until};
 use crate::operations::backup::files;
 use crate::security::builtin_policies::User;
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn recovered_secret_keeps_policy_and_is_audited() {
     let cluster = Cluster::start(1).unwrap();
@@ -38,7 +38,7 @@ fn recovered_secret_keeps_policy_and_is_audited() {
     .unwrap();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn recovery_and_copy_name_what_they_leave_behind() {
     let cluster = Cluster::start(1).unwrap();

@@ -58,7 +58,7 @@ impl<'a> Clients<'a> {
     }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, go, openssl"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_forgotten_clients_fail() {
     let cluster = Cluster::start(3).unwrap();

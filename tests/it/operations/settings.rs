@@ -57,7 +57,7 @@ fn file_sink(path: &Path) -> String {
     format!("audit.file.path={}", path.display())
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn file_settings_are_compared_imported_and_inherited() {
     let (mut cluster, _) = ManualCluster::init(&[], "");
@@ -113,7 +113,7 @@ fn file_settings_are_compared_imported_and_inherited() {
     fail(&cluster.at(&[1], SET).args([file_sink(&own_file)]), "data or configuration directory");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn replacement_node_inherits_settings() {
     let (mut cluster, _) = ManualCluster::init(&[], "");
@@ -134,7 +134,7 @@ fn replacement_node_inherits_settings() {
     fail(&cluster.at(&[2], SET).args(["cluster.regions=['us-east-1']"]), "eu-west-1 cannot be removed");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn secret_settings_apply_live_survive_restore_and_never_leak() {
     const TOKEN: &str = "canary-token-of-the-collector";
@@ -192,7 +192,7 @@ async fn secret_settings_apply_live_survive_restore_and_never_leak() {
     assert!(scan.bytes > 0 && scan.findings.is_empty(), "{scan:?}");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn webhook_allowlist_changes_without_restart() {
     let receiver = Webhook::start().await.unwrap();
@@ -212,7 +212,7 @@ async fn webhook_allowlist_changes_without_restart() {
     assert!(client.subscribe("after", &url, &[]).await.is_err());
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn regions_are_recorded_after_upgrade_and_allow_downgrade() {
     let regions = ("CONCLAVE_CLUSTER_REGIONS", "['eu-west-1', 'us-east-1']");

@@ -12,7 +12,7 @@ use crate::support::load::{Load, read_all};
 const VOTERS: [u64; 3] = [1, 2, 3];
 const STANDBYS: [u64; 3] = [4, 5, 6];
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, heavy"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sites_switch_and_survive_a_cut() {
     let cluster = Cluster::start_with_faults(6).unwrap();

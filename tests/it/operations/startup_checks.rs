@@ -63,7 +63,7 @@ fn cluster_with_a_secret() -> ManualCluster {
     cluster
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn stale_keyring_is_reported_and_replaceable() {
     let mut cluster = cluster_with_a_secret();
@@ -139,7 +139,7 @@ fn as_user(cluster: &ManualCluster, user: u32) -> ProcessOutput {
     ProcessOutput { command: "conclave server".to_owned(), code: output.status.code(), stdout, stderr }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, setpriv"]
 #[test]
 fn root_recovers_a_node_of_another_user() {
     let mut cluster = cluster_with_a_secret();
@@ -156,7 +156,7 @@ fn root_recovers_a_node_of_another_user() {
     as_user(&cluster, NOBODY).success().unwrap();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn startup_checks_file_ownership() {
     let mut cluster = cluster_with_a_secret();
@@ -184,7 +184,7 @@ fn startup_checks_file_ownership() {
     cluster.assert_readable(2, NAME, VALUE);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn check_detects_startup_errors() {
     let (mut cluster, _) = ManualCluster::init(&["--provider", "keyfile"], "");
@@ -219,7 +219,7 @@ fn check_detects_startup_errors() {
     }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn unusable_setting_fails_check_but_not_startup() {
     let (mut cluster, _) = ManualCluster::init(&["--provider", "keyfile"], "");
@@ -233,7 +233,7 @@ fn unusable_setting_fails_check_but_not_startup() {
     assert!(cluster.logged(1).contains(cause), "{}", cluster.logged(1));
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test]
 async fn unjoined_node_suggests_add_node() {
     let (mut cluster, _) = ManualCluster::init(&["--provider", "keyfile"], "");

@@ -12,7 +12,7 @@ use crate::support::pod::ServiceAccount;
 /// The standby that takes over. Node 1 is the only voter, and the only node that advertises [`HOST`].
 const SURVIVOR: u64 = 2;
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python"]
 #[test]
 fn destroyed_site_is_rebuilt() {
     let mut sites = Sites::start(JoinedCluster::init(&[], "").0, String::new());
@@ -34,7 +34,7 @@ fn destroyed_site_is_rebuilt() {
     assert_eq!(proxies.unwrap(), "10.0.0.9/32");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn site_with_old_data_returns_with_shares() {
     let (cluster, created) = JoinedCluster::init(&["--provider", "shamir", "--shares", "2", "--threshold", "2"], "");
@@ -62,7 +62,7 @@ fn site_with_old_data_returns_with_shares() {
     assert!(listed.lines().all(|line| line.ends_with("abandoned")), "{listed}");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn plan_names_a_newer_backup() {
     let mut sites = Sites::start(JoinedCluster::init(&[], "").0, String::new());

@@ -176,7 +176,7 @@ async fn start_fixture(cluster: &Cluster, dir: &Path, strategy: Strategy) -> Fix
     Fixture { client, server, rotator, services: Vec::new() }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python, node, go, postgres, slow, on-change=rotation"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn services_survive_rotation_failover_and_renewal() {
     let cluster = Cluster::start_with(3, &[RETRIES]).unwrap();
@@ -210,7 +210,7 @@ async fn services_survive_rotation_failover_and_renewal() {
     stage.services.into_iter().for_each(Service::stop);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python, node, go, postgres, slow, on-change=rotation"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn services_survive_alternating_users() {
     let cluster = Cluster::start_with(1, &[RETRIES]).unwrap();
@@ -231,7 +231,7 @@ async fn services_survive_alternating_users() {
     fixture.services.into_iter().for_each(Service::stop);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python, node, go, postgres, slow, on-change=rotation"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn database_url_follows_rotations() {
     const ENV_FILE: &str = "PASSWORD=conclave://app#password\nPORT=conclave://app#port\n\
@@ -268,7 +268,7 @@ async fn database_url_follows_rotations() {
     service.stop();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python, node, go, postgres, slow, on-change=rotation"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn refused_rollback_keeps_the_password_working() {
     let cluster = Cluster::start_with(1, &[RETRIES]).unwrap();
@@ -290,7 +290,7 @@ async fn refused_rollback_keeps_the_password_working() {
     }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python, node, go, postgres, slow, on-change=rotation"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rotation_never_applies_a_planted_password() {
     let cluster = Cluster::start_with(1, &[RETRIES]).unwrap();

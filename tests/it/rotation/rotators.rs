@@ -193,7 +193,7 @@ async fn begin(client: &Client, all: &[Rotated]) -> Vec<(String, Value)> {
     started
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, postgres, mariadb, mongodb, on-change=rotation"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn databases_rotate_passwords_despite_leader_crashes() {
     let cluster = Cluster::start_with(3, &[RETRIES, ("CONCLAVE_ROTATION_PER_SECOND", "100")]).unwrap();
@@ -239,7 +239,7 @@ fn rotator_processes(cluster: &Cluster) -> Vec<u32> {
     processes.filter(is_one).collect()
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, postgres, on-change=rotation"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn postgres_driver_is_isolated_and_retried() {
     let cluster = Cluster::start_with(1, &[RETRIES]).unwrap();
@@ -322,7 +322,7 @@ fn function_policy(arn: &str) -> String {
     .to_string()
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn python_lambda_functions_rotate_with_own_credentials() {
     let cluster = Cluster::start_with(3, &[RETRIES]).unwrap();
@@ -373,7 +373,7 @@ async fn python_lambda_functions_rotate_with_own_credentials() {
     assert_eq!(denied.error_code(), "AccessDeniedException", "{denied:?}");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn python_and_rust_example_rotators_work() {
     let cluster = Cluster::start_with(3, &[RETRIES]).unwrap();

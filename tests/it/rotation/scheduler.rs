@@ -148,7 +148,7 @@ async fn rotate<'a>(
 
 /// Some secrets rotate during a storm of leader changes. For each of the others, the leader crashes at a different
 /// point in the rotation. The last leader resumes all rotations after a ten-second delay.
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rotations_complete_once_across_leader_changes() {
     // An interrupted step may count as a function failure, because the storm also affects the function's own calls.
@@ -214,7 +214,7 @@ async fn rotations_complete_once_across_leader_changes() {
     expect_clean(&cluster, &scanner, "after a checkpoint");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cli_registers_rotators_and_shows_rotations() {
     let cluster = Cluster::start(1).unwrap();
@@ -294,7 +294,7 @@ async fn p99_read_latency(clients: &[Client], should_continue: impl Fn() -> bool
 }
 
 /// The product promises 10,000 simultaneous rotations (a scale of 667), with reads at most 50% slower.
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn mass_rotation_completes_under_read_load() {
     let count: u32 = scaled(15);
@@ -343,7 +343,7 @@ async fn mass_rotation_completes_under_read_load() {
     );
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn failed_rotation_is_a_health_problem_until_retried() {
     let cluster = Cluster::start_with(1, &[("CONCLAVE_ROTATION_RETRY_AFTER_S", "[]")]).unwrap();
@@ -368,7 +368,7 @@ async fn failed_rotation_is_a_health_problem_until_retried() {
     failed.clears();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn missed_window_and_ended_schedule_are_reported_until_rotated() {
     const DAY: u64 = 86_400;
@@ -406,7 +406,7 @@ async fn missed_window_and_ended_schedule_are_reported_until_rotated() {
     ended.clears();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn failed_connection_test_is_a_health_warning_until_repeated() {
     let cluster = Cluster::start(1).unwrap();

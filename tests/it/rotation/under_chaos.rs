@@ -124,7 +124,7 @@ fn start_supervised(program: &Program, log: &Path) -> Logged {
     service
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python, postgres, heavy"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn services_follow_rotations_under_faults() {
     let provision = Provision::from_environment().unwrap();

@@ -16,7 +16,7 @@ async fn expect_error(node: &SignedClient, operation: &str, body: Value) -> (Str
     (response.error_code(), format!("{member}: {}", json[member].as_str().unwrap()))
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unknown_function_is_rejected_without_side_effects() {
     let cluster = Cluster::start(3).unwrap();

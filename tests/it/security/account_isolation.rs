@@ -54,7 +54,7 @@ async fn shared(owner: &SignedClient, from: &str, to: &str) -> String {
     arn
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, essential"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn accounts_are_isolated_except_by_policy() {
     let tenants = Tenants::start();

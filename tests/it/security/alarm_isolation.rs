@@ -52,7 +52,7 @@ async fn publish(client: &SignedClient, topic: &str, message: &str) {
     client.sns("Publish", &[("TopicArn", topic), ("Message", message)]).await.unwrap().success().unwrap();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unresponsive_receivers_do_not_delay_other_accounts() {
     let fixture = Fixture::start().await;
@@ -77,7 +77,7 @@ async fn unresponsive_receivers_do_not_delay_other_accounts() {
     assert!(fixture.webhook.received(UNRESPONSIVE).len() < 100);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn raw_message_cannot_impersonate_another_account() {
     let fixture = Fixture::start().await;
@@ -100,7 +100,7 @@ async fn raw_message_cannot_impersonate_another_account() {
     }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn filter_policy_over_budget_delivers_and_is_reported() {
     let fixture = Fixture::start().await;
@@ -121,7 +121,7 @@ async fn filter_policy_over_budget_delivers_and_is_reported() {
     reported.await.unwrap();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn round_robin_evaluation_reaches_every_alarm() {
     let fixture = Fixture::start().await;
@@ -164,7 +164,7 @@ async fn reported_failure(client: &SignedClient, metric: &str) -> String {
     reported.await.unwrap()
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rejected_message_is_reported_and_blocks_nothing() {
     let fixture = Fixture::start().await;
@@ -177,7 +177,7 @@ async fn rejected_message_is_reported_and_blocks_nothing() {
     assert!(summary.starts_with("Failed to execute action") && summary.ends_with("400 Bad Request"), "{summary}");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leader_without_notify_settings_reports_the_failure() {
     let Fixture { mut cluster, webhook, first, .. } = Fixture::start().await;
@@ -190,7 +190,7 @@ async fn leader_without_notify_settings_reports_the_failure() {
     assert!(summary.starts_with("Failed to execute action") && summary.contains("[notify]"), "{summary}");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn url_password_reaches_only_the_receiver() {
     const PASSWORD: &str = "canary-of-webhooks";

@@ -35,7 +35,7 @@ impl<'a> User<'a> {
     }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test]
 async fn built_in_policies_prevent_privilege_escalation() {
     let cluster = Cluster::start(1).unwrap();

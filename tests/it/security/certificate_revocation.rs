@@ -15,7 +15,7 @@ const NAME: &str = "db";
 const READ: &str = r#"{"Version":"2012-10-17","Statement":
     {"Effect":"Allow","Action":"secretsmanager:GetSecretValue","Resource":"*"}}"#;
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unbinding_a_certificate_revokes_its_sessions() {
     let cluster = Cluster::start(3).unwrap();

@@ -10,7 +10,7 @@ use uuid::Uuid;
 use super::account_isolation::{TENANT, call_ok};
 use crate::encryption::seal::conclave;
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn reset_needs_a_provider_and_is_audited() {
     let cluster = Cluster::start(1).unwrap();

@@ -21,7 +21,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Status};
 use types::{ClusterId, NodeId};
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn certificate_is_bound_to_port_and_identity() {
     let cluster = Cluster::start(3).unwrap();
@@ -93,7 +93,7 @@ async fn certificate_is_bound_to_port_and_identity() {
     assert!(list(&files, &root, first).await.is_ok());
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_rejects_foreign_certificate_at_startup() {
     let cluster = Cluster::start(3).unwrap();

@@ -143,7 +143,7 @@ fn spellings(name: &str) -> Vec<String> {
     ]
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn name_variants_cannot_bypass_deny() {
     let cluster = Cluster::start(1).unwrap();

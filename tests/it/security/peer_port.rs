@@ -123,7 +123,7 @@ async fn is_served(channel: Channel) -> Result<bool, Code> {
     status.map(|status| !status.into_inner().sealed).map_err(|rejected| rejected.code())
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn peer_rpcs_require_a_barrier_term() {
     assert!(calls().len() >= 17 && calls().contains(GIVE_TERMS), "{:?}", calls());
@@ -149,7 +149,7 @@ async fn peer_rpcs_require_a_barrier_term() {
     cluster.settled().await.unwrap();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sealed_node_trusts_only_members_with_term() {
     let cluster = Cluster::start_with(3, &[("CONCLAVE_KEYS_PEER_UNSEAL", "false")]).unwrap();

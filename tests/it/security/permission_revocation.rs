@@ -116,7 +116,7 @@ async fn user(identity: &Identity, cluster: &Cluster) -> Vec<(u64, SignedClient)
     cluster.ids().unwrap().into_iter().map(at).collect()
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, essential, heavy"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn revocation_takes_effect_immediately() {
     let cluster = Cluster::start(3).unwrap();

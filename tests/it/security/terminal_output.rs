@@ -10,7 +10,7 @@ use crate::support::manual_cluster::ManualCluster;
 
 const HOSTILE: &str = "ok\x1b[2K\rforged\u{9b}\u{202e}\nforged line";
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, contract"]
 #[tokio::test]
 async fn user_text_is_escaped_except_values() {
     let cluster = Cluster::start(1).unwrap();
@@ -53,7 +53,7 @@ async fn user_text_is_escaped_except_values() {
     assert_eq!(get().args(["--output", "json"]).run().unwrap().json().unwrap()["SecretString"], HOSTILE);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, contract"]
 #[test]
 fn errors_never_quote_key_material() {
     let (mut cluster, _) = ManualCluster::init(&["--provider", "keyfile"], "");

@@ -112,7 +112,7 @@ fn kill(pid: u32) {
 }
 
 #[test]
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "softhsm"]
 fn token_unwraps_root_key_after_restart() {
     let hsm = SoftHsm::new();
     let provider = hsm.with_key("root");
@@ -125,7 +125,7 @@ fn token_unwraps_root_key_after_restart() {
 }
 
 #[test]
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "softhsm"]
 fn unwrap_requires_matching_key_and_aad() {
     let hsm = SoftHsm::new();
     let one = hsm.with_key("one");
@@ -145,7 +145,7 @@ fn unwrap_requires_matching_key_and_aad() {
 }
 
 #[test]
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "softhsm"]
 fn key_must_exist_and_is_created_once() {
     let hsm = SoftHsm::new();
     let missing = hsm.provider("root").health().unwrap_err().to_string();
@@ -157,7 +157,7 @@ fn key_must_exist_and_is_created_once() {
 }
 
 #[test]
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "softhsm"]
 fn helper_crash_fails_at_most_one_request() {
     let hsm = SoftHsm::new();
     let provider = hsm.with_key("root");
@@ -173,7 +173,7 @@ fn helper_crash_fails_at_most_one_request() {
 }
 
 #[test]
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "softhsm"]
 fn wrong_pin_is_tried_once() {
     let hsm = SoftHsm::new();
     hsm.with_key("root");
@@ -188,7 +188,7 @@ fn wrong_pin_is_tried_once() {
 }
 
 #[test]
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "softhsm"]
 fn missing_token_falls_back_to_other_provider() {
     let hsm = SoftHsm::new();
     let provider = hsm.with_key("root");
@@ -220,7 +220,7 @@ fn missing_token_falls_back_to_other_provider() {
 
 /// The PIN and keys must not be visible to other users of the machine.
 #[test]
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "softhsm"]
 fn pin_is_not_in_arguments_or_environment() {
     let hsm = SoftHsm::new();
     let provider = hsm.with_key("root");

@@ -14,7 +14,7 @@ pub const TOOLS_VARIABLE: &str = "CONCLAVE_TEST_TOOLS";
 /// Returns the path of an installed tool: a program, a library or a directory.
 ///
 /// # Errors
-/// If the tool is not installed, or the running test is not listed as needing it.
+/// If the tool is not installed, or the running test has not declared it as a need.
 pub fn tool(name: &str) -> Result<PathBuf> {
     let link = env::var_os(TOOLS_VARIABLE).map(|directory| Path::new(&directory).join(name));
     // Follow exactly one symlink. The Python and Node.js executables are themselves symlinks, and their packages are
@@ -30,9 +30,7 @@ fn is_listed(link: &Path) -> bool {
 }
 
 fn missing(tool: &str) -> String {
-    format!(
-        "this test needs `{tool}`: list it in crates/tools/xtask/src/test/tools.rs and run `cargo xtask test --all`"
-    )
+    format!("this test needs `{tool}`: add it to the test's #[ignore] attribute and run `cargo xtask test --all`")
 }
 
 /// Paths of the external binaries that tests run.

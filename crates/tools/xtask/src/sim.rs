@@ -12,6 +12,7 @@ use clap::{Args, value_parser};
 use crate::debug_build;
 use crate::step::Step;
 
+const TEST: &str = "tests::sim::seeds_hold_all_guarantees";
 const DEFAULT_SEEDS: u64 = 100;
 /// Optimizes the crates in which a long run spends its time, and keeps their assertions. A separate Cargo profile would
 /// compile all dependencies again.
@@ -57,7 +58,24 @@ pub(crate) fn build(arguments: impl IntoIterator<Item: AsRef<OsStr>>) -> Result<
 /// Returns the command that runs `count` seeds. It writes its report to stderr.
 pub(crate) fn command(binary: &Path, first: u64, count: u64) -> Command {
     let mut command = Command::new(binary);
-    command.args(["--exact", "tests::sim::seeds_hold_all_guarantees", "--nocapture"]);
+    command.args(["--exact", TEST, "--nocapture"]);
     command.env("CONCLAVE_SIM_SEEDS", format!("{first} {count}")).stdout(Stdio::null());
     command
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+    use crate::step::root;
+
+    /// Neither libtest nor nextest complains about a name that matches no test.
+    #[test]
+    fn simulator_has_the_name_that_selects_it() {
+        let read = |file| fs::read_to_string(root().join(file)).unwrap();
+        let function = TEST.strip_prefix("tests::sim::").unwrap();
+        assert!(read("crates/replication/consensus/src/tests/sim/mod.rs").contains(&format!("fn {function}(")));
+        assert!(read(".config/nextest.toml").contains(&format!("test(={TEST})")));
+    }
 }

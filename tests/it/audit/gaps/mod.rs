@@ -29,7 +29,7 @@ const NOT_READERS: [&str; 8] = [
     "server/src/audit/trail/replication.rs",
 ];
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn every_reader_reports_every_gap() {
     std::thread::scope(|scope| {

@@ -29,7 +29,7 @@ pub(crate) const fn key_operations() -> &'static [&'static str] {
     keys_table::KMS.operations
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn secrets_api_matches_aws_model() {
     const TABLES: &Tables = &table::SECRETS_MANAGER;
@@ -47,7 +47,7 @@ async fn secrets_api_matches_aws_model() {
     check_model_additions_are_reported(&model, &client).await;
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn kms_api_matches_aws_model() {
     const TABLES: &Tables = &keys_table::KMS;

@@ -21,35 +21,35 @@ const ELSEWHERE: &str = "us-west-2";
 /// A message that is not valid UTF-8.
 const MESSAGE: &[u8] = b"\x00\xffmessage";
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python"]
 #[test]
 fn boto3_drives_the_whole_api() {
     let cluster = Cluster::start(3).unwrap();
     run_scenario(&mut Boto3::start(&cluster).unwrap());
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python"]
 #[test]
 fn aws_cli_drives_the_whole_api() {
     let cluster = Cluster::start(1).unwrap();
     run_scenario(&mut AwsCli::start(&cluster).unwrap());
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, node"]
 #[test]
 fn javascript_drives_the_whole_api() {
     let cluster = Cluster::start(1).unwrap();
     run_scenario(&mut JavaScript::start(&cluster).unwrap());
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn rust_sdk_drives_the_whole_api() {
     let cluster = Cluster::start(1).unwrap();
     run_scenario(&mut RustSdk::start(&cluster).unwrap());
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python"]
 #[test]
 fn caching_library_caches_and_refreshes() {
     let cluster = Cluster::start(1).unwrap();

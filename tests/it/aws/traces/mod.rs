@@ -18,7 +18,7 @@ use uuid::Uuid;
 use self::trace::{Expected, Step, Trace};
 use crate::support::frontends::{ErrorResponse, Frontend};
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, essential"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn recorded_traces_replay_on_both_apis() {
     let cluster = Cluster::start(3).unwrap();

@@ -35,7 +35,7 @@ fn create_role(cluster: &Cluster, name: &str, trust: &Value) -> String {
     role["Role"]["Arn"].as_str().unwrap().to_owned()
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn sessions_are_renewed() {
     let cluster = Cluster::start(1).unwrap();

@@ -16,7 +16,7 @@ fn wait_for_content(path: &Path, expected: &str) {
     until(&format!("{} to be {expected:?}", path.display()), WAIT_TIMEOUT, has_content).unwrap();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn files_follow_changes_after_a_start_without_the_cluster() {
     let cluster = Cluster::start(1).unwrap();
@@ -55,7 +55,7 @@ fn files_follow_changes_after_a_start_without_the_cluster() {
     }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn change_reaches_the_service_or_shows_in_the_status() {
     let cluster = Cluster::start(1).unwrap();

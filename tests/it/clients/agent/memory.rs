@@ -21,7 +21,7 @@ fn status_bytes(pid: u32, field: &str) -> u64 {
     kibibytes.unwrap().trim().parse::<u64>().unwrap() << 10
 }
 
-#[ignore = "a measurement that needs a release build in CONCLAVE_BIN"]
+#[ignore = "cluster, release-build"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn thousand_secrets_fit_in_40_mb() {
     let cluster = Cluster::start(1).unwrap();

@@ -10,7 +10,7 @@ fn age(response: &Response) -> u64 {
     response.header("x-conclave-age").parse().unwrap()
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn values_survive_failover_and_a_bounded_outage() {
     let cluster = Cluster::start(3).unwrap();
@@ -47,7 +47,7 @@ fn values_survive_failover_and_a_bounded_outage() {
     agent.wait_for_value("db", "healed");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn denied_values_stay_dropped_during_an_outage() {
     let cluster = Cluster::start(1).unwrap();

@@ -17,7 +17,7 @@ fn call(sdk: &mut JsonLinesProcess, operation: &str, input: &Value) -> Value {
     response
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python, node"]
 #[test]
 fn sdks_need_only_three_variables() {
     let cluster = Cluster::start(1).unwrap();
@@ -70,7 +70,7 @@ fn sdks_need_only_three_variables() {
     described.unwrap();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python"]
 #[test]
 fn boto3_threads_share_one_request() {
     const THREADS: u64 = 500;

@@ -4,13 +4,13 @@ use testkit::Cluster;
 
 use super::in_browser;
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python, node, chromium, heavy, retry, on-change=console"]
 #[test]
 fn browser_personas_finish_their_tasks_without_dead_ends() {
     in_browser(Cluster::start(1).unwrap(), "personas.cjs", &[]);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python, node, chromium, heavy, retry, on-change=console"]
 #[test]
 fn browser_manages_own_credentials_and_resends_failed_forms() {
     in_browser(Cluster::start(3).unwrap(), "session.cjs", &[]);

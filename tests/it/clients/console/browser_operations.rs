@@ -4,19 +4,19 @@ use testkit::Cluster;
 
 use super::in_browser;
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python, node, chromium, slow, retry, on-change=console"]
 #[test]
 fn browser_creates_alarms_and_shows_them_on_the_overview() {
     in_browser(Cluster::start(1).unwrap(), "alarms.cjs", &[]);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python, node, chromium, heavy, retry, on-change=console"]
 #[test]
 fn browser_searches_and_exports_the_audit_trail() {
     in_browser(Cluster::start(1).unwrap(), "audit.cjs", &[]);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python, node, chromium, heavy, retry, on-change=console"]
 #[test]
 fn browser_overview_reports_only_what_it_could_read() {
     in_browser(Cluster::start(3).unwrap(), "overview.cjs", &[]);

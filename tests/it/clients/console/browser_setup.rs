@@ -6,13 +6,13 @@ use testkit::{Cluster, DatabaseKind, DatabaseServer};
 
 use super::{CANARY, in_browser};
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python, node, chromium, heavy, retry, on-change=console"]
 #[test]
 fn browser_wizard_recovers_from_failures() {
     in_browser(Cluster::start(3).unwrap(), "wizard_recovery.cjs", &[]);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python, node, chromium, postgres, heavy, retry, on-change=console"]
 #[test]
 fn postgres_rotation_is_set_up_in_browser() {
     let runtime = tokio::runtime::Runtime::new().unwrap();

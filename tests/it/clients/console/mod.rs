@@ -65,38 +65,38 @@ fn in_browser(mut cluster: Cluster, script: &str, arguments: &[&str]) -> Value {
     metrics
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python, node, chromium, heavy, retry, on-change=console"]
 #[test]
 fn browser_wizard_supports_mouse_keyboard_and_noscript() {
     in_browser(Cluster::start(1).unwrap(), "wizard.cjs", &[]);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python, node, chromium, heavy, retry, on-change=console"]
 #[test]
 fn browser_hides_values_and_detects_edit_conflicts() {
     in_browser(Cluster::start(1).unwrap(), "values.cjs", &[]);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python, node, chromium, heavy, retry"]
 #[test]
 fn browser_blocks_xss_and_cross_site_requests() {
     assert_eq!(in_browser(Cluster::start(1).unwrap(), "guards.cjs", &[])["texts"], 50);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python, node, chromium, heavy, retry, on-change=console"]
 #[test]
 fn browser_lists_readers_and_shares_sessions() {
     let every = SAMPLE_STRIDE.div_ceil(scale().into());
     in_browser(Cluster::start(3).unwrap(), "access.cjs", &[&every.to_string()]);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python, node, chromium, heavy, retry, on-change=console"]
 #[test]
 fn browser_pages_are_accessible() {
     in_browser(Cluster::start(1).unwrap(), "pages.cjs", &[]);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python, node, chromium, heavy, retry, on-change=console"]
 #[test]
 fn browser_pages_through_many_secrets() {
     let count = scaled(MANY);
@@ -120,7 +120,7 @@ fn browser_pages_through_many_secrets() {
     in_browser(cluster, "many.cjs", &[&count.to_string()]);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn only_one_conditional_write_wins() {
     let cluster = Cluster::start(3).unwrap();
@@ -158,7 +158,7 @@ fn only_one_conditional_write_wins() {
     assert_eq!(history["Versions"].as_array().unwrap().len(), 2);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python"]
 #[test]
 fn versions_list_diff_and_roll_back() {
     let cluster = Cluster::start(1).unwrap();

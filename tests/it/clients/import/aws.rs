@@ -62,7 +62,7 @@ async fn seed(source: &Cluster) -> String {
     root
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test]
 async fn labels_metadata_and_policies_are_kept() {
     let cluster = Cluster::start(1).unwrap();
@@ -123,7 +123,7 @@ async fn labels_metadata_and_policies_are_kept() {
     Imported::run(&own).fails(2, "--profile");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test]
 async fn new_name_or_region_does_not_disarm_a_deny() {
     let cluster = Cluster::start(1).unwrap();

@@ -19,7 +19,7 @@ fn saved_forms(text: &str) -> [Vec<u8>; 6] {
     [text.into(), text.trim_end().into(), text.replace('\n', "\r").into(), windows.into(), little, big]
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn files_give_the_right_values_or_an_error() {
     let cluster = Cluster::start(1).unwrap();
@@ -60,7 +60,7 @@ fn files_give_the_right_values_or_an_error() {
     super::environments::check(&cluster);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn terminal_shows_the_plan_and_asks_first() {
     let cluster = Cluster::start(1).unwrap();

@@ -57,7 +57,7 @@ async fn interrupt(program: &Program, client: &Client, after: usize, with: Signa
 }
 
 /// `CONCLAVE_TEST_SCALE=4` imports 1,000 secrets.
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, vault, heavy, on-change=import"]
 #[tokio::test]
 async fn interrupted_import_writes_each_version_once() {
     let cluster = Cluster::start(1).unwrap();
@@ -95,7 +95,7 @@ async fn interrupted_import_writes_each_version_once() {
 }
 
 /// Prints the duration. `CONCLAVE_TEST_SCALE=100` imports 10,000 secrets.
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, vault, heavy, on-change=import"]
 #[tokio::test]
 async fn bulk_import_into_three_nodes() {
     let cluster = Cluster::start(3).unwrap();
@@ -108,7 +108,7 @@ async fn bulk_import_into_three_nodes() {
     assert_eq!(last_changes(&cluster.client().unwrap()).await.len(), count);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, vault, on-change=import"]
 #[tokio::test]
 async fn every_problem_is_reported() {
     let cluster = Cluster::start(1).unwrap();
@@ -176,7 +176,7 @@ async fn every_problem_is_reported() {
     assert_eq!(canary.scan([cluster.dir()]).unwrap().findings, []);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, vault, on-change=import"]
 #[tokio::test]
 async fn later_changes_are_imported_with_least_privilege() {
     let cluster = Cluster::start(1).unwrap();
@@ -227,7 +227,7 @@ async fn later_changes_are_imported_with_least_privilege() {
     Imported::run(&import(&cluster, &vault, "--prefix typed")).expect(1, [0, 0, 0, 0, 1]);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, vault, on-change=import"]
 #[tokio::test]
 async fn vault_settings_and_rate_limits_are_honored() {
     let limits = [("CONCLAVE_LIMITS_REQUESTS_PER_SECOND", "20"), ("CONCLAVE_LIMITS_REQUEST_BURST", "5")];

@@ -66,7 +66,7 @@ impl Site<'_> {
     }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python, kubernetes, jq, retry"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pods_authenticate_until_service_account_is_deleted() {
     let programs = tool("kubernetes").unwrap();

@@ -24,7 +24,7 @@ const DENIED: &str = "AccessDeniedException";
 const READ: &[&str] = &["secretsmanager:GetSecretValue"];
 const DESCRIBE: &[&str] = &["secretsmanager:DescribeSecret"];
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python, go, slow"]
 #[test]
 fn cached_values_follow_access_sessions_and_restores() {
     let cluster = Cluster::start_with(1, &[("CONCLAVE_CLUSTER_REGIONS", r#"["us-east-1", "eu-west-1"]"#)]).unwrap();

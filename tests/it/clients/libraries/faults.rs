@@ -23,7 +23,7 @@ enum Fault {
 const FAULTS: [(Fault, [u64; 3]); 3] =
     [(Fault::Kill, [1, 2, 3]), (Fault::Pause, [1, 2, 3]), (Fault::Isolate, [3, 2, 1])];
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python, go, slow"]
 #[test]
 fn reads_and_changes_survive_each_faulty_node() {
     let runtime = Runtime::new().unwrap();

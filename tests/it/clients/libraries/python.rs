@@ -17,7 +17,7 @@ use crate::support::python::{install_library, script};
 
 const WORKERS: usize = 2;
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python"]
 #[test]
 fn unit_tests_pass() {
     let provision = Provision::from_environment().unwrap();
@@ -26,7 +26,7 @@ fn unit_tests_pass() {
     python.args(["-B", &script("library/test_library.py")]).run().unwrap().success().unwrap();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python, python-versions"]
 #[test]
 fn preloaded_gunicorn_workers_follow_changes() {
     let cluster = Cluster::start(1).unwrap();

@@ -17,7 +17,7 @@ const CANARY: &str = "canary-7f3a";
 const MANY: usize = 1_000;
 const WRITERS: usize = 20;
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_past_moment_is_returned_exactly() {
     let cluster = Cluster::start(1).unwrap();
@@ -26,7 +26,7 @@ async fn every_past_moment_is_returned_exactly() {
     model.check_every_moment(&cluster).await;
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn older_data_is_returned_or_reported_as_unknown() {
     let cluster = Cluster::start_with(1, &[("CONCLAVE_MAX_LEVEL", "6")]).unwrap();
@@ -41,7 +41,7 @@ async fn older_data_is_returned_or_reported_as_unknown() {
     model.check_every_moment(&cluster).await;
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn write_grant_undoes_an_import_and_a_deletion() {
     let cluster = Cluster::start(1).unwrap();
@@ -95,7 +95,7 @@ fn write_grant_undoes_an_import_and_a_deletion() {
     expect("secret get staging/shop", "", 0, &["a later fix"]);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn repeated_rollback_finishes_after_leader_crash() {
     let cluster = Cluster::start(3).unwrap();

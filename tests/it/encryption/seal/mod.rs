@@ -116,7 +116,7 @@ fn in_memory(pid: u32, patterns: &[&[u8]]) -> Option<Vec<bool>> {
     Some(found)
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, essential"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sealed_cluster_serves_nothing_until_unsealed() {
     let cluster = Cluster::start(3).unwrap();
@@ -234,7 +234,7 @@ async fn sealed_cluster_serves_nothing_until_unsealed() {
     }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn core_dumps_and_huge_pages_are_disabled() {
     let cluster = Cluster::start(1).unwrap();
@@ -288,7 +288,7 @@ impl Reader {
     }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn key_rotation_survives_leader_crashes() {
     let cluster = Cluster::start_with(3, &bulk::SHORT_LOG).unwrap();

@@ -24,7 +24,7 @@ fn transfers_to(cluster: &Cluster, to: u64) -> usize {
     records.map(|text| text.matches(&format!("\"node\":{to},")).count()).sum()
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn peers_unseal_a_node_without_provider() {
     let cluster = Cluster::start(3).unwrap();
@@ -49,7 +49,7 @@ async fn peers_unseal_a_node_without_provider() {
     }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_stays_sealed_without_peer_unseal() {
     let cluster = Cluster::start_with(3, &[("CONCLAVE_KEYS_PEER_UNSEAL", "false")]).unwrap();
@@ -83,7 +83,7 @@ async fn node_stays_sealed_without_peer_unseal() {
     assert_readable(&cluster, 3).await;
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn removed_node_receives_no_keys() {
     let cluster = Cluster::start(3).unwrap();

@@ -56,7 +56,7 @@ fn texts(list: &Value) -> Vec<String> {
     list.as_array().unwrap().iter().map(|text| text.as_str().unwrap().to_owned()).collect()
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn keyfile_auto_unseals_only_while_private() {
     let (mut cluster, _) = ManualCluster::init(&["--provider", "keyfile"], "");
@@ -80,7 +80,7 @@ fn keyfile_auto_unseals_only_while_private() {
     assert_serves(&cluster);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn passphrase_unseals_and_can_be_replaced() {
     let arguments = [&["--provider", "passphrase"][..], &MEMORY].concat();
@@ -163,7 +163,7 @@ fn mistyped(share: &str) -> String {
     text
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn shares_unseal_and_bad_ones_are_identified() {
     let arguments = ["--provider", "shamir", "--shares", "5", "--threshold", "3"];
@@ -237,7 +237,7 @@ fn rekey(
     (ProcessOutput { command: "rekey".to_owned(), code: ended.status.code(), stdout, stderr }, shares)
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn confirmed_shares_replace_a_passphrase() {
     let arguments = [&["--provider", "passphrase"][..], &MEMORY].concat();
@@ -273,7 +273,7 @@ fn confirmed_shares_replace_a_passphrase() {
 }
 
 /// A migration adds the new provider and removes the old one, without downtime.
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn live_cluster_migrates_between_providers() {
     let cluster = Cluster::start_with(3, &[("CONCLAVE_KEYS_PEER_UNSEAL", "false")]).unwrap();
@@ -342,7 +342,7 @@ async fn live_cluster_migrates_between_providers() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 async fn keyring_change_waits_for_reachable_members_and_names_the_others() {
     let (cluster, links) = Cluster::with_links(3).await.unwrap();
     let leader = cluster.leader(None).await.unwrap();

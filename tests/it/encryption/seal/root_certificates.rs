@@ -29,7 +29,7 @@ async fn is_root(channel: Channel) -> bool {
     !status.providers.is_empty()
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sealed_node_tracks_root_certificate_changes() {
     let cluster = Cluster::start_with(3, &[("CONCLAVE_KEYS_PEER_UNSEAL", "false")]).unwrap();

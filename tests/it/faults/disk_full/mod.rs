@@ -23,7 +23,7 @@ const LARGE: usize = 60;
 const NO_SPACE: &str = "No space left on device";
 const NEEDS_SPACE: &str = "MiB must be free";
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, mount, heavy"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn full_log_disk_stops_node_without_loss() {
     let cluster = Cluster::start_with(3, &SHORT_LOG).unwrap();
@@ -58,7 +58,7 @@ async fn full_log_disk_stops_node_without_loss() {
     println!("{:?}", assert_no_lost_writes(&cluster, load).await);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, mount, heavy"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn checkpoint_on_full_disk_purges_nothing() {
     // Use a log segment large enough for the whole test, so that it is the checkpoint that runs out of space.
@@ -98,7 +98,7 @@ async fn checkpoint_on_full_disk_purges_nothing() {
     println!("{:?}", assert_no_lost_writes(&cluster, load).await);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, mount, heavy"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn snapshot_is_retried_until_space_is_freed() {
     let cluster = Cluster::start_with(3, &SHORT_LOG).unwrap();

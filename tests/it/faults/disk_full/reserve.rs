@@ -30,7 +30,7 @@ const NAME_BYTES: usize = 2_000;
 /// Each name is recorded twice: for the batch, and for its secret.
 const BATCH_BYTES: u64 = (2 * NAMES_PER_BATCH * NAME_BYTES) as u64;
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, mount, heavy"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn more_records_than_fit_fail_no_request() {
     const DISK_BYTES: u64 = 28 * MIB;
@@ -86,7 +86,7 @@ async fn more_records_than_fit_fail_no_request() {
     }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, mount, heavy"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn another_programs_files_cost_little_history() {
     let mut rng = Rng::with_seed(seed());
@@ -121,7 +121,7 @@ async fn another_programs_files_cost_little_history() {
     verify(&cluster);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, mount, heavy"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn paused_sink_neither_loses_nor_repeats_records() {
     let cluster = Cluster::start_with(1, &SMALL_FILES).unwrap();
@@ -149,7 +149,7 @@ async fn paused_sink_neither_loses_nor_repeats_records() {
     assert_eq!(delivered.unwrap(), reads);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, mount, heavy"]
 #[test]
 fn join_refuses_a_second_trail_that_does_not_fit() {
     let mut cluster = JoinedCluster::start(3);

@@ -18,13 +18,13 @@ use crate::support::server::{Running, server};
 
 const KNOWN_GAPS: &[&str] = &["--allow-known-gaps"];
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, heavy"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_node_survives() {
     Box::pin(cut_running_cluster(1, scaled(8))).await;
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, heavy"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn replicated_clusters_survive() {
     Box::pin(cut_running_cluster(3, scaled(5))).await;
@@ -33,7 +33,7 @@ async fn replicated_clusters_survive() {
     }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, heavy"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn recovery_survives() {
     let cluster = Cluster::start(3).unwrap();
@@ -49,7 +49,7 @@ async fn recovery_survives() {
     Box::pin(cut_command("recover", apply, &cluster.machine(1), server(&cluster, 1, &[]), &cluster, &ledger)).await;
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, heavy"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn restore_survives() {
     let cluster = Cluster::start(1).unwrap();

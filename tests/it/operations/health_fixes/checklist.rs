@@ -28,7 +28,7 @@ const FAULTS: &[Fault] = &[
     ("clock", "the clock of node 2", |cluster| cluster.machine(2).set_clock_offset(3).unwrap()),
 ];
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn every_item_is_unmet_while_its_subject_is_broken() {
     let cluster = Cluster::start_with_faults(3).unwrap();
@@ -43,7 +43,7 @@ fn every_item_is_unmet_while_its_subject_is_broken() {
     }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn items_without_evidence_are_unknown() {
     let cluster = Cluster::start(3).unwrap();

@@ -22,7 +22,7 @@ fn until_serving(health: &Health) {
     until_accepted(&health.0.clone().args(["secret", "list"]));
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, faketime"]
 #[test]
 fn skewed_by_ten_years() {
     const DAYS: u32 = 3_640;
@@ -58,7 +58,7 @@ fn skewed_by_ten_years() {
     client.clears();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, faketime"]
 #[test]
 fn skewed_without_automatic_renewal() {
     let (mut cluster, _) = JoinedCluster::init(&[], "");
@@ -70,7 +70,7 @@ fn skewed_without_automatic_renewal() {
     expiring.clears();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, faketime"]
 #[test]
 fn skewed_with_a_passphrase() {
     let passphrase = "correct horse battery staple\n";

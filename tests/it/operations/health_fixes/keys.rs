@@ -19,7 +19,7 @@ use super::until_accepted;
 use crate::support::health::{Health, succeed};
 use crate::support::token_signer::TokenSigner;
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn secrets_under_a_doomed_key_are_reported() {
     let cluster = Cluster::start(1).unwrap();
@@ -45,7 +45,7 @@ fn secrets_under_a_doomed_key_are_reported() {
     assert_eq!(succeed(cluster.conclave(["secret", "get", "first"])).trim(), "value");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn provider_outage_is_reported_and_survives_a_restart() {
     let cluster = Cluster::start(1).unwrap();

@@ -17,7 +17,7 @@ fn start_unjoined(cluster: &Cluster, id: u64) -> (Running, [String; 2]) {
     (node, [client, peer].map(|port| format!("127.0.0.1:{port}")))
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, strace"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn hanging_learner_is_removed() {
     // From cluster version 5, such a learner is a standby.
@@ -40,7 +40,7 @@ async fn hanging_learner_is_removed() {
     learner.clears();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn lost_majority_is_recovered() {
     let cluster = Cluster::start(2).unwrap();
@@ -56,7 +56,7 @@ fn lost_majority_is_recovered() {
     lost.clears();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cluster_without_join_tokens_is_resized_and_upgraded() {
     let cluster = Cluster::start_with(2, &[("CONCLAVE_MAX_LEVEL", "2")]).unwrap();

@@ -17,7 +17,7 @@ fn edit(path: &Path, from: &str, to: &str) {
     fs::write(path, text.replacen(from, to, 1)).unwrap();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn broken_files_are_reported_before_a_restart() {
     let cluster = Cluster::start_with(2, &[("CONCLAVE_KEYS_PEER_UNSEAL", "false")]).unwrap();
@@ -51,7 +51,7 @@ fn broken_files_are_reported_before_a_restart() {
     check("conclave.toml", "cannot resolve", &|path| add(path, &dial));
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn closed_client_port_is_reported() {
     let mut cluster = JoinedCluster::start(3);

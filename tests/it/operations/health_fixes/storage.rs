@@ -7,7 +7,7 @@ use testkit::Cluster;
 use crate::support::health::{Health, NO_ARGUMENTS, succeed};
 use crate::support::server::{Running, server};
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn quotas_are_raised_and_lowered() {
     let cluster = Cluster::start(1).unwrap();
@@ -25,7 +25,7 @@ fn quotas_are_raised_and_lowered() {
     excessive.clears();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn writes_that_a_majority_lost_are_rescued() {
     let cluster = Cluster::start(3).unwrap();

@@ -25,7 +25,7 @@ const PROVIDER: &str = "arn:aws:iam::123456789012:oidc-provider/127.0.0.1";
 /// The checks that concern a lifetime.
 const CHECKS: [&str; 5] = ["certificate", "root-certificate", "client-certificate", "review-credential", "next-start"];
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, slow"]
 #[test]
 fn everything_renews_itself_or_warns_in_time() {
     let mut site = Site::start();

@@ -20,7 +20,7 @@ use crate::support::joined_cluster::JoinedCluster;
 
 const WRITE_INTERVAL: Duration = Duration::from_millis(100);
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, heavy"]
 #[test]
 fn replacing_all_nodes_under_load_keeps_the_trail() {
     let (mut cluster, stall) = start_with_slow_archives();

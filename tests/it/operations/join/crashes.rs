@@ -35,7 +35,7 @@ fn retire(cluster: &mut JoinedCluster, id: u64) -> Machine {
     cluster.take_machine(id)
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn killed_init_can_be_repeated() {
     let (mut cluster, _) = JoinedCluster::init(&[], "");
@@ -68,7 +68,7 @@ fn killed_init_can_be_repeated() {
     cluster.wait_for_voters(&[1]);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn killed_join_can_be_repeated() {
     let mut cluster = JoinedCluster::start(3);
@@ -101,7 +101,7 @@ fn killed_join_can_be_repeated() {
     }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn join_survives_leader_crashes() {
     let mut cluster = JoinedCluster::start(3);

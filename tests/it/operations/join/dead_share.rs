@@ -8,7 +8,7 @@ use testkit::{WAIT_TIMEOUT, until};
 
 use crate::support::joined_cluster::JoinedCluster;
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn node_restarts_while_share_is_down() {
     let (mut cluster, _) = JoinedCluster::init(&[], "");

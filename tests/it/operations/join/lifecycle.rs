@@ -6,7 +6,7 @@ use testkit::{WAIT_TIMEOUT, until};
 use super::{assert_refused, assert_refused_without_changes};
 use crate::support::joined_cluster::{HOST, JoinedCluster, SHARED_HOST};
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn upgraded_cluster_joins_and_replaces_once_finalized() {
     let (mut cluster, _) = JoinedCluster::init(&[], "");
@@ -52,7 +52,7 @@ fn upgraded_cluster_joins_and_replaces_once_finalized() {
     assert_eq!(cluster.json(&["cluster", "join-token", "revoke", "b1.invalid"])["id"], created["id"]);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn former_machine_joins_a_restored_cluster() {
     let mut cluster = JoinedCluster::start_with(2, &["--host", SHARED_HOST]);
@@ -80,7 +80,7 @@ fn former_machine_joins_a_restored_cluster() {
     cluster.wait_for_host(102, SHARED_HOST, true);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn node_joins_after_cas_and_keys_were_rotated() {
     let mut cluster = JoinedCluster::start(1);
@@ -108,7 +108,7 @@ fn node_joins_after_cas_and_keys_were_rotated() {
     cluster.assert_readable(token.0, "db", "correct horse");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn nodes_join_a_recovered_cluster() {
     let mut cluster = JoinedCluster::start_with(3, &["--host", SHARED_HOST]);

@@ -28,7 +28,7 @@ async fn create(client: &Client, name: String) {
     client.create_secret(CreateSecret::new(name).secret_string("v".repeat(256))).await.unwrap();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, heavy"]
 #[test]
 fn join_under_load_fails_no_write() {
     let (mut cluster, _) = JoinedCluster::init(&[], "");

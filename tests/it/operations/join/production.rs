@@ -10,7 +10,7 @@ use crate::support::joined_cluster::{HOST, JoinedCluster, token_of};
 
 const PRODUCTION: &[&str] = &["--production"];
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn options_are_inherited_and_checklist_fixes_work() {
     let device = tempfile::tempdir_in("/dev/shm").unwrap();

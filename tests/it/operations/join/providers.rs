@@ -31,7 +31,7 @@ fn join_attended(mut cluster: JoinedCluster, option: &str, credentials: &str, wr
     joining.clears();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn node_joins_with_a_passphrase() {
     let passphrase = "correct horse battery staple\n";
@@ -39,7 +39,7 @@ fn node_joins_with_a_passphrase() {
     join_attended(cluster, "--with-passphrase", passphrase, "another passphrase\n");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn node_joins_with_shares() {
     let (cluster, created) = JoinedCluster::init(&["--provider", "shamir", "--shares", "3", "--threshold", "2"], "");

@@ -9,7 +9,7 @@ use super::crashes::{pause_within, random};
 use super::{asides, assert_refused, assert_refused_without_changes};
 use crate::support::joined_cluster::{HOST, JoinedCluster, SHARED_HOST};
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn dead_node_is_replaced_on_its_own_machine() {
     let mut cluster = JoinedCluster::start(3);
@@ -53,7 +53,7 @@ fn dead_node_is_replaced_on_its_own_machine() {
     until("the former audit trail to be merged", WAIT_TIMEOUT, merged).unwrap();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn sole_voter_is_replaced() {
     let mut cluster = JoinedCluster::start(1);
@@ -65,7 +65,7 @@ fn sole_voter_is_replaced() {
     cluster.assert_readable(2, "db", "correct horse");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn replacement_keeps_three_voters_through_leader_crashes() {
     let mut cluster = JoinedCluster::start(3);
@@ -106,7 +106,7 @@ fn until_three_voters(cluster: &JoinedCluster, id: u64) -> usize {
     until("a node to log three voters", WAIT_TIMEOUT, logged).unwrap()
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn replacement_keeps_names_and_settings() {
     let mut cluster = JoinedCluster::start_with(1, &["--host", SHARED_HOST]);
@@ -154,7 +154,7 @@ fn replacement_keeps_names_and_settings() {
     }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn protected_keyfile_stays_off_the_disk() {
     let mut cluster = JoinedCluster::start(1);
@@ -194,7 +194,7 @@ fn protected_keyfile_stays_off_the_disk() {
     cluster.wait_for_join(id, "joined");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn drill_or_clone_cannot_take_a_production_machine() {
     const DRILL: u64 = 101;

@@ -7,7 +7,7 @@ use testkit::Canary;
 use super::{assert_refused, assert_refused_without_changes};
 use crate::support::joined_cluster::{HOST, JoinedCluster};
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, essential"]
 #[test]
 fn init_and_two_joins_give_three_voters() {
     let (mut cluster, created) = JoinedCluster::init(&["--region", "eu-central-1", "--region", "us-east-1"], "");
@@ -69,7 +69,7 @@ fn init_and_two_joins_give_three_voters() {
     assert_eq!(Canary::new(needles).unwrap().scan([cluster.path()]).unwrap().findings, []);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn init_rejects_bad_input_without_changes() {
     let (cluster, _) = JoinedCluster::init(&[], "");

@@ -41,7 +41,7 @@ fn redirected(token: &str, to: &TcpListener) -> String {
     encode(&pb::JoinToken { addresses: vec![to.local_addr().unwrap().to_string()], ..decode(token) })
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn unusable_token_changes_nothing() {
     let cluster = JoinedCluster::start(1);
@@ -94,7 +94,7 @@ fn unusable_token_changes_nothing() {
     assert!(events.contains("FetchJoinKeyring") && events.contains("RedeemJoinToken"), "{events}");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn token_alone_yields_no_certificate_and_no_membership() {
     let cluster = JoinedCluster::start(3);
@@ -146,7 +146,7 @@ fn token_alone_yields_no_certificate_and_no_membership() {
     cluster.wait_for_join(id, "joined");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn server_with_another_ca_receives_nothing() {
     let cluster = JoinedCluster::start(1);
@@ -187,7 +187,7 @@ fn server_with_another_ca_receives_nothing() {
     assert_eq!(plaintexts.recv().unwrap() + plaintexts.try_iter().sum::<usize>(), 0);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn unreachable_peer_port_is_named() {
     let cluster = JoinedCluster::start(1);
@@ -199,7 +199,7 @@ fn unreachable_peer_port_is_named() {
     assert_refused_without_changes(&machine, &cluster.join(&machine, &redirected(&token, &silent)), &expected);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[test]
 fn lost_response_does_not_lose_the_token() {
     let mut cluster = JoinedCluster::start(1);

@@ -45,7 +45,7 @@ const FEATURES: [Feature; 13] = [
     ("aws", Http, Proxied, features::import_aws),
 ];
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, mount, heavy"]
 #[test]
 fn every_feature_works_on_every_network() {
     let runtime = Runtime::new().unwrap();

@@ -54,7 +54,7 @@ fn clean_system() -> tempfile::TempDir {
 }
 
 /// `.cargo/config.toml` asks rustc for partial RELRO and passes linker flags for the rest.
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, retry"]
 #[test]
 fn binary_has_full_relro() {
     let provision = Provision::from_environment().unwrap();
@@ -63,7 +63,7 @@ fn binary_has_full_relro() {
     assert!(headers.contains("GNU_RELRO") && headers.contains("BIND_NOW"), "{headers}");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, python, go, packaging, retry, on-change=packages"]
 #[test]
 fn signed_bundle_is_reproducible_and_verifies() {
     let dir = tempfile::tempdir().unwrap();
@@ -113,7 +113,7 @@ fn signed_bundle_is_reproducible_and_verifies() {
     check.args([&public_key]).run().unwrap().success().unwrap();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, packaging, debian, retry, on-change=packages"]
 #[test]
 fn package_installs_and_removal_keeps_data() {
     let dir = clean_system();
@@ -135,7 +135,7 @@ fn package_installs_and_removal_keeps_data() {
     lifecycle.run().unwrap().success().unwrap();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, packaging, debian, retry, on-change=packages"]
 #[test]
 fn rpm_installs_and_removal_keeps_data() {
     let dir = clean_system();

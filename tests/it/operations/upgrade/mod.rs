@@ -165,14 +165,14 @@ async fn revert_to(cluster: &Cluster, new: Release<'_>, level: u32) {
     }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, heavy"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn upgrade_and_rollback_from_first_level() {
     // Each further round would revert through every level again.
     upgrade_and_roll_back(Level::FIRST.0, scaled(1)).await;
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, heavy"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn upgrade_and_rollback_from_previous_level() {
     upgrade_and_roll_back(Level::NEWEST.0 - 1, scaled(FINALIZE_KILLS)).await;
@@ -233,7 +233,7 @@ async fn upgrade_and_roll_back(level: u32, rises: u32) {
     clients.finish(&cluster).await;
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, previous-release, heavy"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn previous_release_upgrades_and_rolls_back() {
     let previous = PathBuf::from(std::env::var_os(PREVIOUS).unwrap());
@@ -275,7 +275,7 @@ async fn previous_release_upgrades_and_rolls_back() {
     cluster.program(&previous).args(["audit", "verify"]).run().unwrap().success().unwrap();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, previous-release, heavy"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn previous_release_data_is_returned_to_past_moments() {
     let previous = PathBuf::from(std::env::var_os(PREVIOUS).unwrap());

@@ -268,7 +268,7 @@ async fn check_restores(mut cluster: Cluster, cases: &[Case], first: &Path) {
     }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, very-slow"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn revoked_credentials_stay_rejected_everywhere() {
     let cluster = Cluster::start_with(3, &NO_THROTTLING).unwrap();
@@ -287,7 +287,7 @@ async fn revoked_credentials_stay_rejected_everywhere() {
     check_restores(cluster, &cases, &first).await;
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster, very-slow"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn revoked_sso_credentials_stay_rejected_everywhere() {
     let cluster = Cluster::start_with(3, &NO_THROTTLING).unwrap();
@@ -319,7 +319,7 @@ async fn trusts(bundle: &str, authority: &CertificateAuthority) -> bool {
     tokio::join!(TlsConnector::from(client).connect("localhost".try_into().unwrap(), stream), accepted).0.is_ok()
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn dropped_server_ca_is_not_trusted() {
     // Nodes check their certificates more often when the lifetime is short.

@@ -65,7 +65,7 @@ fn start_agent(cluster: &Cluster, credential: &Credential) -> Agent {
     Agent::start(conclave, "")
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn agent_stops_serving_with_a_revoked_credential() {
     let cluster = Cluster::start_with(1, &super::NO_THROTTLING).unwrap();
@@ -84,7 +84,7 @@ async fn agent_stops_serving_with_a_revoked_credential() {
     with(false).for_each(|(agent, _)| agent.wait_for_value("db", "after"));
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_that_is_behind_lends_nothing_to_revoked_credentials() {
     const OPERATOR: &str = "spiffe://test/operator";
@@ -118,7 +118,7 @@ async fn node_that_is_behind_lends_nothing_to_revoked_credentials() {
     cluster.settled().await.unwrap();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn minority_that_is_not_behind_can_be_sealed() {
     let cluster = Cluster::start(5).unwrap();

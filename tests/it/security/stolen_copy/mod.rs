@@ -55,7 +55,7 @@ fn manual_matches_the_classification() {
     }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clone_holds_only_what_is_listed_as_shared() {
     let production = Production::start().await;
@@ -76,7 +76,7 @@ async fn clone_holds_only_what_is_listed_as_shared() {
     }
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn old_backup_works_only_until_the_procedure() {
     let production = Production::start().await;

@@ -32,32 +32,32 @@ async fn never_loses_access(software: DatabaseKind) {
     assert!(!served.has_logged(&value), "a password appears in the server log");
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "postgres, on-change=rotation"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn postgres_application_keeps_access() {
     never_loses_access(DatabaseKind::Postgres).await;
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "mysql, on-change=rotation"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn mysql_application_keeps_access() {
     never_loses_access(DatabaseKind::MySql).await;
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "mariadb, on-change=rotation"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn mariadb_application_keeps_access() {
     never_loses_access(DatabaseKind::MariaDb).await;
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "mongodb, on-change=rotation"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn mongodb_application_keeps_access() {
     never_loses_access(DatabaseKind::MongoDb).await;
 }
 
 /// Covers alternates created by AWS's function or by earlier versions of this rotator.
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "postgres, on-change=rotation"]
 #[tokio::test]
 async fn inaccessible_tables_are_detected_before_switching() {
     let served = TestDatabase::start(DatabaseKind::Postgres).await;

@@ -35,19 +35,19 @@ async fn quotes_hostile_names(software: DatabaseKind) {
     assert!(served.accepts_login(&victim.current().1).await);
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "postgres, on-change=rotation"]
 #[tokio::test]
 async fn postgres_quotes_hostile_names() {
     quotes_hostile_names(DatabaseKind::Postgres).await;
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "mariadb, on-change=rotation"]
 #[tokio::test]
 async fn mariadb_quotes_hostile_names() {
     quotes_hostile_names(DatabaseKind::MariaDb).await;
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "mongodb, on-change=rotation"]
 #[tokio::test]
 async fn mongodb_quotes_hostile_names() {
     quotes_hostile_names(DatabaseKind::MongoDb).await;
@@ -95,19 +95,19 @@ async fn cannot_change_other_users(software: DatabaseKind) {
     }
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "postgres, on-change=rotation"]
 #[tokio::test]
 async fn postgres_pending_value_cannot_change_other_users() {
     cannot_change_other_users(DatabaseKind::Postgres).await;
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "mariadb, on-change=rotation"]
 #[tokio::test]
 async fn mariadb_pending_value_cannot_change_other_users() {
     cannot_change_other_users(DatabaseKind::MariaDb).await;
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "mongodb, on-change=rotation"]
 #[tokio::test]
 async fn mongodb_pending_value_cannot_change_other_users() {
     cannot_change_other_users(DatabaseKind::MongoDb).await;
@@ -137,19 +137,19 @@ async fn certificates_are_checked(software: DatabaseKind) {
     secret.rotation(9).step(&*system, STEPS[2]).await.unwrap_err();
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "postgres, on-change=rotation"]
 #[tokio::test]
 async fn postgres_certificate_is_verified() {
     certificates_are_checked(DatabaseKind::Postgres).await;
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "mariadb, on-change=rotation"]
 #[tokio::test]
 async fn mariadb_certificate_is_verified() {
     certificates_are_checked(DatabaseKind::MariaDb).await;
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "mongodb, on-change=rotation"]
 #[tokio::test]
 async fn mongodb_certificate_is_verified() {
     certificates_are_checked(DatabaseKind::MongoDb).await;

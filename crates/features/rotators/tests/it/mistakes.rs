@@ -63,19 +63,19 @@ async fn explains_mistakes(software: DatabaseKind, wrong_password: &str, no_priv
     assert_explains(&denied, &["the master secret's user", "a privilege is missing", no_privilege]);
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "postgres, on-change=rotation"]
 #[tokio::test]
 async fn postgres_explains_mistakes() {
     explains_mistakes(DatabaseKind::Postgres, "(SQLSTATE 28P01)", "(SQLSTATE 42501)").await;
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "mariadb, on-change=rotation"]
 #[tokio::test]
 async fn mariadb_explains_mistakes() {
     explains_mistakes(DatabaseKind::MariaDb, "(error 1045)", "(error 1142)").await;
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "mongodb, on-change=rotation"]
 #[tokio::test]
 async fn mongodb_explains_mistakes() {
     explains_mistakes(DatabaseKind::MongoDb, "(error 18)", "(error 13)").await;

@@ -16,7 +16,7 @@ use crate::rotations::rotations;
 
 /// Otherwise anyone who can write the pending value could make the master user change a user with the same name in
 /// another database.
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "mongodb, on-change=rotation"]
 #[tokio::test]
 async fn users_are_scoped_to_their_database() {
     let served = TestDatabase::start(DatabaseKind::MongoDb).await;
@@ -40,7 +40,7 @@ async fn rights(served: &TestDatabase, user: &str) -> (Bson, Bson) {
     (user["roles"].clone(), user["authenticationRestrictions"].clone())
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "mongodb, on-change=rotation"]
 #[tokio::test]
 async fn alternate_tracks_roles_and_restrictions() {
     let served = TestDatabase::start(DatabaseKind::MongoDb).await;
@@ -126,7 +126,7 @@ fn secret_at(hosts: &str) -> Secret {
     Secret::new(own, value(MASTER, MASTER_PASSWORD))
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "mongodb, on-change=rotation"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rotation_and_application_survive_failover() {
     let (mut members, authorities) = replica_set().await;
@@ -149,7 +149,7 @@ async fn rotation_and_application_survive_failover() {
     assert!(rejected.contains("no primary"), "{rejected}");
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "mongodb, on-change=rotation"]
 #[tokio::test]
 async fn referral_to_primary_is_followed_if_allowed() {
     let (members, authorities) = replica_set().await;

@@ -62,13 +62,13 @@ async fn alternate_copies_settings(software: DatabaseKind) {
     assert_eq!((served.accounts("app").await, served.accounts("app_clone").await), (1, 1));
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "mysql, on-change=rotation"]
 #[tokio::test]
 async fn mysql_alternate_copies_settings() {
     alternate_copies_settings(DatabaseKind::MySql).await;
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "mariadb, on-change=rotation"]
 #[tokio::test]
 async fn mariadb_alternate_copies_settings() {
     alternate_copies_settings(DatabaseKind::MariaDb).await;
@@ -113,20 +113,20 @@ async fn failure_explains_its_cause(software: DatabaseKind) {
     }
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "mysql, on-change=rotation"]
 #[tokio::test]
 async fn mysql_failure_explains_its_cause() {
     failure_explains_its_cause(DatabaseKind::MySql).await;
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "mariadb, on-change=rotation"]
 #[tokio::test]
 async fn mariadb_failure_explains_its_cause() {
     failure_explains_its_cause(DatabaseKind::MariaDb).await;
 }
 
 /// MariaDB lets a user with an expired password log in to change it. MySQL does not.
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "mariadb, on-change=rotation"]
 #[tokio::test]
 async fn mariadb_rotates_expired_password() {
     let served = TestDatabase::start(DatabaseKind::MariaDb).await;
@@ -158,20 +158,20 @@ async fn unlocks_blocked_alternate(software: DatabaseKind) {
     connect_to_mysql(&secret.current().1).await.unwrap();
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "mysql, on-change=rotation"]
 #[tokio::test]
 async fn mysql_unlocks_blocked_alternate() {
     unlocks_blocked_alternate(DatabaseKind::MySql).await;
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "mariadb, on-change=rotation"]
 #[tokio::test]
 async fn mariadb_unlocks_blocked_alternate() {
     unlocks_blocked_alternate(DatabaseKind::MariaDb).await;
 }
 
 /// For about half of all unknown user names, MySQL 8.4 responds as if it lacked their authentication plugin.
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "mysql, on-change=rotation"]
 #[tokio::test]
 async fn mysql_creates_missing_alternate() {
     let served = TestDatabase::start(DatabaseKind::MySql).await;
@@ -183,7 +183,7 @@ async fn mysql_creates_missing_alternate() {
     }
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "mysql, on-change=rotation"]
 #[tokio::test]
 async fn mysql_supports_require_current_password() {
     let served = TestDatabase::start(DatabaseKind::MySql).await;
@@ -196,7 +196,7 @@ async fn mysql_supports_require_current_password() {
     }
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "mysql, on-change=rotation"]
 #[tokio::test]
 async fn mysql_generated_certificate_matches_no_host() {
     let served = TestDatabase::start(DatabaseKind::MySql).await;

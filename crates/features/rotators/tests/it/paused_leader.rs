@@ -36,25 +36,25 @@ async fn fences_paused_leader(software: DatabaseKind) {
     }
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "postgres"]
 #[tokio::test]
 async fn postgres_fences_paused_leader() {
     fences_paused_leader(DatabaseKind::Postgres).await;
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "mariadb, on-change=rotation"]
 #[tokio::test]
 async fn mariadb_fences_paused_leader() {
     fences_paused_leader(DatabaseKind::MariaDb).await;
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "mysql, on-change=rotation"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn mysql_fences_paused_leader() {
     fences_paused_leader(DatabaseKind::MySql).await;
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "mongodb, on-change=rotation"]
 #[tokio::test]
 async fn mongodb_fences_paused_leader() {
     fences_paused_leader(DatabaseKind::MongoDb).await;

@@ -9,7 +9,7 @@ use crate::fixture::TestDatabase;
 use crate::mock_store::Secret;
 use crate::rotations::rotations;
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "postgres, pgbouncer, on-change=rotation"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rotates_behind_pooler_under_load() {
     let served = TestDatabase::start(DatabaseKind::Postgres).await;

@@ -37,7 +37,7 @@ async fn managed(served: &TestDatabase) -> Secret {
     Secret::new(value, served.server.secret("manager", "of the manager"))
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "postgres, on-change=rotation"]
 #[tokio::test]
 async fn alternate_copies_settings_and_attributes() {
     let served = TestDatabase::start(DatabaseKind::Postgres).await;
@@ -71,7 +71,7 @@ async fn alternate_copies_settings_and_attributes() {
     assert_eq!(traits(&served, "app_clone").await, alike);
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "postgres, on-change=rotation"]
 #[tokio::test]
 async fn superuser_only_setting_is_reported() {
     let served = TestDatabase::start(DatabaseKind::Postgres).await;
@@ -96,7 +96,7 @@ async fn superuser_only_setting_is_reported() {
 }
 
 /// Otherwise a user who can create functions in a schema on the search path could act as the master user.
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "postgres, on-change=rotation"]
 #[tokio::test]
 async fn master_never_calls_user_defined_functions() {
     let served = TestDatabase::start(DatabaseKind::Postgres).await;
@@ -114,7 +114,7 @@ async fn master_never_calls_user_defined_functions() {
     secret.rotate(&*served.rotator()).await;
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "postgres, on-change=rotation"]
 #[tokio::test]
 async fn hba_rejection_is_not_blamed_on_password() {
     let served = TestDatabase::start(DatabaseKind::Postgres).await;
@@ -136,7 +136,7 @@ async fn hba_rejection_is_not_blamed_on_password() {
     assert!(rejected.contains("pg_hba.conf") && rejected.contains("--tls-mode require"), "{rejected}");
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "postgres, on-change=rotation"]
 #[tokio::test]
 async fn verifier_uses_server_scram_iterations() {
     let served = TestDatabase::start(DatabaseKind::Postgres).await;

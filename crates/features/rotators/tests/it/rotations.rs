@@ -50,32 +50,32 @@ async fn rotates_under_load(software: DatabaseKind) {
     assert!(!served.has_logged(&secret.current().1), "a password appears in the server log");
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "postgres, on-change=rotation"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn postgres_single_user_rotates_under_load() {
     rotates_under_load(DatabaseKind::Postgres).await;
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "mariadb, on-change=rotation"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn mariadb_single_user_rotates_under_load() {
     rotates_under_load(DatabaseKind::MariaDb).await;
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "mysql, on-change=rotation"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn mysql_single_user_rotates_under_load() {
     rotates_under_load(DatabaseKind::MySql).await;
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "mongodb, on-change=rotation"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn mongodb_single_user_rotates_under_load() {
     rotates_under_load(DatabaseKind::MongoDb).await;
 }
 
 /// A secret's previous value does not have to be valid credentials.
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "postgres, on-change=rotation"]
 #[tokio::test]
 async fn unused_previous_value_is_ignored() {
     let served = TestDatabase::start(DatabaseKind::Postgres).await;
@@ -126,25 +126,25 @@ async fn heals_after_every_statement(software: DatabaseKind) {
     }
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "postgres, on-change=rotation"]
 #[tokio::test]
 async fn postgres_resumes_interrupted_step() {
     heals_after_every_statement(DatabaseKind::Postgres).await;
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "mariadb, on-change=rotation"]
 #[tokio::test]
 async fn mariadb_resumes_interrupted_step() {
     heals_after_every_statement(DatabaseKind::MariaDb).await;
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "mysql, on-change=rotation"]
 #[tokio::test]
 async fn mysql_resumes_interrupted_step() {
     heals_after_every_statement(DatabaseKind::MySql).await;
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "mongodb, on-change=rotation"]
 #[tokio::test]
 async fn mongodb_resumes_interrupted_step() {
     heals_after_every_statement(DatabaseKind::MongoDb).await;
@@ -171,19 +171,19 @@ async fn repairs_current_login(software: DatabaseKind) {
     }
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "postgres, on-change=rotation"]
 #[tokio::test]
 async fn postgres_repairs_broken_current_login() {
     repairs_current_login(DatabaseKind::Postgres).await;
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "mariadb, on-change=rotation"]
 #[tokio::test]
 async fn mariadb_repairs_broken_current_login() {
     repairs_current_login(DatabaseKind::MariaDb).await;
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "mongodb, on-change=rotation"]
 #[tokio::test]
 async fn mongodb_repairs_broken_current_login() {
     repairs_current_login(DatabaseKind::MongoDb).await;

@@ -34,7 +34,7 @@ async fn detects_missing_privilege(software: DatabaseKind, query: &str) {
     secret.rotation(version + 2).step(&*rotator, Step::TestSecret).await.unwrap();
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "postgres, on-change=rotation"]
 #[tokio::test]
 async fn postgres_detects_missing_privilege() {
     // The series shows that only the first row is fetched. In the FROM clause, PostgreSQL would compute it in full.
@@ -42,13 +42,13 @@ async fn postgres_detects_missing_privilege() {
     detects_missing_privilege(DatabaseKind::Postgres, query).await;
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "mariadb, on-change=rotation"]
 #[tokio::test]
 async fn mariadb_detects_missing_privilege() {
     detects_missing_privilege(DatabaseKind::MariaDb, "SELECT User FROM mysql.global_priv").await;
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "mongodb, on-change=rotation"]
 #[tokio::test]
 async fn mongodb_detects_missing_privilege() {
     detects_missing_privilege(DatabaseKind::MongoDb, "app.orders").await;

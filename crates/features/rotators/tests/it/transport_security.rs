@@ -316,19 +316,19 @@ async fn rotates_without_leaks(software: DatabaseKind) {
     assert!(!wire.has(MASTER_PASSWORD) && !wire.has("the first"));
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "postgres"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn postgres_rotates_without_tls_or_leaks() {
     rotates_without_leaks(DatabaseKind::Postgres).await;
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "mariadb, on-change=rotation"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn mariadb_rotates_without_tls_or_leaks() {
     rotates_without_leaks(DatabaseKind::MariaDb).await;
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "mongodb, on-change=rotation"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn mongodb_rotates_without_tls_or_leaks() {
     rotates_without_leaks(DatabaseKind::MongoDb).await;
@@ -364,19 +364,19 @@ async fn enforces_tls_modes(software: DatabaseKind) {
     }
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "postgres, on-change=rotation"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn postgres_enforces_tls_modes() {
     enforces_tls_modes(DatabaseKind::Postgres).await;
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "mariadb, on-change=rotation"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn mariadb_enforces_tls_modes() {
     enforces_tls_modes(DatabaseKind::MariaDb).await;
 }
 
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "mongodb, on-change=rotation"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn mongodb_enforces_tls_modes() {
     enforces_tls_modes(DatabaseKind::MongoDb).await;

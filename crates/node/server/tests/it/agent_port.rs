@@ -14,7 +14,7 @@ use crate::transport::http;
 /// The most secrets that one batch can read.
 const BATCH: usize = 20;
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test]
 async fn worst_case_agent_requests_are_bounded() {
     if rerun_in_own_process() {

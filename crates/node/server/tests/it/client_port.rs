@@ -21,7 +21,7 @@ const SIZES: [Size; 2] = [
     Size { bytes: limits::REQUEST_BODY_BYTES * 3 / 4, entries: limits::REQUEST_ENTRIES },
 ];
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test]
 async fn worst_case_aws_requests_are_bounded() {
     if rerun_in_own_process() {
@@ -54,7 +54,7 @@ async fn worst_case_aws_requests_are_bounded() {
     meter.finish();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test]
 async fn worst_case_grpc_requests_and_probes_are_bounded() {
     if rerun_in_own_process() {
@@ -66,7 +66,7 @@ async fn worst_case_grpc_requests_and_probes_are_bounded() {
     send_all(&node, &node.channel_of("user").await, |_| true).await;
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test]
 async fn worst_case_requests_to_a_sealed_node_are_bounded() {
     if rerun_in_own_process() {

@@ -147,7 +147,7 @@ fn every_console_route_has_a_case() {
     assert!(routes == covered, "update console_cases.txt for {:?}", &routes ^ &covered);
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test]
 async fn worst_case_console_input_is_bounded() {
     if rerun_in_own_process() {
@@ -166,7 +166,7 @@ async fn worst_case_console_input_is_bounded() {
     meter.finish();
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test]
 async fn worst_case_console_users_are_bounded() {
     if rerun_in_own_process() {

@@ -16,7 +16,7 @@ use crate::messages::{delimited, methods};
 use crate::node::Node;
 use crate::transport::grpc;
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test]
 async fn worst_case_join_and_peer_requests_are_bounded() {
     if rerun_in_own_process() {

@@ -10,7 +10,7 @@ use crate::node::Node;
 use crate::observer::{Stall, turns};
 use crate::transport::grpc;
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test]
 async fn secrets_are_served_while_other_requests_block_their_threads() {
     if rerun_in_own_process() {
@@ -35,7 +35,7 @@ async fn secrets_are_served_while_other_requests_block_their_threads() {
     assert_eq!(listing.json().unwrap()["SecretList"][0]["Name"], "secret");
 }
 
-#[ignore = "needs `cargo xtask test`"]
+#[ignore = "cluster"]
 #[tokio::test]
 async fn only_the_documented_operations_stay_on_the_raft_thread() {
     if rerun_in_own_process() {

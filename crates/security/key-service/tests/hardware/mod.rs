@@ -23,7 +23,7 @@ fn quirky_provider(hsm: &SoftHsm, quirk: &str) -> Pkcs11 {
 }
 
 #[test]
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "softhsm"]
 fn token_generated_ivs_are_supported() {
     let hsm = SoftHsm::new();
     hsm.with_key("root");
@@ -39,7 +39,7 @@ fn token_generated_ivs_are_supported() {
 }
 
 #[test]
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "softhsm"]
 fn pin_is_not_tried_on_final_attempt() {
     let hsm = SoftHsm::new();
     hsm.with_key("root");
@@ -48,7 +48,7 @@ fn pin_is_not_tried_on_final_attempt() {
 }
 
 #[test]
-#[ignore = "needs `cargo xtask test --all`"]
+#[ignore = "softhsm"]
 fn unresponsive_slot_and_newer_error_codes_are_handled() {
     let hsm = SoftHsm::new();
     hsm.with_key("root");

@@ -8,7 +8,7 @@ use anyhow::{Result, ensure};
 use clap::{Args, ValueEnum};
 
 use crate::step::print_status;
-use crate::test::{Plan, Purpose, Scope, TestArgs, UPGRADE_TEST};
+use crate::test::{Need, Plan, Purpose, Scope, TestArgs};
 use crate::{check, fuzz, previous_release, prove};
 
 #[derive(Debug, Args)]
@@ -81,8 +81,8 @@ impl Part {
 
 fn upgrade() -> Result<()> {
     let previous = Some(previous_release::build(previous_release::LAST_RELEASE)?);
-    let scope = Scope { packages: vec!["tests".to_owned()], filter: Some(UPGRADE_TEST.to_owned()), ..Scope::default() };
-    Plan::new(TestArgs { scope, previous, ..TestArgs::default() })?.run()
+    let scope = Scope { packages: vec!["tests".to_owned()], ..Scope::default() };
+    Plan::new(TestArgs { scope, previous, purpose: Purpose::Only(Need::PreviousRelease), ..TestArgs::default() })?.run()
 }
 
 fn tool_tests() -> Result<()> {

@@ -4,18 +4,16 @@ use anyhow::{Context, Result};
 
 use crate::provision::{Source, gunicorn_environment};
 use crate::step::print_status;
-use crate::test::{Plan, Scope, TestArgs};
+use crate::test::{Need, Plan, Purpose, Scope, TestArgs};
 
-const TEST: &str = "clients::libraries::python::preloaded_gunicorn_";
 const INTERPRETERS: [(&str, &Source); 2] = [
     ("oldest", &Source::Conda { packages: &["python=3.9"], path: "bin/python" }),
     ("newest", &Source::Conda { packages: &["python=3.15"], path: "bin/python" }),
 ];
 
 pub(super) fn run() -> Result<()> {
-    let scope =
-        Scope { all: true, packages: vec!["tests".to_owned()], filter: Some(TEST.to_owned()), ..Scope::default() };
-    let plan = Plan::new(TestArgs { scope, ..TestArgs::default() })?;
+    let scope = Scope { all: true, packages: vec!["tests".to_owned()], ..Scope::default() };
+    let plan = Plan::new(TestArgs { scope, purpose: Purpose::Only(Need::PythonVersions), ..TestArgs::default() })?;
     for (age, base) in INTERPRETERS {
         let python = Source::Derived { base, create: gunicorn_environment };
         for worker in ["sync", "gevent"] {

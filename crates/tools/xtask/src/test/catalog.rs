@@ -1,12 +1,13 @@
-//! Lists the tests that need a cluster or a tool, which are marked `#[ignore]`.
+//! Lists the tests that need a cluster or a tool, which declare their needs in `#[ignore]`.
 //!
-//! The names are read from the source, because the tools that a filter selects must be known before the build starts.
+//! The tests are read from the source, because the tools that a filter selects must be known before the build starts.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use anyhow::Result;
+use anyhow::{Context, Result, ensure};
 
+use super::needs::{self, Need};
 use crate::source_tree::source_files;
 use crate::step::root;
 
@@ -20,24 +21,12 @@ pub(super) struct Test {
     pub(super) name: String,
     /// Its source file, relative to the workspace root.
     pub(super) file: PathBuf,
+    pub(super) needs: Vec<Need>,
 }
 
 impl Test {
-    /// Returns whether the test runs the `conclave` binary. Those of `server` use it to create a node's files.
-    pub(super) fn needs_binary(&self) -> bool {
-        [CLUSTER_TESTS, "server"].contains(&self.package.as_str())
-    }
-
-    /// A pattern is a prefix of the name, in which one `*` stands for any text. It applies to the cluster tests unless
-    /// it starts with `PACKAGE/`.
-    pub(super) fn matches(&self, pattern: &str) -> bool {
-        let (package, pattern) = pattern.split_once('/').unwrap_or((CLUSTER_TESTS, pattern));
-        let (prefix, infix) = pattern.split_once('*').unwrap_or((pattern, ""));
-        self.package == package && self.name.strip_prefix(prefix).is_some_and(|rest| rest.contains(infix))
-    }
-
-    pub(super) fn matches_any(&self, patterns: &[&str]) -> bool {
-        patterns.iter().any(|pattern| self.matches(pattern))
+    pub(super) fn has(&self, need: Need) -> bool {
+        self.needs.contains(&need)
     }
 }
 
@@ -46,9 +35,12 @@ pub(super) fn ignored_tests() -> Result<Vec<Test>> {
     let mut tests = Vec::new();
     for file in source_files()? {
         let Some((package, modules)) = locate(&file) else { continue };
-        for function in ignored_functions(&fs::read_to_string(root().join(&file))?) {
+        for (function, attribute) in ignored_functions(&fs::read_to_string(root().join(&file))?) {
+            let needs = declared_needs(package, attribute).with_context(|| {
+                format!("{}: {function} has invalid needs (see \"Needs\" in tests/README.md)", file.display())
+            })?;
             let name = [&modules[..], &[function]].concat().join("::");
-            tests.push(Test { package: package.to_owned(), name, file: file.clone() });
+            tests.push(Test { package: package.to_owned(), name, file: file.clone(), needs });
         }
     }
     Ok(tests)
@@ -70,9 +62,26 @@ fn locate(file: &Path) -> Option<(&str, Vec<&str>)> {
     Some((package, modules.iter().copied().filter(|module| !["main", "mod"].contains(module)).collect()))
 }
 
-/// Returns the top-level functions that have an `#[ignore]` attribute.
-fn ignored_functions(source: &str) -> impl Iterator<Item = &str> {
-    source.split("\n#[ignore").skip(1).filter_map(|rest| Some(rest.split_once("fn ")?.1.split_once('(')?.0))
+/// Returns the name of each top-level function that has an `#[ignore]` attribute, and the attribute's text after
+/// `ignore`.
+fn ignored_functions(source: &str) -> impl Iterator<Item = (&str, &str)> {
+    source.split("\n#[ignore").skip(1).filter_map(|rest| {
+        let (attribute, rest) = rest.split_once(']')?;
+        let (function, _) = rest.split_once("fn ")?.1.split_once('(')?;
+        Some((function, attribute))
+    })
+}
+
+fn declared_needs(package: &str, attribute: &str) -> Result<Vec<Need>> {
+    let list = attribute.split('"').nth(1).context(r#"list them, as in #[ignore = "cluster"]"#)?;
+    let needs = needs::parse(list)?;
+    if package == CLUSTER_TESTS {
+        ensure!(needs.contains(&Need::Cluster), "every ignored test in tests/it needs `cluster`");
+    } else {
+        ensure!(!needs.contains(&Need::Essential), "only a test in tests/it can be `essential`");
+        ensure!(!needs.contains(&Need::Contract), "only a test in tests/it can be a `contract`");
+    }
+    Ok(needs)
 }
 
 #[cfg(test)]
@@ -90,6 +99,19 @@ mod tests {
         assert_eq!(locate("crates/client/tests/it/readme.rs").unwrap(), "client/readme");
         assert_eq!(locate("crates/replication/state/src/lib.rs"), None);
         assert_eq!(locate("crates/client/src/tests/mod.rs"), None);
+    }
+
+    #[test]
+    fn attribute_must_declare_needs() {
+        let declared = |attribute: &str| {
+            let source = format!("\n{attribute}\n#[tokio::test]\nasync fn example() {{}}");
+            let (function, attribute) = ignored_functions(&source).next().unwrap();
+            assert_eq!(function, "example");
+            declared_needs(CLUSTER_TESTS, attribute).map_err(|error| error.to_string())
+        };
+        assert_eq!(declared(r#"#[ignore = "cluster, jq"]"#).unwrap(), [Need::Cluster, Need::Tool("jq")]);
+        assert!(declared("#[ignore]").unwrap_err().contains("list them"));
+        assert!(declared(r#"#[ignore = "jq"]"#).unwrap_err().contains("needs `cluster`"));
     }
 
     #[test]

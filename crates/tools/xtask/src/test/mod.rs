@@ -2,10 +2,11 @@
 
 mod catalog;
 mod libtest;
+mod needs;
 pub(crate) mod nextest;
 mod selection;
 mod stages;
-mod tiers;
+mod subjects;
 mod tools;
 
 use std::num::NonZeroU32;
@@ -22,17 +23,18 @@ use crate::provision::sources::OLDER_DATABASES;
 use crate::provision::{Source, ensure_none_missing};
 use crate::step::{Step, in_parallel, print_status, root, target};
 use catalog::Test;
+pub(crate) use needs::Need;
 pub(crate) use selection::Scope;
 use selection::Selection;
-use tiers::CONTRACT_PACKAGES;
 use tools::Tool;
-pub(crate) use tools::UPGRADE_TEST;
 
 /// The environment variable that selects database versions: `newest` or `all`.
 const DATABASES: &str = "CONCLAVE_TEST_DATABASES";
 /// The environment variable that points to the binary of the previous release.
 const PREVIOUS: &str = "CONCLAVE_PREVIOUS";
 const ROTATORS: &str = "rotators";
+/// The packages whose in-process tests pin the documents, the help and the messages of the commands.
+const CONTRACT_PACKAGES: [&str; 6] = ["cli", "cli-admin", "conclave", "manual", "tests", "xtask"];
 
 #[derive(Debug, Default, Args)]
 pub(crate) struct TestArgs {
@@ -62,6 +64,8 @@ pub(crate) enum Purpose {
     Ci { changed_files: Vec<PathBuf> },
     /// Runs only the tests that CI may leave out.
     ReleaseCheck,
+    /// Runs only the tests that have this need.
+    Only(Need),
 }
 
 /// A test run whose prerequisites have been checked.
@@ -136,7 +140,7 @@ impl Plan {
         let nextest = nextest::find(&self.target)?;
         let tools = self.build_and_install_tools()?;
         let selected = match self.args.purpose {
-            Purpose::ReleaseCheck => nextest::filterset(&self.selection.included),
+            Purpose::ReleaseCheck | Purpose::Only(_) => nextest::filterset(&self.selection.included),
             _ if self.args.scope.contracts => self.contracts_filterset(),
             _ => self.selected_filterset(),
         };
@@ -154,7 +158,7 @@ impl Plan {
     fn contracts_filterset(&self) -> String {
         let packages = CONTRACT_PACKAGES.map(|package| format!("package(={package})")).join(" or ");
         let ignored = self.selection.included.iter().chain(&self.selection.excluded);
-        let is_left_out = |test: &&Test| !test.matches_any(tiers::CONTRACTS) || self.selection.excluded.contains(test);
+        let is_left_out = |test: &&Test| !test.has(Need::Contract) || self.selection.excluded.contains(test);
         let left_out: Vec<Test> = ignored.filter(is_left_out).cloned().collect();
         format!("({packages}) and not ({})", nextest::filterset(&left_out))
     }
@@ -172,7 +176,7 @@ impl Plan {
             &["--all-targets"]
         } else if scope.is_default() {
             &["--bin=conclave", "--package=rotators", "--example=rotator_helper"]
-        } else if self.selection.included.iter().any(Test::needs_binary) {
+        } else if self.selection.included.iter().any(|test| test.has(Need::Cluster)) {
             &["--bin=conclave", "--package=client", "--package=rotators", "--examples"]
         } else if scope.has_package(ROTATORS) {
             &["--package=rotators", "--example=rotator_helper"]
@@ -239,7 +243,9 @@ impl Plan {
     }
 
     fn nextest(&self, program: &Path, tools: &TempDir, filterset: &str) -> Result<Step> {
-        let mut step = self.with_compiler(nextest::step(program, self.args.repeat));
+        let config = tools.path().join("nextest.toml");
+        fs::write(&config, nextest::config(&self.selection.included)?)?;
+        let mut step = self.with_compiler(nextest::step(program, &config, self.args.repeat));
         if let Some(previous) = &self.args.previous {
             step = step.env(PREVIOUS, previous);
         }

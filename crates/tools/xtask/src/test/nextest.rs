@@ -1,14 +1,15 @@
-//! Finds cargo-nextest and builds its command line.
+//! Finds cargo-nextest and builds its command line and configuration.
 
-use std::env;
 use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 use std::thread::available_parallelism;
+use std::{env, fs};
 
 use anyhow::Result;
 use cargo_metadata::semver::Version;
 
 use super::catalog::Test;
+use super::needs::Need;
 use crate::provision::{build_cargo_tool, on_path};
 use crate::step::{Step, root};
 
@@ -18,6 +19,19 @@ const VERSION: Version = Version::new(0, 9, 143);
 /// The environment variable that scales up the size of tests.
 const SCALE: &str = "CONCLAVE_TEST_SCALE";
 const THREADS: &str = "NEXTEST_TEST_THREADS";
+/// The settings that needs stand for. If several needs of a test have the same setting, the first here applies.
+const SETTINGS: [(Need, &[&str]); 7] = [
+    (Need::SamePorts, &["test-group = 'same-ports'", "priority = 10"]),
+    (Need::Exclusive, &["threads-required = 'num-test-threads'", "priority = -10"]),
+    (Need::Heavy, &["threads-required = 2"]),
+    (
+        Need::VerySlow,
+        &["priority = 20", "slow-timeout = { period = '240s', terminate-after = 5, grace-period = '30s' }"],
+    ),
+    (Need::Slow, &["priority = 10"]),
+    (Need::Tool("chromium"), &["priority = 5"]),
+    (Need::Retry, &["retries = 1"]),
+];
 
 /// Returns the path of cargo-nextest, installing it if necessary.
 pub(crate) fn find(target: &Path) -> Result<PathBuf> {
@@ -31,9 +45,21 @@ fn version(program: &Path) -> Option<Version> {
     Step::new("nextest", program).args(["--version"]).probe()?.split_whitespace().nth(1)?.parse().ok()
 }
 
+/// Returns `.config/nextest.toml` with the settings that `tests` need. They come first, so they take precedence.
+pub(super) fn config(tests: &[Test]) -> Result<String> {
+    let mut sections = Vec::new();
+    for (need, settings) in SETTINGS {
+        let users: Vec<Test> = tests.iter().filter(|test| test.has(need)).cloned().collect();
+        let filter = filterset(&users);
+        sections.push(format!("[[profile.default.overrides]]\nfilter = '{filter}'\n{}", settings.join("\n")));
+    }
+    sections.push(fs::read_to_string(root().join(".config/nextest.toml"))?);
+    Ok(sections.join("\n\n"))
+}
+
 /// Returns a step with the arguments that all runs share.
-pub(super) fn step(program: &Path, repeat: Option<NonZeroU32>) -> Step {
-    let mut step = Step::new("test", program).args(["nextest", "run", "--locked"]);
+pub(super) fn step(program: &Path, config: &Path, repeat: Option<NonZeroU32>) -> Step {
+    let mut step = Step::new("test", program).args(["nextest", "run", "--locked", "--config-file"]).args([config]);
     // Cluster tests are idle half of the time. `.config/nextest.toml` limits in-process tests to one per CPU.
     if env::var_os(THREADS).is_none() {
         step = step.env(THREADS, (2 * available_parallelism().map_or(1, usize::from)).to_string());
@@ -64,4 +90,21 @@ pub(super) fn filterset(tests: &[Test]) -> String {
         format!("(package(={}) and test(/^({})$/))", tests[0].package, names.join("|"))
     });
     packages.reduce(|a, b| format!("{a} or {b}")).unwrap_or_else(|| "none()".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn needs_become_the_first_overrides() {
+        let needs = vec![Need::Cluster, Need::Heavy];
+        let test = Test { package: "tests".into(), name: "a::b".into(), file: "tests/it/a.rs".into(), needs };
+        let config: toml::Table = config(&[test]).unwrap().parse().unwrap();
+
+        let overrides = config["profile"]["default"]["overrides"].as_array().unwrap();
+        let first = overrides.iter().find(|entry| entry["filter"].as_str() != Some("none()")).unwrap();
+        assert_eq!(first["filter"].as_str(), Some("(package(=tests) and test(/^(a::b)$/))"));
+        assert_eq!(first["threads-required"].as_integer(), Some(2));
+    }
 }

@@ -3,8 +3,9 @@
 use clap::Args;
 
 use super::catalog::Test;
-use super::tiers::{self, CONTRACTS, Tier};
-use super::tools::{MEASUREMENTS, TOOLS, Tool, UPGRADE_TEST};
+use super::needs::Need;
+use super::subjects::runs_in_ci;
+use super::tools::{TOOLS, Tool};
 use super::{Purpose, TestArgs};
 
 /// The tests that the user asked for.
@@ -70,7 +71,7 @@ impl Selection {
         let included = catalog.iter().filter(|test| scope.contains(test)).cloned().collect();
         let mut selection = Self { included, excluded: Vec::new(), omissions: Vec::new() };
         if scope.contracts {
-            selection.excluded = selection.included.extract_if(.., |test| !test.matches_any(CONTRACTS)).collect();
+            selection.excluded = selection.included.extract_if(.., |test| !test.has(Need::Contract)).collect();
             selection.omissions.push("all other tests: run `cargo xtask test --all`".to_owned());
             return selection;
         }
@@ -83,21 +84,25 @@ impl Selection {
         }
         if args.conclave.is_none() {
             let remedy = "add `--conclave target/release/conclave`";
-            selection.exclude("a release build", remedy, |test| test.matches_any(&MEASUREMENTS));
+            selection.exclude("a release build", remedy, |test| test.has(Need::ReleaseBuild));
         }
         if args.previous.is_none() {
             let remedy = "run `cargo xtask release-check upgrade`";
-            selection.exclude("the previous release", remedy, |test| test.matches(UPGRADE_TEST));
+            selection.exclude("the previous release", remedy, |test| test.has(Need::PreviousRelease));
         }
         match &args.purpose {
             Purpose::Development => selection.exclude_higher_tiers(scope),
             Purpose::Ci { changed_files } => {
                 let remedy = "run `cargo xtask release-check tools`";
-                selection.exclude("a change to their subject", remedy, |test| !tiers::runs_in_ci(test, changed_files));
+                selection.exclude("a change to their subject", remedy, |test| !runs_in_ci(test, changed_files));
             }
             Purpose::ReleaseCheck => {
-                selection.excluded.extend(selection.included.extract_if(.., |test| tiers::runs_in_ci(test, &[])));
+                selection.excluded.extend(selection.included.extract_if(.., |test| runs_in_ci(test, &[])));
                 selection.omissions = vec!["the tests that CI always runs: run `.ci/run`".to_owned()];
+            }
+            Purpose::Only(need) => {
+                selection.excluded.extend(selection.included.extract_if(.., |test| !test.has(*need)));
+                selection.omissions = vec!["all other tests: run `cargo xtask test --all`".to_owned()];
             }
         }
         selection
@@ -108,11 +113,11 @@ impl Selection {
         let first = self.omissions.len();
         if !scope.all {
             let remedy = format!("run `{}`", scope.command("--all"));
-            self.exclude("external tools", &remedy, |test| TOOLS.iter().any(|tool| tool.is_needed_by(test)));
+            self.exclude("external tools", &remedy, |test| test.needs.iter().any(Need::is_tool));
         }
         if scope.unit || scope.is_default() {
             let remedy = format!("run `{}`", scope.command("--cluster"));
-            self.exclude("a cluster", &remedy, |test| scope.unit || Tier::of(test) != Some(Tier::Default));
+            self.exclude("a cluster", &remedy, |test| scope.unit || !test.has(Need::Essential));
         }
         let tiers: Vec<String> = self.omissions.drain(first..).rev().collect();
         if !tiers.is_empty() {
@@ -195,18 +200,23 @@ mod tests {
     }
 
     #[test]
-    fn full_tier_omits_only_measurements_and_the_upgrade_test() {
-        let mut excluded: Vec<String> = select("--all").excluded.into_iter().map(|test| test.name).collect();
-        excluded.sort_unstable();
-        assert_eq!(
-            excluded,
-            [
-                "clients::agent::memory::thousand_secrets_fit_in_40_mb",
-                "clients::run::run_overhead_with_ten_secrets",
-                "operations::upgrade::previous_release_data_is_returned_to_past_moments",
-                "operations::upgrade::previous_release_upgrades_and_rolls_back",
-            ]
-        );
+    fn full_tier_omits_only_measurements_and_upgrade_tests() {
+        let mut expected = ignored_tests().unwrap();
+        expected.retain(|test| test.has(Need::ReleaseBuild) || test.has(Need::PreviousRelease));
+
+        let mut excluded = select("--all").excluded;
+        excluded.sort_by(|a, b| a.file.cmp(&b.file));
+        assert_eq!(excluded, expected);
+    }
+
+    #[test]
+    fn upgrade_check_runs_the_tests_of_the_previous_release() {
+        let catalog = ignored_tests().unwrap();
+        let purpose = Purpose::Only(Need::PreviousRelease);
+        let args = TestArgs { previous: Some("conclave".into()), purpose, ..TestArgs::default() };
+
+        let expected: Vec<Test> = catalog.iter().filter(|test| test.has(Need::PreviousRelease)).cloned().collect();
+        assert_eq!(Selection::new(&args, &catalog).included, expected);
     }
 
     #[test]
