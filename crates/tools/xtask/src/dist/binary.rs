@@ -1,5 +1,6 @@
 //! Builds a binary that runs on older distributions, by linking it against glibc 2.28 instead of the host's.
 
+use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
@@ -10,6 +11,18 @@ use crate::step::{Step, cargo_home, root, target};
 
 /// The oldest supported glibc, which RHEL 8 ships.
 pub(super) const GLIBC: &str = "2.28";
+
+/// Fails unless `rustc` is the version that CI and releases use.
+pub(super) fn ensure_pinned_compiler() -> Result<()> {
+    let toolchain = fs::read_to_string(root().join(".ci/toolchain")).context("cannot read .ci/toolchain")?;
+    let pinned = toolchain.trim();
+    let compiler = Step::new("compiler", "rustc").args(["--version"]).output()?;
+    ensure!(
+        compiler.split(' ').nth(1) == Some(pinned),
+        "only Rust {pinned} reproduces a release, but this is {compiler}; use `cargo +{pinned} xtask`"
+    );
+    Ok(())
+}
 
 /// Builds the binary in `dir`, with additional compiler flags, and returns its path.
 pub(super) fn build(dir: &Path, rustflags: &[String]) -> Result<PathBuf> {

@@ -83,6 +83,10 @@ impl DistArgs {
 }
 
 pub(crate) fn run(args: &DistArgs) -> Result<()> {
+    // Users build their own packages, with any supported Rust.
+    if let Err(error) = binary::ensure_pinned_compiler() {
+        print_status(format_args!("warning: {error:#}"))?;
+    }
     build(args, &build_dir()?)
 }
 

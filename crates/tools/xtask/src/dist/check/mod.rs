@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf, absolute};
 use anyhow::{Context, Result, bail, ensure};
 use clap::{Args, ValueEnum};
 
-use super::binary::{GLIBC, Requirements};
+use super::binary::{GLIBC, Requirements, ensure_pinned_compiler};
 use super::bundle::CHECKSUMS;
 use super::{DistArgs, archive, default_output_dir, pgo};
 use crate::provision;
@@ -56,7 +56,7 @@ enum Check {
     Client,
     /// The bundle's wheel imports, its Go module builds, and its `.proto` files generate a client
     Libraries,
-    /// A second build from scratch, in another directory, has the same checksums
+    /// A second build from scratch, in another directory and with the pinned Rust, has the same checksums
     Rebuild,
 }
 
@@ -118,6 +118,7 @@ fn check_lintian(deb: &Path) -> Result<()> {
 }
 
 fn check_rebuild(dir: &Path) -> Result<()> {
+    ensure_pinned_compiler()?;
     let scratch = tempfile::tempdir_in(target()?)?;
     let out = scratch.path().join("dist");
     // No two training runs record the same profile.
