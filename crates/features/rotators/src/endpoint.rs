@@ -35,7 +35,7 @@ impl Endpoint {
     }
 
     async fn route(&self) -> Route {
-        let route = Route::direct_or_proxied(Some(self.egress.current_filter().await));
+        let route = Route::for_service(Some(self.egress.current_filter().await));
         Route { connect_timeout: Some(CONNECT_TIMEOUT), ..route }
     }
 }

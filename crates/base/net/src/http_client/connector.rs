@@ -1,7 +1,6 @@
 //! Opens connections to a server outside the cluster: directly or through a proxy, and within the egress rules.
 
 use std::net::SocketAddr;
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, io};
@@ -11,7 +10,7 @@ use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
@@ -19,9 +18,6 @@ use super::error::FetchError;
 use super::origin::Origin;
 use super::proxy::{Proxies, Proxy, tunnel_target};
 use super::trust::ClientTls;
-
-/// How long a direct connection is tried alone before a fallback proxy is tried as well.
-const FALLBACK_DELAY: Duration = Duration::from_millis(750);
 
 /// Decides whether a connection to a host's resolved address is allowed. The connection goes to an address that was
 /// checked, without a second lookup.
@@ -43,19 +39,22 @@ pub struct Route {
 }
 
 impl Route {
-    /// Returns the route for a service that may be inside or outside the site. See [`Proxies::into_fallback`].
-    pub fn direct_or_proxied(egress: Option<EgressFilter>) -> Self {
-        Self { proxies: Proxies::from_env().into_fallback(), egress, connect_timeout: None }
+    /// Returns the route from a node to an identity provider, a webhook, an audit sink or a rotator, with the proxy
+    /// settings of this process. See [`Proxies::remote_https_only`].
+    pub fn for_service(egress: Option<EgressFilter>) -> Self {
+        Self { proxies: Proxies::from_env().remote_https_only(), egress, connect_timeout: None }
     }
 
-    /// Returns whether the rules allow some way to an HTTPS server. Does not connect.
+    /// Returns whether the rules allow a connection to an HTTPS server. Does not connect.
     pub async fn may_reach(&self, host: &str, port: u16) -> bool {
         let server = Origin { host: host.to_owned(), port, is_tls: true };
         let has_proxy = format!("https://{server}")
             .parse()
             .is_ok_and(|url| matches!(self.proxies.select(&url, &server), Ok(Some(_))));
-        has_proxy && tunnel_target(&server, self).await.is_ok()
-            || server.resolve().await.is_ok_and(|found| found.into_iter().any(|address| self.allows(host, address)))
+        if has_proxy {
+            return tunnel_target(&server, self).await.is_ok();
+        }
+        server.resolve().await.is_ok_and(|found| found.into_iter().any(|address| self.allows(host, address)))
     }
 
     pub(super) fn allows(&self, host: &str, address: SocketAddr) -> bool {
@@ -97,30 +96,7 @@ impl Connector {
     pub async fn connect(&self) -> Result<Box<dyn Stream>, FetchError> {
         match &self.proxy {
             None => self.connect_directly().await,
-            Some(proxy) if self.route.proxies.is_fallback => Box::pin(self.connect_either_way(proxy)).await,
-            Some(proxy) => self.connect_through(proxy, Instant::now()).await,
-        }
-    }
-
-    async fn connect_either_way(&self, proxy: &Proxy) -> Result<Box<dyn Stream>, FetchError> {
-        let mut direct = pin!(self.connect_directly());
-        let mut proxied = pin!(self.connect_through(proxy, Instant::now() + FALLBACK_DELAY));
-        let results = tokio::select! {
-            direct = &mut direct => match direct {
-                Ok(_) | Err(FetchError::Forbidden) => return direct,
-                Err(_) => (direct, proxied.await),
-            },
-            proxied = &mut proxied => match proxied {
-                Ok(_) => return proxied,
-                Err(_) => (direct.await, proxied),
-            },
-        };
-        match results {
-            (Err(FetchError::Connection(direct)), Err(FetchError::Connection(proxied))) => Err(FetchError::Connection(
-                io::Error::new(direct.kind(), format!("{direct}; with HTTPS_PROXY: {proxied}")),
-            )),
-            (Err(_), Ok(stream)) => Ok(stream),
-            (direct, _) => direct,
+            Some(proxy) => self.connect_through(proxy).await,
         }
     }
 
@@ -133,9 +109,8 @@ impl Connector {
         self.secure(async { Ok(Box::new(dial::connect(&addresses).await?) as Box<dyn Stream>) }).await
     }
 
-    async fn connect_through(&self, proxy: &Proxy, not_before: Instant) -> Result<Box<dyn Stream>, FetchError> {
+    async fn connect_through(&self, proxy: &Proxy) -> Result<Box<dyn Stream>, FetchError> {
         let target = tunnel_target(&self.origin, &self.route).await?;
-        sleep_until(not_before).await;
         self.secure(Box::pin(proxy.connect(&target))).await
     }
 

@@ -1,4 +1,7 @@
 //! HTTP proxy support, configured by `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY`.
+//!
+//! hyper-util's [`Matcher`] parses the values, but does not read the environment: it would prefer the uppercase names,
+//! and connect directly if a value is invalid.
 
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
@@ -27,6 +30,8 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 /// Stands for an address that only the proxy knows. It is in the discard prefix, so it is neither forbidden nor in an
 /// allowed network, and the egress rules decide by the host's name alone.
 const UNKNOWN_ADDRESS: Ipv6Addr = Ipv6Addr::new(0x100, 0, 0, 0, 0, 0, 0, 1);
+/// The loopback interface, in the syntax of `NO_PROXY`.
+const LOOPBACK: &str = "localhost,127.0.0.0/8,::1";
 
 /// The proxy settings of a process. The default is no proxy.
 #[derive(Clone, Default)]
@@ -35,7 +40,7 @@ pub struct Proxies {
     http: Option<Zeroizing<String>>,
     https: Option<Zeroizing<String>>,
     bypass: String,
-    pub(super) is_fallback: bool,
+    excludes_loopback: bool,
 }
 
 impl fmt::Debug for Proxies {
@@ -59,18 +64,18 @@ impl Proxies {
             http: read("HTTP_PROXY").map(Zeroizing::new),
             https: read("HTTPS_PROXY").map(Zeroizing::new),
             bypass: read("NO_PROXY").unwrap_or_default(),
-            is_fallback: false,
+            excludes_loopback: false,
         }
     }
 
-    /// Uses the proxy only for HTTPS servers that cannot be reached directly. A site may have set the variables for its
-    /// backups alone, without listing its internal services in `NO_PROXY`.
+    /// Exempts plaintext requests, whose secrets the proxy could read, and the loopback interface: permission to reach
+    /// this machine's is no permission to reach the proxy's.
     #[must_use]
-    pub fn into_fallback(self) -> Self {
-        Self { http: None, is_fallback: true, ..self }
+    pub fn remote_https_only(self) -> Self {
+        Self { http: None, bypass: format!("{},{LOOPBACK}", self.bypass), excludes_loopback: true, ..self }
     }
 
-    /// Selects the proxy for a request. An invalid setting is an error, unless the proxy is only a fallback.
+    /// Selects the proxy for a request. An invalid setting is an error, so that a typo cannot bypass the proxy.
     pub(crate) fn select(&self, uri: &Uri, origin: &Origin) -> Result<Option<Proxy>, FetchError> {
         let (variable, url) = if origin.is_tls { ("HTTPS_PROXY", &self.https) } else { ("HTTP_PROXY", &self.http) };
         let Some(url) = url.as_ref().filter(|_| !self.bypasses(uri, origin.port)) else { return Ok(None) };
@@ -79,9 +84,6 @@ impl Proxies {
         let proxy = intercept.filter(is_http).and_then(|proxy| {
             Some(Proxy { origin: Origin::of(proxy.uri()).ok()?, authorization: proxy.basic_auth().cloned() })
         });
-        if self.is_fallback {
-            return Ok(proxy);
-        }
         let invalid = || format!("{variable} is not a URL of the form http://[USER:PASSWORD@]HOST[:PORT]");
         proxy.map(Some).ok_or_else(|| FetchError::Connection(io::Error::new(io::ErrorKind::InvalidInput, invalid())))
     }
@@ -161,15 +163,15 @@ impl Proxy {
 pub(super) async fn tunnel_target(server: &Origin, route: &Route) -> Result<Origin, FetchError> {
     let allows = |address: SocketAddr| route.allows(&server.host, address);
     // Rules that accept the unspecified address accept every address.
-    if allows((Ipv4Addr::UNSPECIFIED, server.port).into()) && !route.proxies.is_fallback {
+    if allows((Ipv4Addr::UNSPECIFIED, server.port).into()) {
         return Ok(server.clone());
     }
     let is_localhost =
         server.host.trim_end_matches('.').rsplit('.').next().is_some_and(|last| last.eq_ignore_ascii_case("localhost"));
     let is_allowed_by_name = allows((UNKNOWN_ADDRESS, server.port).into()) && !is_localhost;
-    // The proxy's loopback interface is no substitute for this machine's.
+    // The bypass list cannot recognize an ordinary name that resolves to a loopback address.
     let is_usable =
-        |address: &SocketAddr| allows(*address) && !(route.proxies.is_fallback && address.ip().is_loopback());
+        |address: &SocketAddr| allows(*address) && !(route.proxies.excludes_loopback && address.ip().is_loopback());
     let addresses = timeout(LOOKUP_TIMEOUT, server.resolve()).await.ok().and_then(Result::ok).unwrap_or_default();
     match addresses.first() {
         _ if !addresses.iter().all(is_usable) => Err(FetchError::Forbidden),
@@ -322,15 +324,57 @@ mod tests {
     }
 
     #[test]
-    fn fallback_ignores_plaintext_and_invalid_settings() {
-        for (proxy, url, is_used) in [
-            ("proxy:1", "https://idp.test/", true),
-            ("proxy:1", "http://idp.test/", false),
-            ("ftp://proxy", "https://idp.test/", false),
+    fn service_route_exempts_plaintext_and_loopback() {
+        let proxies = proxies(&[("HTTPS_PROXY", "proxy:1"), ("HTTP_PROXY", "proxy:1"), ("NO_PROXY", "inside.test")]);
+        let proxies = proxies.remote_https_only();
+        for (url, is_used) in [
+            ("https://idp.test/", true),
+            ("https://inside.test/", false),
+            ("http://idp.test/", false),
+            ("https://localhost/", false),
+            ("https://127.0.0.2/", false),
+            ("https://[::1]/", false),
         ] {
-            let proxies = proxies(&[("HTTPS_PROXY", proxy), ("HTTP_PROXY", proxy)]).into_fallback();
             let uri = url.parse().unwrap();
-            assert_eq!(proxies.select(&uri, &Origin::of(&uri).unwrap()).unwrap().is_some(), is_used, "{proxy} {url}");
+            assert_eq!(proxies.select(&uri, &Origin::of(&uri).unwrap()).unwrap().is_some(), is_used, "{url}");
         }
+    }
+
+    #[tokio::test]
+    async fn service_route_never_tunnels_to_loopback() {
+        let proxies = Proxies::default().remote_https_only();
+        let egress = |_: &str, address: SocketAddr| address.ip().is_loopback();
+        let route = Route { proxies, egress: Some(Arc::new(egress)), connect_timeout: None };
+        let server = Origin { host: "127.0.0.1".to_owned(), port: 443, is_tls: true };
+        assert!(matches!(tunnel_target(&server, &route).await, Err(FetchError::Forbidden)));
+    }
+
+    #[tokio::test]
+    async fn reachable_host_is_proxied_unless_listed_in_no_proxy() {
+        let (server, _) = listen().await;
+        let (proxy, proxy_url) = listen().await;
+        let url = format!("https://{}/", server.local_addr().unwrap());
+        for (bypass, expected) in [("other.test", "proxy"), ("127.0.0.1", "server")] {
+            let proxies = proxies(&[("HTTPS_PROXY", &proxy_url), ("NO_PROXY", bypass)]);
+            let request = Request::get(&url).body(Bytes::new()).unwrap();
+            let trust = Trust::System { thumbprints: &["00".into()] };
+            let sending = Box::pin(send_request(request, trust, Route { proxies, ..Route::default() }));
+
+            let contacted = tokio::select! {
+                _ = server.accept() => "server",
+                _ = proxy.accept() => "proxy",
+                response = sending => panic!("nobody was contacted: {response:?}"),
+            };
+            assert_eq!(contacted, expected, "NO_PROXY={bypass}");
+        }
+    }
+
+    #[tokio::test]
+    async fn proxy_is_asked_for_the_checked_address() {
+        let egress = |_: &str, address: SocketAddr| address.ip().is_loopback();
+        let route = Route { egress: Some(Arc::new(egress)), ..Route::default() };
+        // The resolver expands this spelling without a DNS query.
+        let server = Origin { host: "127.1".to_owned(), port: 443, is_tls: true };
+        assert_eq!(tunnel_target(&server, &route).await.unwrap().host, "127.0.0.1");
     }
 }

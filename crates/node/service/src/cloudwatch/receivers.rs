@@ -186,7 +186,7 @@ impl Receivers {
     }
 
     async fn route(&self) -> Route {
-        Route::direct_or_proxied(Some(self.reach.filter(self.allow_loopback).await))
+        Route::for_service(Some(self.reach.filter(self.allow_loopback).await))
     }
 }
 

@@ -444,7 +444,7 @@ pub(super) struct ProviderClient {
 impl ProviderClient {
     /// `allow_loopback` permits servers on this machine.
     pub(super) async fn new(reach: &EgressPolicy, allow_loopback: bool) -> Self {
-        Self { route: Route::direct_or_proxied(Some(reach.filter(allow_loopback).await)) }
+        Self { route: Route::for_service(Some(reach.filter(allow_loopback).await)) }
     }
 
     /// Sends a request, subject to the egress policy.

@@ -153,14 +153,8 @@ impl HttpsSink {
         let authorities = Authorities::read(self.config.ca.as_ref())?;
         let headers = HeaderMap::from_iter(self.authorization()?.map(|value| (AUTHORIZATION, value)));
         let document = PostRequest { media_type: MEDIA_TYPE, headers, body: lines(events).into() };
-        match net::post(
-            &self.config.url,
-            authorities.trust(),
-            document,
-            SEND_TIMEOUT,
-            net::Route::direct_or_proxied(None),
-        )
-        .await
+        match net::post(&self.config.url, authorities.trust(), document, SEND_TIMEOUT, net::Route::for_service(None))
+            .await
         {
             Ok(()) => Ok(Verdict::Accepted),
             Err(FetchError::Status(status)) if REJECTIONS.contains(&status) => Ok(Verdict::Rejected(status)),
