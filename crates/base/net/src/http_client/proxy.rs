@@ -3,20 +3,21 @@
 //! hyper-util's [`Matcher`] parses the values, but does not read the environment: it would prefer the uppercase names,
 //! and connect directly if a value is invalid.
 
+use std::future::ready;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 use std::{fmt, io};
 
-use http::header::{HOST, PROXY_AUTHORIZATION, USER_AGENT};
+use futures_util::TryFutureExt;
+use futures_util::future::BoxFuture;
+use http::header::{PROXY_AUTHORIZATION, USER_AGENT};
 use http::uri::Scheme;
-use http::{HeaderValue, Request, Uri};
-use http_body_util::Empty;
-use hyper::body::Bytes;
-use hyper::client::conn::http1;
+use http::{HeaderMap, HeaderValue, Uri};
+use hyper_util::client::legacy::connect::proxy::Tunnel;
 use hyper_util::client::proxy::matcher::{Intercept, Matcher};
 use hyper_util::rt::TokioIo;
 use tokio::time::timeout;
-use tokio_util::task::AbortOnDropHandle;
+use tower::{ServiceExt, service_fn};
 use zeroize::Zeroizing;
 
 use super::client::PRODUCT;
@@ -131,28 +132,31 @@ impl Proxy {
 
     /// Turns a connection to the proxy into a tunnel to `target`.
     async fn tunnel(&self, stream: Box<dyn Stream>, target: &Origin) -> io::Result<Box<dyn Stream>> {
-        let broken =
-            |error: hyper::Error| self.error(io::ErrorKind::Other, format_args!("failed to open a tunnel: {error}"));
-        let mut request =
-            Request::connect(target.to_string()).header(HOST, target.to_string()).header(USER_AGENT, PRODUCT);
+        let destination = format!("https://{target}").parse::<Uri>().map_err(io::Error::other)?;
+        let mut headers = HeaderMap::from_iter([(USER_AGENT, HeaderValue::from_static(PRODUCT))]);
         if let Some(authorization) = &self.authorization {
-            request = request.header(PROXY_AUTHORIZATION, authorization);
+            headers.insert(PROXY_AUTHORIZATION, authorization.clone());
         }
-        let request = request.body(Empty::<Bytes>::new()).map_err(io::Error::other)?;
-        let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(broken)?;
-        let _connection = AbortOnDropHandle::new(tokio::spawn(connection.with_upgrades()));
-        let response = sender.send_request(request).await.map_err(broken)?;
-        let status = response.status();
-        if !status.is_success() {
-            let kind = if status.is_client_error() { io::ErrorKind::PermissionDenied } else { io::ErrorKind::Other };
-            return Err(self.error(kind, format_args!("refused a tunnel to {target}: {status}")));
-        }
-        Ok(Box::new(TokioIo::new(hyper::upgrade::on(response).await.map_err(broken)?)))
+        let tunnel = send_connect(stream, destination, headers).await;
+        tunnel.map_err(|error| self.error(io::ErrorKind::Other, format_args!("did not connect to {target}: {error}")))
     }
 
     fn error(&self, kind: io::ErrorKind, what: fmt::Arguments<'_>) -> io::Error {
         io::Error::new(kind, format!("the proxy {} {what}", self.origin))
     }
+}
+
+/// The future is boxed, because the compiler cannot prove that an `async fn` with these types is `Send`.
+fn send_connect(
+    stream: Box<dyn Stream>,
+    destination: Uri,
+    headers: HeaderMap,
+) -> BoxFuture<'static, io::Result<Box<dyn Stream>>> {
+    // `Tunnel` gets a connection that is already open, so it needs no address for the proxy.
+    let mut stream = Some(TokioIo::new(stream));
+    let connector = service_fn(move |_: Uri| ready(stream.take().ok_or("the connection is already in use")));
+    let tunnel = Tunnel::new(Uri::default(), connector).with_headers(headers).oneshot(destination);
+    Box::pin(tunnel.map_ok(TokioIo::into_inner).map_err(io::Error::other))
 }
 
 /// Applies the egress rules to a server that a proxy will connect to, and returns the target to ask the proxy for.
@@ -188,6 +192,8 @@ mod tests {
     use std::sync::Arc;
     use std::time::SystemTime;
 
+    use http::Request;
+    use hyper::body::Bytes;
     use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpListener;
     use tokio_rustls::TlsAcceptor;
@@ -296,7 +302,8 @@ mod tests {
 
         let (_, response) = tokio::join!(refuse(), get("https://store.test/", &proxy, "", true));
         let cause = response.unwrap_err().source().unwrap().to_string();
-        assert!(cause.starts_with("the proxy 127.0.0.1:") && cause.contains("store.test:443: 407"), "{cause}");
+        assert!(cause.starts_with("the proxy 127.0.0.1:"), "{cause}");
+        assert!(cause.ends_with("store.test:443: tunnel error: proxy authorization required"), "{cause}");
     }
 
     #[tokio::test]

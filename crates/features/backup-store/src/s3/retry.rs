@@ -65,7 +65,7 @@ impl Retry {
 pub(super) fn is_transient(error: &DestinationError) -> bool {
     match error {
         DestinationError::Stalled(_) | DestinationError::Unreachable { source: FetchError::Http(_), .. } => true,
-        // These error kinds indicate a rejected certificate, an invalid proxy setting and a denial by the proxy,
+        // These error kinds indicate a rejected certificate, an invalid proxy setting and a denial by a local firewall,
         // respectively.
         DestinationError::Unreachable { source: FetchError::Connection(error), .. } => {
             !matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::InvalidInput | ErrorKind::PermissionDenied)
