@@ -137,7 +137,7 @@ impl TlsMaterial {
             .with_protocol_versions(&[&version::TLS13])
             .map_err(ConfigError::Identity)?
             .dangerous()
-            .with_custom_certificate_verifier(dial::ServerVerifier::new(trusted));
+            .with_custom_certificate_verifier(dial::verifier(dial::TrustedCertificates::new(trusted)));
         let (mut config, leaf) = match &self.identity {
             Some((certificate, key)) => {
                 let chain = certificate.certificates()?;

@@ -3,10 +3,12 @@
 //! Nodes and the client library share this crate, so that a dead name server or a self-signed certificate is handled in
 //! the same way everywhere. HTTP, proxies and egress rules are in `net`.
 
+mod check;
 mod resolver;
 mod tcp;
-mod verifier;
+mod trusted;
 
+pub use check::{CertificateCheck, verifier};
 pub use resolver::{CLUSTER, EXTERNAL, Resolver};
 pub use tcp::connect;
-pub use verifier::{ServerVerifier, check_validity};
+pub use trusted::{TrustedCertificates, check_validity};

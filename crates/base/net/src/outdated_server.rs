@@ -9,12 +9,11 @@ use std::io;
 use std::sync::Arc;
 
 use aws_lc_rs::digest::{SHA256, digest};
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use dial::CertificateCheck;
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use rustls::crypto::{verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
-use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, OtherError, RootCertStore, SignatureScheme};
+use rustls::{CertificateError, ClientConfig, OtherError, RootCertStore};
 
 use crate::client_cert::rejected::nearest_valid;
 use crate::pki::PrivateKeyPem;
@@ -55,7 +54,7 @@ pub fn client_config(
 ) -> Result<Arc<ClientConfig>, TlsError> {
     let mut config = Arc::unwrap_or_clone(tls::client_config(server_ca, Some(own))?);
     let verifier = Verifier { roots: tls::roots(server_ca, "server CA")?, accepted };
-    config.dangerous().set_certificate_verifier(Arc::new(verifier));
+    config.dangerous().set_certificate_verifier(dial::verifier(Arc::new(verifier)));
     Ok(Arc::new(config))
 }
 
@@ -65,15 +64,14 @@ struct Verifier {
     accepted: Vec<String>,
 }
 
-impl ServerCertVerifier for Verifier {
-    fn verify_server_cert(
+impl CertificateCheck for Verifier {
+    fn check_certificate(
         &self,
         end_entity: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         server_name: &ServerName<'_>,
-        _ocsp_response: &[u8],
         now: UnixTime,
-    ) -> Result<ServerCertVerified, rustls::Error> {
+    ) -> Result<(), rustls::Error> {
         let leaf = ParsedCertificate::try_from(end_entity)?;
         let valid_at = nearest_valid(end_entity, now);
         let algorithms = PROVIDER.signature_verification_algorithms.all;
@@ -88,35 +86,13 @@ impl ServerCertVerifier for Verifier {
             Some(time) if time < now => "has expired",
             Some(_) => "is not valid yet",
             None if verify_server_name(&leaf, server_name).is_err() => "is not valid for this host name",
-            None => return Ok(ServerCertVerified::assertion()),
+            None => return Ok(()),
         };
         let fingerprint = fingerprint(end_entity);
         if self.accepted.contains(&fingerprint) {
-            return Ok(ServerCertVerified::assertion());
+            return Ok(());
         }
         Err(CertificateError::Other(OtherError(Arc::new(OutdatedCertificate { defect, fingerprint }))).into())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls12_signature(message, cert, dss, &PROVIDER.signature_verification_algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls13_signature(message, cert, dss, &PROVIDER.signature_verification_algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        PROVIDER.signature_verification_algorithms.supported_schemes()
     }
 }
 
@@ -136,8 +112,8 @@ mod tests {
             let leaf = tls::certificates(&pem, "certificate").unwrap().remove(0);
             let accepted = vec![if is_accepted { fingerprint(&leaf) } else { fingerprint(b"another") }];
             let verifier = Verifier { roots: tls::roots(trusted.to_pem().0, "CA").unwrap(), accepted };
-            let verified = verifier.verify_server_cert(&leaf, &[], &"node".try_into().unwrap(), &[], UnixTime::now());
-            verified.map(drop).map_err(|error| OutdatedCertificate::find_in(&error).map(|outdated| outdated.defect))
+            let verified = verifier.check_certificate(&leaf, &[], &"node".try_into().unwrap(), UnixTime::now());
+            verified.map_err(|error| OutdatedCertificate::find_in(&error).map(|outdated| outdated.defect))
         };
         assert_eq!(verify(&trusted, "node", now, false), Ok(()));
         for (host, issued, defect) in [

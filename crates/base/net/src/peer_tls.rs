@@ -13,16 +13,14 @@ use std::sync::Arc;
 
 use aws_lc_rs::digest::{SHA256, digest};
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1, UnparsedPublicKey};
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use dial::CertificateCheck;
 use rustls::client::{ResolvesClientCert, Resumption};
 use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use rustls::{
-    CertificateError, ClientConfig, DigitallySignedStruct, OtherError, RootCertStore, SignatureScheme, client, version,
-};
+use rustls::{CertificateError, ClientConfig, OtherError, RootCertStore, SignatureScheme, client, version};
 use types::{ClusterId, NodeId};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
@@ -264,7 +262,7 @@ impl PeerDialer {
             .with_protocol_versions(&[&version::TLS13])
             .map_err(TlsError::Config)?
             .dangerous()
-            .with_custom_certificate_verifier(Arc::new(verifier))
+            .with_custom_certificate_verifier(dial::verifier(Arc::new(verifier)))
             .with_client_cert_resolver(Arc::new(OwnCertificate(self.current.clone())));
         config.alpn_protocols = vec![H2.to_vec()];
         config.resumption = Resumption::disabled();
@@ -318,15 +316,14 @@ struct NodeVerifier {
     algorithms: WebPkiSupportedAlgorithms,
 }
 
-impl ServerCertVerifier for NodeVerifier {
-    fn verify_server_cert(
+impl CertificateCheck for NodeVerifier {
+    fn check_certificate(
         &self,
         end_entity: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         _server_name: &ServerName<'_>,
-        _ocsp_response: &[u8],
         now: UnixTime,
-    ) -> Result<ServerCertVerified, rustls::Error> {
+    ) -> Result<(), rustls::Error> {
         let certificate = ParsedCertificate::try_from(end_entity)?;
         let peering = self.current.get();
         let found = node_of(end_entity, self.cluster);
@@ -345,28 +342,6 @@ impl ServerCertVerifier for NodeVerifier {
         if self.node.is_some_and(|node| node != found.node) {
             return Err(refused(IdentityError::OtherNode));
         }
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        rustls::crypto::verify_tls12_signature(message, cert, dss, &self.algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        rustls::crypto::verify_tls13_signature(message, cert, dss, &self.algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.algorithms.supported_schemes()
+        Ok(())
     }
 }

@@ -9,11 +9,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, io};
 
-use dial::ServerVerifier;
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{verify_tls12_signature, verify_tls13_signature};
+use dial::{CertificateCheck, TrustedCertificates};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, SignatureScheme, version};
+use rustls::{CertificateError, ClientConfig, version};
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
@@ -59,7 +57,7 @@ impl CaFingerprint {
         let name = ServerName::try_from(pki::host_of(address)).map_err(io::Error::other)?;
         let builder = ClientConfig::builder_with_provider(PROVIDER.clone()).with_protocol_versions(&[&version::TLS13]);
         let builder = builder.map_err(io::Error::other)?.dangerous();
-        let mut config = builder.with_custom_certificate_verifier(Arc::new(self)).with_no_client_auth();
+        let mut config = builder.with_custom_certificate_verifier(dial::verifier(Arc::new(self))).with_no_client_auth();
         config.alpn_protocols = vec![b"h2".to_vec()];
         let handshake = Box::pin(async {
             let addresses = dial::CLUSTER.resolve_address(address).await?;
@@ -108,40 +106,17 @@ impl fmt::Display for CaFingerprint {
     }
 }
 
-impl ServerCertVerifier for CaFingerprint {
-    fn verify_server_cert(
+impl CertificateCheck for CaFingerprint {
+    fn check_certificate(
         &self,
         leaf: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         name: &ServerName<'_>,
-        ocsp_response: &[u8],
         now: UnixTime,
-    ) -> Result<ServerCertVerified, rustls::Error> {
+    ) -> Result<(), rustls::Error> {
         // Anyone can present the CA's certificate, so the leaf must chain to it, and nothing else is trusted.
         let ca = [leaf].into_iter().chain(intermediates).find(|certificate| self.matches(certificate));
         let ca = ca.ok_or(CertificateError::UnknownIssuer)?.clone().into_owned();
-        ServerVerifier::new(vec![ca]).verify_server_cert(leaf, intermediates, name, ocsp_response, now)
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls12_signature(message, certificate, signed, &PROVIDER.signature_verification_algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls13_signature(message, certificate, signed, &PROVIDER.signature_verification_algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        PROVIDER.signature_verification_algorithms.supported_schemes()
+        TrustedCertificates::new(vec![ca]).check_certificate(leaf, intermediates, name, now)
     }
 }

@@ -17,7 +17,7 @@ use std::fmt;
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, SystemTime};
 
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerifier};
+use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
@@ -287,26 +287,26 @@ pub fn client_port_server_config(
 /// # Errors
 /// [`TlsError`] if an input cannot be parsed or the key does not match the certificate.
 pub fn client_config(server_ca: &str, own: Option<(&str, &PrivateKeyPem)>) -> Result<Arc<ClientConfig>, TlsError> {
-    let mut config = client_config_with(server_verifier(server_ca)?, own)?;
+    let mut config = client_config_with(trusted_certificates(server_ca)?, own)?;
     config.alpn_protocols = vec![H2.to_vec(), CONCLAVE_H2.to_vec()];
     Ok(Arc::new(config))
 }
 
-pub(crate) fn server_verifier(ca: &str) -> Result<Arc<dial::ServerVerifier>, TlsError> {
+pub(crate) fn trusted_certificates(ca: &str) -> Result<Arc<dial::TrustedCertificates>, TlsError> {
     roots(ca, "server CA")?;
-    Ok(dial::ServerVerifier::new(certificates(ca, "server CA")?))
+    Ok(dial::TrustedCertificates::new(certificates(ca, "server CA")?))
 }
 
 /// Configures a client without ALPN.
 pub(crate) fn client_config_with(
-    verifier: Arc<dyn ServerCertVerifier>,
+    check: Arc<dyn dial::CertificateCheck>,
     own: Option<(&str, &PrivateKeyPem)>,
 ) -> Result<ClientConfig, TlsError> {
     let builder = ClientConfig::builder_with_provider(PROVIDER.clone())
         .with_protocol_versions(&[&version::TLS13, &version::TLS12])
         .map_err(TlsError::Config)?
         .dangerous()
-        .with_custom_certificate_verifier(verifier);
+        .with_custom_certificate_verifier(dial::verifier(check));
     Ok(match own {
         Some((certificate, key)) => {
             let own = certified_key(certificate, key)?;

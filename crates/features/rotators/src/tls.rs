@@ -7,12 +7,12 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use dial::CertificateCheck;
+use rustls::client::danger::ServerCertVerifier;
 use rustls::client::{WebPkiServerVerifier, verify_server_name};
-use rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
-use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, SignatureScheme, version};
+use rustls::{CertificateError, ClientConfig, Error, version};
 use types::TlsMode;
 
 use crate::config::InvalidConfig;
@@ -70,16 +70,12 @@ impl Tls {
             _ if self.authorities.is_configured() => Verification::Authority,
             TlsMode::Disable | TlsMode::Prefer | TlsMode::Require => Verification::Nothing,
         };
-        let verifier = Verifier {
-            authorities: self.authorities.clone(),
-            demand,
-            provider: provider(),
-            is_verified: trust.is_verified.clone(),
-        };
+        let verifier =
+            Verifier { authorities: self.authorities.clone(), demand, is_verified: trust.is_verified.clone() };
         let config = ClientConfig::builder_with_provider(provider())
             .with_protocol_versions(&[&version::TLS13, &version::TLS12])?
             .dangerous()
-            .with_custom_certificate_verifier(Arc::new(verifier))
+            .with_custom_certificate_verifier(dial::verifier(Arc::new(verifier)))
             .with_no_client_auth();
         Ok((config, trust))
     }
@@ -117,65 +113,41 @@ enum Verification {
 struct Verifier {
     authorities: TrustAnchors,
     demand: Verification,
-    provider: Arc<CryptoProvider>,
     is_verified: Arc<AtomicBool>,
 }
 
-impl ServerCertVerifier for Verifier {
-    fn verify_server_cert(
+impl CertificateCheck for Verifier {
+    fn check_certificate(
         &self,
         end_entity: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         server_name: &ServerName<'_>,
-        ocsp_response: &[u8],
         now: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
+    ) -> Result<(), Error> {
         let verified = match self.authorities.chain() {
-            Some(chain) => chain.verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now),
+            Some(chain) => chain.verify_server_cert(end_entity, intermediates, server_name, &[], now).map(drop),
             None => Err(CertificateError::UnknownIssuer.into()),
         };
         let verified = match verified {
             Err(error) if is_ca_used_as_end_entity(&error) && self.authorities.contains(end_entity) => {
                 let certificate = ParsedCertificate::try_from(end_entity)?;
-                verify_server_name(&certificate, server_name).map(|()| ServerCertVerified::assertion())
+                verify_server_name(&certificate, server_name)
             }
             verified => verified,
         };
         match verified {
-            Ok(verified) => {
+            Ok(()) => {
                 self.is_verified.store(true, Ordering::Relaxed);
-                Ok(verified)
+                Ok(())
             }
             Err(error)
                 if self.demand == Verification::Nothing
                     || self.demand == Verification::Authority && is_name_mismatch(&error) =>
             {
-                Ok(ServerCertVerified::assertion())
+                Ok(())
             }
             Err(error) => Err(error),
         }
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12_signature(message, certificate, signature, &self.provider.signature_verification_algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, certificate, signature, &self.provider.signature_verification_algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.provider.signature_verification_algorithms.supported_schemes()
     }
 }
 
@@ -218,9 +190,9 @@ mod tests {
         ] {
             let authorities = TrustAnchors::read(Some(&given.pem())).unwrap();
             let is_verified = Arc::<AtomicBool>::default();
-            let verifier = Verifier { authorities, demand, provider: provider(), is_verified: is_verified.clone() };
+            let verifier = Verifier { authorities, demand, is_verified: is_verified.clone() };
             let name = ServerName::try_from(host).unwrap();
-            let verified = verifier.verify_server_cert(own.der(), &[], &name, &[], UnixTime::now());
+            let verified = verifier.check_certificate(own.der(), &[], &name, UnixTime::now());
             assert_eq!(verified.is_ok(), is_valid, "{demand:?} {host}: {verified:?}");
             assert_eq!(is_verified.load(Ordering::Relaxed), is_valid && host == "db", "{demand:?} {host}");
         }

@@ -7,13 +7,12 @@ use std::fmt::Write;
 use std::sync::Arc;
 
 use aws_lc_rs::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
-use dial::check_validity;
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use dial::{CertificateCheck, check_validity};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
+use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
-use rustls::{DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use rustls::{Error, RootCertStore};
 
 /// Accepts a server whose certificate is from a trusted CA or whose chain matches a thumbprint.
 #[derive(Debug)]
@@ -36,15 +35,14 @@ impl ThumbprintVerifier {
     }
 }
 
-impl ServerCertVerifier for ThumbprintVerifier {
-    fn verify_server_cert(
+impl CertificateCheck for ThumbprintVerifier {
+    fn check_certificate(
         &self,
         end_entity: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         server_name: &ServerName<'_>,
-        _ocsp_response: &[u8],
         now: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
+    ) -> Result<(), Error> {
         let certificate = ParsedCertificate::try_from(end_entity)?;
         verify_server_name(&certificate, server_name)?;
         let by = |authorities: &RootCertStore| {
@@ -56,7 +54,7 @@ impl ServerCertVerifier for ThumbprintVerifier {
                 self.algorithms.all,
             )
         };
-        let verified = by(&self.authorities).or_else(|unknown| {
+        by(&self.authorities).or_else(|unknown| {
             if self.matches_thumbprint(end_entity) {
                 return check_validity(end_entity, now);
             }
@@ -66,30 +64,7 @@ impl ServerCertVerifier for ThumbprintVerifier {
                 intermediates.iter().filter(|one| self.matches_thumbprint(one) && check_validity(one, now).is_ok());
             known.add_parsable_certificates(certificates.map(|one| one.clone().into_owned()));
             if known.is_empty() { Err(unknown) } else { by(&known) }
-        });
-        verified.map(|()| ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12_signature(message, cert, dss, &self.algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, cert, dss, &self.algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.algorithms.supported_schemes()
+        })
     }
 }
 
@@ -124,7 +99,7 @@ mod tests {
             let verifier = ThumbprintVerifier { authorities: RootCertStore::empty(), thumbprints, algorithms };
             let at = UnixTime::since_unix_epoch(at.duration_since(SystemTime::UNIX_EPOCH).unwrap());
             let name = ServerName::try_from(host).unwrap();
-            verifier.verify_server_cert(&server, std::slice::from_ref(&authority), &name, &[], at)
+            verifier.check_certificate(&server, std::slice::from_ref(&authority), &name, at)
         };
         let later = now + Duration::from_secs(100 * 365 * 86_400);
         for known in [&authority, &server] {

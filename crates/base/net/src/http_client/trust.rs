@@ -2,17 +2,16 @@
 
 use std::sync::{Arc, LazyLock};
 
-use dial::ServerVerifier;
+use dial::{CertificateCheck, TrustedCertificates};
 use rustls::ClientConfig;
-use rustls::client::danger::ServerCertVerifier;
 
 use super::error::FetchError;
 use super::thumbprints::ThumbprintVerifier;
 use crate::pki::PrivateKeyPem;
-use crate::tls::{PROVIDER, client_config_with, server_verifier};
+use crate::tls::{PROVIDER, client_config_with, trusted_certificates};
 
-static SYSTEM: LazyLock<Arc<ServerVerifier>> =
-    LazyLock::new(|| ServerVerifier::new(rustls_native_certs::load_native_certs().certs));
+static SYSTEM: LazyLock<Arc<TrustedCertificates>> =
+    LazyLock::new(|| TrustedCertificates::new(rustls_native_certs::load_native_certs().certs));
 
 /// Which server certificates to trust.
 #[derive(Clone, Copy, Debug)]
@@ -34,8 +33,8 @@ impl<'a> Trust<'a> {
 
     /// Builds a configuration without ALPN, with an optional client certificate chain and its key in PEM.
     pub fn client_config(self, own: Option<(&str, &PrivateKeyPem)>) -> Result<Arc<ClientConfig>, FetchError> {
-        let verifier: Arc<dyn ServerCertVerifier> = match self {
-            Self::Authorities(pem) => server_verifier(pem)?,
+        let check: Arc<dyn CertificateCheck> = match self {
+            Self::Authorities(pem) => trusted_certificates(pem)?,
             Self::System { thumbprints: [] } if SYSTEM.roots().is_empty() => return Err(FetchError::NoAuthorities),
             Self::System { thumbprints: [] } => SYSTEM.clone(),
             Self::System { thumbprints } => Arc::new(ThumbprintVerifier {
@@ -44,7 +43,7 @@ impl<'a> Trust<'a> {
                 algorithms: PROVIDER.signature_verification_algorithms,
             }),
         };
-        Ok(Arc::new(client_config_with(verifier, own)?))
+        Ok(Arc::new(client_config_with(check, own)?))
     }
 }
 

@@ -5,23 +5,24 @@
 
 use std::sync::Arc;
 
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use rustls::crypto::{WebPkiSupportedAlgorithms, aws_lc_rs, verify_tls12_signature, verify_tls13_signature};
+use rustls::crypto::{WebPkiSupportedAlgorithms, aws_lc_rs};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
-use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use rustls::{CertificateError, Error, RootCertStore};
 use x509_parser::prelude::{FromDer, X509Certificate};
+
+use crate::CertificateCheck;
 
 /// Accepts a certificate that is trusted or has a trusted issuer. The host name and the dates are always checked.
 #[derive(Debug)]
-pub struct ServerVerifier {
+pub struct TrustedCertificates {
     trusted: Vec<CertificateDer<'static>>,
     roots: RootCertStore,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
-impl ServerVerifier {
+impl TrustedCertificates {
     /// Ignores certificates that cannot be parsed, as system trust stores contain some.
     pub fn new(trusted: Vec<CertificateDer<'static>>) -> Arc<Self> {
         let mut roots = RootCertStore::empty();
@@ -34,15 +35,14 @@ impl ServerVerifier {
     }
 }
 
-impl ServerCertVerifier for ServerVerifier {
-    fn verify_server_cert(
+impl CertificateCheck for TrustedCertificates {
+    fn check_certificate(
         &self,
         leaf: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         name: &ServerName<'_>,
-        _ocsp_response: &[u8],
         now: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
+    ) -> Result<(), Error> {
         let parsed = ParsedCertificate::try_from(leaf)?;
         match verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, intermediates, now, self.algorithms.all) {
             Err(_) if self.trusted.iter().any(|trusted| trusted == leaf) => check_validity(leaf, now)?,
@@ -50,29 +50,7 @@ impl ServerCertVerifier for ServerVerifier {
             Err(_) if is_self_issued(leaf) => return Err(CertificateError::UnknownIssuer.into()),
             result => result?,
         }
-        verify_server_name(&parsed, name).map(|()| ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12_signature(message, certificate, signed, &self.algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, certificate, signed, &self.algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.algorithms.supported_schemes()
+        verify_server_name(&parsed, name)
     }
 }
 
@@ -111,10 +89,10 @@ mod tests {
     #[test]
     fn configured_certificate_is_accepted_for_its_name_and_dates() {
         let trusted = self_signed();
-        let verifier = ServerVerifier::new(vec![trusted.clone()]);
+        let verifier = TrustedCertificates::new(vec![trusted.clone()]);
         let verify = |leaf: &CertificateDer<'_>, name: &str, year: u64| {
             let now = UnixTime::since_unix_epoch(Duration::from_hours((year - 1970) * 365 * 24));
-            verifier.verify_server_cert(leaf, &[], &name.try_into().unwrap(), &[], now).map(drop)
+            verifier.check_certificate(leaf, &[], &name.try_into().unwrap(), now)
         };
         assert_eq!(verify(&trusted, "vault.test", 2025), Ok(()));
         assert!(verify(&trusted, "other.test", 2025).is_err());
