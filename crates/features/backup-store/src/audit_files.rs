@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use atomic_file::Replacement;
 use bytes::Bytes;
+use storage::space::Reserve;
 
 use crate::Meter;
 use crate::destination::{BackupDestination, blocking};
@@ -56,14 +57,15 @@ impl BackupDestination {
     }
 
     /// Stores an audit file durably and verifies it by reading it back.
-    pub async fn put_audit_file(&self, name: &str, bytes: Bytes) -> Result<(), DestinationError> {
+    pub async fn put_audit_file(&self, name: &str, bytes: Bytes, reserve: &Reserve) -> Result<(), DestinationError> {
         match self {
             Self::Directory(root) => {
                 let root = root.clone();
                 let name = name.to_owned();
                 let bytes = bytes.clone();
+                let reserve = reserve.clone();
                 let failed = DestinationError::file("write to", &root.join(DIRECTORY));
-                blocking(move || write(&root, &name, &bytes).map_err(failed)).await?;
+                blocking(move || write(&root, &name, &bytes, &reserve).map_err(failed)).await?;
             }
             Self::Bucket(bucket) => bucket.put_file(&format!("{DIRECTORY}/{name}"), bytes.clone()).await?,
         }
@@ -104,10 +106,10 @@ fn list(root: &Path) -> io::Result<BTreeMap<String, u64>> {
     Ok(files)
 }
 
-fn write(root: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
+fn write(root: &Path, name: &str, bytes: &[u8], reserve: &Reserve) -> io::Result<()> {
     let dir = root.join(DIRECTORY);
     let permissions = fs::metadata(root)?.permissions();
-    storage::space::require_unreserved(root, bytes.len() as u64)?;
+    reserve.require_unreserved(root, bytes.len() as u64)?;
     // The files are encrypted, so anyone with access to the destination may read them. Nodes can run under different
     // user IDs.
     let mode = permissions.mode() & 0o644 | 0o600;
@@ -152,7 +154,7 @@ mod tests {
         assert!(BackupDestination::Directory(root.path().to_owned()).audit_files().await.unwrap().is_empty());
         let unmounted = BackupDestination::Directory(root.path().join("share"));
         assert!(unmounted.audit_files().await.is_err());
-        assert!(unmounted.put_audit_file("a", Bytes::from_static(b"abc")).await.is_err());
+        assert!(unmounted.put_audit_file("a", Bytes::from_static(b"abc"), &Reserve::default()).await.is_err());
         assert!(!root.path().join("share").exists());
     }
 
@@ -160,7 +162,7 @@ mod tests {
     async fn oversized_file_is_rejected() {
         let root = tempfile::tempdir().unwrap();
         let destination = BackupDestination::Directory(root.path().to_owned());
-        destination.put_audit_file("a", Bytes::from_static(b"abc")).await.unwrap();
+        destination.put_audit_file("a", Bytes::from_static(b"abc"), &Reserve::default()).await.unwrap();
         assert_eq!(destination.audit_files().await.unwrap(), BTreeMap::from([("a".to_owned(), 3)]));
         assert!(destination.read_audit_file("a", 2).await.unwrap_err().with_causes().contains("more than 2 bytes"));
     }

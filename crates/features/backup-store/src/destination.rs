@@ -9,6 +9,7 @@ use futures_util::StreamExt;
 use futures_util::stream::{self, BoxStream};
 use key_service::Barrier;
 use storage::backup::{BackupChecksum, BackupError, BackupHeader, BackupReader};
+use storage::space::Reserve;
 
 use crate::directory;
 use crate::error::DestinationError;
@@ -46,7 +47,7 @@ impl BackupDestination {
     }
 
     /// Writes a backup under its generated name and verifies it by reading it back. With a `barrier`, verification also
-    /// decrypts the content and checks the digest of its state records.
+    /// decrypts the content and checks the digest of its state records. In a directory, it leaves `reserve` free.
     ///
     /// # Errors
     /// On failure, the partial backup is removed. In a bucket that may not be possible; see
@@ -55,8 +56,9 @@ impl BackupDestination {
         &self,
         chunks: BackupChunks,
         barrier: Option<Arc<Barrier>>,
+        reserve: &Reserve,
     ) -> Result<StoredBackup, DestinationError> {
-        self.put_as(None, chunks, barrier).await
+        self.put_as(None, chunks, barrier, reserve).await
     }
 
     /// Like [`Self::put`], but writes the backup under the name `file` if one is given.
@@ -65,6 +67,7 @@ impl BackupDestination {
         file: Option<String>,
         mut chunks: BackupChunks,
         barrier: Option<Arc<Barrier>>,
+        reserve: &Reserve,
     ) -> Result<StoredBackup, DestinationError> {
         let head = chunks.next().await.ok_or(BackupError::Truncated(0))?.map_err(DestinationError::SourceFailed)?;
         let header = BackupReader::begin(&head[..])?.header().clone();
@@ -72,7 +75,7 @@ impl BackupDestination {
         let file = file.unwrap_or_else(|| name.to_string());
         let chunks = stream::iter([Ok(head)]).chain(chunks).boxed();
         let sum = match self {
-            Self::Directory(directory) => directory::put(directory, &file, chunks, barrier).await?,
+            Self::Directory(directory) => directory::put(directory, &file, chunks, barrier, reserve).await?,
             Self::Bucket(bucket) => bucket.put(&name, &file, chunks, barrier).await?,
         };
         Ok(StoredBackup { name, header, sum })
@@ -83,9 +86,9 @@ impl BackupDestination {
     ///
     /// # Errors
     /// The step that failed.
-    pub async fn check_writable(&self, name: &BackupName) -> Result<(), DestinationError> {
+    pub async fn check_writable(&self, name: &BackupName, reserve: &Reserve) -> Result<(), DestinationError> {
         match self {
-            Self::Directory(directory) => directory::check_writable(directory, name.to_string()).await,
+            Self::Directory(directory) => directory::check_writable(directory, name.to_string(), reserve).await,
             Self::Bucket(_) => Ok(()),
         }
     }

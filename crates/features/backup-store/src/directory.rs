@@ -22,7 +22,7 @@ use futures_util::future::join;
 use key_service::Barrier;
 use platform::fs::drop_page_cache;
 use storage::backup::{BACKUP_TRAILER_BYTES, BackupChecksum, BackupError, BackupReader, has_backup_trailer};
-use storage::space::require_unreserved;
+use storage::space::Reserve;
 use tokio::sync::mpsc;
 
 use crate::Meter;
@@ -56,13 +56,13 @@ impl Drop for Part {
 ///
 /// # Errors
 /// On failure, the existing file is unchanged.
-pub async fn replace(file: &Path, chunks: BackupChunks) -> Result<BackupChecksum, DestinationError> {
+pub async fn replace(file: &Path, chunks: BackupChunks, reserve: &Reserve) -> Result<BackupChecksum, DestinationError> {
     // Replacing a link would leave the backup itself unchanged.
     let file = file.canonicalize().map_err(DestinationError::file("read", file))?;
     let name = file.file_name().and_then(|name| name.to_str());
     let name = name.ok_or_else(|| DestinationError::Address(file.display().to_string()))?;
     let directory = file.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    put(directory, name, chunks, None).await
+    put(directory, name, chunks, None, reserve).await
 }
 
 /// Writes on a separate thread, which also cleans up after a failure or a cancellation. If a share's server is down,
@@ -72,11 +72,13 @@ pub(crate) async fn put(
     name: &str,
     chunks: BackupChunks,
     barrier: Option<Arc<Barrier>>,
+    reserve: &Reserve,
 ) -> Result<BackupChecksum, DestinationError> {
     let directory = directory.to_owned();
     let name = name.to_owned();
+    let reserve = reserve.clone();
     let (sender, receiver) = mpsc::channel(1);
-    let writing = blocking(move || write_backup(&directory, &name, receiver, barrier));
+    let writing = blocking(move || write_backup(&directory, &name, receiver, barrier, &reserve));
     let sending = async move {
         let mut chunks = pin!(chunks.take_until(sender.closed()));
         while let Some(chunk) = chunks.next().await {
@@ -92,13 +94,16 @@ fn write_backup(
     name: &str,
     mut chunks: mpsc::Receiver<Result<Bytes, String>>,
     barrier: Option<Arc<Barrier>>,
+    reserve: &Reserve,
 ) -> Result<BackupChecksum, DestinationError> {
     remove_leftovers(directory);
     let (part, mut file) = create(directory, name).map_err(DestinationError::file("write to", directory))?;
     let mut written = WrittenDigest::default();
     while let Some(chunk) = chunks.blocking_recv() {
         let chunk = chunk.map_err(DestinationError::SourceFailed)?;
-        require_unreserved(directory, chunk.len() as u64).map_err(DestinationError::file("write to", directory))?;
+        reserve
+            .require_unreserved(directory, chunk.len() as u64)
+            .map_err(DestinationError::file("write to", directory))?;
         file.write_all(&chunk).map_err(DestinationError::file("write", &part.0))?;
         written.add(&chunk);
     }
@@ -111,11 +116,12 @@ fn write_backup(
 }
 
 /// Listings ignore the partial file, and the next backup removes it if this process is killed.
-pub(crate) async fn check_writable(directory: &Path, name: String) -> Result<(), DestinationError> {
+pub(crate) async fn check_writable(directory: &Path, name: String, reserve: &Reserve) -> Result<(), DestinationError> {
     let directory = directory.to_owned();
+    let reserve = reserve.clone();
     blocking(move || {
         let (_part, mut file) = create(&directory, &name).map_err(DestinationError::file("write to", &directory))?;
-        require_unreserved(&directory, 0).map_err(DestinationError::file("write to", &directory))?;
+        reserve.require_unreserved(&directory, 0).map_err(DestinationError::file("write to", &directory))?;
         // A share reports a lack of space only when the data is synced.
         let written = file.write_all(&[0; TEST_WRITE_BYTES]).and_then(|()| file.sync_data());
         written.map_err(DestinationError::file("write to", &directory))

@@ -11,6 +11,7 @@ use key_service::Barrier;
 use state::State;
 use storage::backup::{BackupWriter, FullBackup};
 use storage::log::LogId;
+use storage::space::{NodeNeeds, Reserve};
 use storage::{Head, scratch};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
@@ -57,7 +58,7 @@ async fn backup_is_named_after_read_back() {
     let destination = BackupDestination::Directory(directory.path().to_owned());
     let (whole, barrier) = backup(7);
     for barrier in [None, Some(barrier)] {
-        let stored = destination.put(pieces(&whole), barrier).await.unwrap();
+        let stored = destination.put(pieces(&whole), barrier, &Reserve::default()).await.unwrap();
         assert_eq!(stored.name.to_string(), "conclave-7f7f7f7f-e1-i7.backup");
         assert_eq!(names(directory.path()), [stored.name.to_string()]);
     }
@@ -173,7 +174,7 @@ async fn retention_keeps_renamed_files_and_dependencies() {
     let directory = tempfile::tempdir().unwrap();
     let destination = BackupDestination::Directory(directory.path().to_owned());
     for index in [1, 2, 4, 7, 8, 9] {
-        destination.put(pieces(&backup(index).0), None).await.unwrap();
+        destination.put(pieces(&backup(index).0), None, &Reserve::default()).await.unwrap();
     }
     let renamed = [("copy.backup", 1, None), ("increment", 3, Some(2)), ("conclave-7f7f7f7f-e1-i5.backup", 6, None)];
     for (name, index, since) in renamed {
@@ -196,7 +197,7 @@ async fn retention_uses_backup_time_not_mtime() {
     let day = |days: u32| Duration::from_millis(START_TIME_MS) + DAY * days;
     for days in 0..7 {
         let index = u64::try_from((DAY * days).as_millis()).unwrap();
-        let stored = destination.put(pieces(&backup(index).0), None).await.unwrap();
+        let stored = destination.put(pieces(&backup(index).0), None, &Reserve::default()).await.unwrap();
         // All of them were copied on the last day.
         let file = File::options().write(true).open(directory.path().join(stored.name.to_string())).unwrap();
         file.set_modified(UNIX_EPOCH + day(6)).unwrap();
@@ -219,7 +220,7 @@ async fn undeleted_incremental_backup_pins_full() {
     let directory = tempfile::tempdir().unwrap();
     let destination = BackupDestination::Directory(directory.path().to_owned());
     for index in [1, 3, 5, 6, 7] {
-        destination.put(pieces(&backup(index).0), None).await.unwrap();
+        destination.put(pieces(&backup(index).0), None, &Reserve::default()).await.unwrap();
     }
     // A file whose header cannot be read is never deleted.
     fs::write(directory.path().join("conclave-7f7f7f7f-e1-i4-since-i3.backup"), "unreadable").unwrap();
@@ -236,17 +237,23 @@ async fn failed_backup_leaves_no_files() {
     let directory = tempfile::tempdir().unwrap();
     let destination = BackupDestination::Directory(directory.path().to_owned());
     let (whole, barrier) = backup(7);
-    destination.put(pieces(&whole), None).await.unwrap();
+    destination.put(pieces(&whole), None, &Reserve::default()).await.unwrap();
     let before = fs::read(directory.path().join(&names(directory.path())[0])).unwrap();
 
     let broken = stream::iter([Ok(whole[0].clone()), Err("the node has stopped".to_owned())]).boxed();
-    let rejected = destination.put(broken, None).await.unwrap_err();
+    let rejected = destination.put(broken, None, &Reserve::default()).await.unwrap_err();
     assert!(matches!(rejected, DestinationError::SourceFailed(why) if why == "the node has stopped"));
-    assert!(matches!(destination.put(pieces(&whole[..whole.len() - 1]), None).await, Err(DestinationError::Backup(_))));
-    assert!(matches!(destination.put(pieces(&[]), None).await, Err(DestinationError::Backup(_))));
+    assert!(matches!(
+        destination.put(pieces(&whole[..whole.len() - 1]), None, &Reserve::default()).await,
+        Err(DestinationError::Backup(_))
+    ));
+    assert!(matches!(destination.put(pieces(&[]), None, &Reserve::default()).await, Err(DestinationError::Backup(_))));
     // Complete, but encrypted with a different barrier key.
     let (other, _) = backup(7);
-    assert!(matches!(destination.put(pieces(&other), Some(barrier)).await, Err(DestinationError::Backup(_))));
+    assert!(matches!(
+        destination.put(pieces(&other), Some(barrier), &Reserve::default()).await,
+        Err(DestinationError::Backup(_))
+    ));
     assert_eq!(names(directory.path()).len(), 1);
     assert_eq!(fs::read(directory.path().join(&names(directory.path())[0])).unwrap(), before);
 }
@@ -260,7 +267,7 @@ async fn next_backup_removes_abandoned_partial_files() {
         [format!("{name}.00000001.part"), format!("{name}.00000002.part"), "of-a-person.part".to_owned()];
     let writers = [&left, &busy, &other].map(|name| File::create(directory.path().join(name)).unwrap());
     writers[1].lock().unwrap();
-    let stored = destination.put(pieces(&backup(7).0), None).await.unwrap();
+    let stored = destination.put(pieces(&backup(7).0), None, &Reserve::default()).await.unwrap();
     assert_eq!(names(directory.path()), [busy, stored.name.to_string(), other]);
 }
 
@@ -268,6 +275,25 @@ async fn next_backup_removes_abandoned_partial_files() {
 async fn missing_directory_is_not_created() {
     let directory = tempfile::tempdir().unwrap();
     let destination = BackupDestination::Directory(directory.path().join("not-mounted"));
-    assert!(matches!(destination.put(pieces(&backup(7).0), None).await, Err(DestinationError::File { .. })));
+    assert!(matches!(
+        destination.put(pieces(&backup(7).0), None, &Reserve::default()).await,
+        Err(DestinationError::File { .. })
+    ));
     assert!(names(directory.path()).is_empty());
+}
+
+#[tokio::test]
+async fn writes_to_a_directory_leave_the_reserve() {
+    let directory = tempfile::tempdir().unwrap();
+    let destination = BackupDestination::Directory(directory.path().to_owned());
+    let reserve = Reserve::default();
+    reserve.set_node_needs(directory.path(), NodeNeeds { minimum: 1 << 60, growth: 0 }).unwrap();
+
+    let of_backup = destination.put(pieces(&backup(7).0), None, &reserve).await.unwrap_err();
+    let of_audit_file = destination.put_audit_file("a", Bytes::from_static(b"abc"), &reserve).await.unwrap_err();
+
+    for error in [of_backup.with_causes(), of_audit_file.with_causes()] {
+        assert!(error.contains("except for a reserve"), "{error}");
+    }
+    assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 0);
 }

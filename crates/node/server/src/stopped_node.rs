@@ -12,6 +12,7 @@ use key_service::pkcs11::Token;
 use key_service::{Barrier, Keyring, RootKeyProvider};
 use net::tls::PeerDialer;
 use state::{AuthorityRole, Levels, State};
+use storage::space::Reserve;
 use types::{ClusterId, NodeId};
 
 use crate::audit::{trail, unfence};
@@ -139,7 +140,7 @@ impl StoppedNode {
 
     /// Opens the audit trail for writing.
     pub async fn open_trail(&self, barrier: Arc<Barrier>) -> anyhow::Result<Arc<NodeTrail>> {
-        trail::open(&self.config, barrier, None, tasks::Supervisor::default())
+        trail::open(&self.config, barrier, None, tasks::Supervisor::default(), Reserve::default())
             .await
             .context("cannot open the audit trail")
     }

@@ -5,7 +5,7 @@
 //!
 //! ```text
 //! free space
-//!     |   sinks, backups, restores and support bundles write (`require_unreserved`)
+//!     |   sinks, backups, restores and support bundles write (`Reserve::require_unreserved`)
 //!     +-- reserve + headroom
 //!     |   only the audit archive grows, so that optional output does not displace history
 //!     +-- reserve
@@ -17,7 +17,8 @@
 
 use std::io;
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use parking_lot::Mutex;
 use rustix::io::Errno;
@@ -33,9 +34,6 @@ const RESERVE_DIVISOR: u64 = 5;
 const HEADROOM_DIVISOR: u64 = 20;
 const MAX_HEADROOM_BYTES: u64 = 1 << 30;
 
-/// The device that holds the data directory of this process's node, and what the node needs there.
-static NODE: Mutex<Option<(u64, NodeNeeds)>> = Mutex::new(None);
-
 /// The free space that a node needs on the file system of its data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NodeNeeds {
@@ -45,22 +43,60 @@ pub struct NodeNeeds {
     pub growth: u64,
 }
 
-/// Makes the reserve of the file system of `data_dir` cover `needs`, for all writers in this process.
-pub fn set_node_needs(data_dir: &Path, needs: NodeNeeds) -> io::Result<()> {
-    let device = data_dir.metadata()?.dev();
-    *NODE.lock() = Some((device, needs));
-    Ok(())
+/// Decides how much of a file system a writer must leave free. Clones share their node's needs.
+///
+/// The default knows no node, and keeps the usual reserve everywhere.
+#[derive(Clone, Debug, Default)]
+pub struct Reserve(Arc<Mutex<Option<NodeDisk>>>);
+
+#[derive(Clone, Copy, Debug)]
+struct NodeDisk {
+    /// The device that holds the data directory.
+    device: u64,
+    needs: NodeNeeds,
 }
 
-/// The size, free space and reserve of a file system, in bytes.
+impl Reserve {
+    /// Makes the reserve of the file system of `data_dir` cover `needs`.
+    pub fn set_node_needs(&self, data_dir: &Path, needs: NodeNeeds) -> io::Result<()> {
+        let device = data_dir.metadata()?.dev();
+        *self.0.lock() = Some(NodeDisk { device, needs });
+        Ok(())
+    }
+
+    /// Like [`Space::of`], but also returns the reserve of that file system.
+    pub fn budget(&self, path: &Path) -> io::Result<Budget> {
+        let existing = nearest_existing(path)?;
+        let Space { total, free, .. } = Space::of(&existing)?;
+        let device = existing.metadata()?.dev();
+        let node = self.0.lock().filter(|node| node.device == device);
+        Ok(Budget {
+            total,
+            free,
+            reserve: reserve(total, node.map(|node| node.needs)),
+            headroom: node.map_or(0, |_| (total / HEADROOM_DIVISOR).min(MAX_HEADROOM_BYTES)),
+        })
+    }
+
+    /// Checks that optional output can write `bytes` to `path` and still leave the reserve and the headroom free.
+    pub fn require_unreserved(&self, path: &Path, bytes: u64) -> io::Result<()> {
+        let Ok(budget) = self.budget(path) else { return Ok(()) };
+        if budget.missing_for(bytes) == 0 {
+            return Ok(());
+        }
+        let kept = size(budget.reserve + budget.headroom);
+        let message = format!("No space left on device, except for a reserve of {kept} that keeps a node running");
+        Err(io::Error::new(io::ErrorKind::StorageFull, message))
+    }
+}
+
+/// The size and free space of a file system, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Space {
     pub total: u64,
     pub free: u64,
     /// `None` if the file system has no fixed number of inodes.
     pub free_inodes: Option<u64>,
-    pub reserve: u64,
-    headroom: u64,
 }
 
 impl Space {
@@ -69,24 +105,28 @@ impl Space {
     /// # Errors
     /// Also fails if the file system does not report its size.
     pub fn of(path: &Path) -> io::Result<Self> {
-        let path = std::path::absolute(path)?;
-        let existing = path.ancestors().find(|path| path.exists()).unwrap_or(&path);
-        let stats = rustix::fs::statvfs(existing)?;
+        let stats = rustix::fs::statvfs(nearest_existing(path)?)?;
         if stats.f_blocks == 0 {
             return Err(io::Error::new(io::ErrorKind::Unsupported, "the file system does not report its size"));
         }
-        let device = existing.metadata()?.dev();
-        let needs = NODE.lock().filter(|(of_node, _)| *of_node == device).map(|(_, needs)| needs);
-        let total = stats.f_blocks.saturating_mul(stats.f_frsize);
         Ok(Self {
-            total,
+            total: stats.f_blocks.saturating_mul(stats.f_frsize),
             free: stats.f_bavail.saturating_mul(stats.f_frsize),
             free_inodes: (stats.f_files > 0).then_some(stats.f_favail),
-            reserve: reserve(total, needs),
-            headroom: needs.map_or(0, |_| (total / HEADROOM_DIVISOR).min(MAX_HEADROOM_BYTES)),
         })
     }
+}
 
+/// The size, free space and reserve of a file system, in bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Budget {
+    pub total: u64,
+    pub free: u64,
+    pub reserve: u64,
+    headroom: u64,
+}
+
+impl Budget {
     /// Returns whether the reserve is partly used.
     pub const fn is_short(&self) -> bool {
         self.free < self.reserve
@@ -118,15 +158,9 @@ pub fn require_space(directory: &Path, bytes: u64) -> io::Result<()> {
     Err(io::Error::new(io::ErrorKind::StorageFull, message))
 }
 
-/// Checks that optional output can write `bytes` to `path` and still leave the reserve and the headroom free.
-pub fn require_unreserved(path: &Path, bytes: u64) -> io::Result<()> {
-    let Ok(space) = Space::of(path) else { return Ok(()) };
-    if space.missing_for(bytes) == 0 {
-        return Ok(());
-    }
-    let kept = size(space.reserve + space.headroom);
-    let message = format!("No space left on device, except for a reserve of {kept} that keeps a node running");
-    Err(io::Error::new(io::ErrorKind::StorageFull, message))
+fn nearest_existing(path: &Path) -> io::Result<PathBuf> {
+    let path = std::path::absolute(path)?;
+    Ok(path.ancestors().find(|path| path.exists()).unwrap_or(&path).to_owned())
 }
 
 #[cfg(test)]
@@ -148,9 +182,26 @@ mod tests {
 
     #[test]
     fn optional_output_leaves_the_reserve_and_the_headroom() {
-        let space = Space { total: 100, free: 40, free_inodes: None, reserve: 20, headroom: 5 };
-        assert_eq!(space.missing_for(15), 0);
-        assert_eq!(space.missing_for(16), 1);
+        let budget = Budget { total: 100, free: 40, reserve: 20, headroom: 5 };
+        assert_eq!(budget.missing_for(15), 0);
+        assert_eq!(budget.missing_for(16), 1);
+    }
+
+    #[test]
+    fn two_nodes_in_one_process_keep_their_own_reserves() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path();
+        let total = Space::of(path).unwrap().total;
+        let large = Reserve::default();
+        let small = Reserve::default();
+        let writer_of_large = large.clone();
+
+        large.set_node_needs(path, NodeNeeds { minimum: total, growth: 0 }).unwrap();
+        small.set_node_needs(path, NodeNeeds { minimum: total / 2, growth: 0 }).unwrap();
+
+        assert_eq!(writer_of_large.budget(path).unwrap().reserve, total);
+        assert_eq!(small.budget(path).unwrap().reserve, total / 2);
+        assert_eq!(Reserve::default().budget(path).unwrap().reserve, reserve(total, None));
     }
 
     #[test]
@@ -159,7 +210,7 @@ mod tests {
         let missing = Space::of(&directory.path().join("a/b")).unwrap();
         assert_eq!(missing.total, Space::of(directory.path()).unwrap().total);
 
-        let error = require_unreserved(directory.path(), missing.total).unwrap_err();
+        let error = Reserve::default().require_unreserved(directory.path(), missing.total).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::StorageFull);
     }
 }

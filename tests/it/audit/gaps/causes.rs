@@ -8,6 +8,7 @@ use std::sync::Arc;
 use audit::{GapCause, Kind, NodeTrail, Record, Trail, TrailOptions};
 use key_service::{Keyfile, Keyring};
 use serde_json::Value;
+use storage::space::Reserve;
 use testkit::{Program, WAIT_TIMEOUT, free_port, until};
 use types::{NodeId, Timestamp};
 
@@ -196,6 +197,7 @@ impl Site {
             now,
             retention_now: None,
             supervisor: tasks::Supervisor::default(),
+            reserve: Reserve::default(),
         };
         let trail = NodeTrail::open(data.join("audit"), NodeId(1), Arc::new(barrier), options).unwrap();
         let last = trail.head().unwrap().sequence;

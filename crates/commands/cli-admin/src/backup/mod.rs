@@ -32,6 +32,7 @@ use key_service::{Barrier, BulkSha256, Keyring};
 use serde_json::{Value, json};
 use state::RecordKind;
 use storage::backup::{BACKUP_TRAILER_BYTES, BackupChecksum, BackupHeader, BackupReader};
+use storage::space::Reserve;
 use types::Timestamp;
 use types::format::{counted, size};
 use types::shell::{path_text, quoted};
@@ -104,7 +105,7 @@ async fn create(client: &Client, destination: Option<BackupDestination>, output:
         return Ok(());
     };
     let StoredBackup { name, header, sum } =
-        destination.put(with_progress(chunk_stream(backup), &progress), None).await?;
+        destination.put(with_progress(chunk_stream(backup), &progress), None, &Reserve::default()).await?;
     drop(progress);
     let created = CreatedBackup { name: name.to_string(), header, bytes: sum.bytes };
     let took = began.elapsed();
@@ -355,7 +356,7 @@ async fn rewrap(client: &Client, file: &Path, output: Output) -> anyhow::Result<
     let chunks = backup.rewrapped(keyring)?.map(|chunk| chunk.map(Bytes::from).map_err(|error| error.to_string()));
     let progress = Progress::start();
     progress.phase("rewriting the backup");
-    let sum = replace(file, with_progress(stream::iter(chunks).boxed(), &progress)).await?;
+    let sum = replace(file, with_progress(stream::iter(chunks).boxed(), &progress), &Reserve::default()).await?;
     drop(progress);
     let json = json!({ "file": file.display().to_string(), "bytes": sum.bytes, "opens_with": opens_with });
     output.print(&json, |out| {

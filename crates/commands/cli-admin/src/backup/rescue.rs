@@ -15,6 +15,7 @@ use cli::output::{Output, note, stdio};
 use futures_util::{StreamExt, stream};
 use key_service::Keyring;
 use storage::backup::BackupWriter;
+use storage::space::Reserve;
 use types::report::Usage;
 
 use super::keyring::{NodeUnsealArgs, unseal_node};
@@ -92,7 +93,7 @@ pub(super) async fn create(
         return Ok(());
     };
     let chunks = with_progress(stream::iter(writer.map(|chunk| Ok(Bytes::from(chunk)))).boxed(), &progress);
-    let bytes = destination.put_as(Some(name.clone()), chunks, Some(barrier)).await?.sum.bytes;
+    let bytes = destination.put_as(Some(name.clone()), chunks, Some(barrier), &Reserve::default()).await?.sum.bytes;
     drop(progress);
     let created = CreatedBackup { name, header, bytes };
     let took = began.elapsed();

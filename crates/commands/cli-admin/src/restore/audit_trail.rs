@@ -18,7 +18,7 @@ use cli::period::{self, AgeOrTime};
 use key_service::Barrier;
 use server::{AUDIT_DIR, anchors};
 use state::State;
-use storage::space::Space;
+use storage::space::Reserve;
 use tokio::runtime::Handle;
 use types::format::{rounded_duration, size};
 use types::{NodeId, Timestamp};
@@ -108,7 +108,7 @@ impl AuditRestore {
 
     /// Fails if the records will not fit on the file system of `data_dir`.
     pub(super) fn check_space(&self, data_dir: &Path) -> anyhow::Result<()> {
-        let Ok(space) = Space::of(data_dir) else { return Ok(()) };
+        let Ok(space) = Reserve::default().budget(data_dir) else { return Ok(()) };
         let needed = self.bytes().saturating_mul(DISK_PERCENT) / 100;
         anyhow::ensure!(
             needed == 0 || space.missing_for(needed) == 0,

@@ -21,6 +21,7 @@ use cli::output::{Output, note, stdio, warn};
 use files::Access;
 use jiff::Timestamp;
 use serde_json::json;
+use storage::space::Reserve;
 use types::report::Usage;
 use version::VERSION;
 
@@ -69,7 +70,8 @@ pub fn run(args: &SupportBundleArgs, output: Output) -> anyhow::Result<()> {
         let mut out = stdio::raw_stdout();
         return Ok(out.write_all(&bytes).and_then(|()| out.flush())?);
     }
-    storage::space::require_unreserved(&args.out, bytes.len() as u64)
+    Reserve::default()
+        .require_unreserved(&args.out, bytes.len() as u64)
         .with_context(|| format!("cannot write {path}; choose another disk, or pass `--out -`"))?;
     files::create(&args.out, Access::Private, &bytes)?;
     if args.config.is_none() && output != Output::Json {

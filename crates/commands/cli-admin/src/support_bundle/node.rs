@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, anyhow, ensure};
 use files::ownership::effective_uid;
 use files::validity::date;
-use storage::space::Space;
+use storage::space::{Budget, Reserve, Space};
 use tokio::process::Command;
 use toml::Table;
 
@@ -150,7 +150,10 @@ fn attributes(metadata: &Metadata) -> String {
 fn system(data_dir: Option<&Path>) -> String {
     let cpus = std::thread::available_parallelism().map_or(0, usize::from);
     let mut text = format!("{cpus} CPUs, {}\n", std::env::consts::ARCH);
-    if let Some(Space { free, total, reserve, free_inodes, .. }) = data_dir.and_then(|dir| Space::of(dir).ok()) {
+    if let Some(dir) = data_dir
+        && let Ok(Space { free, total, free_inodes }) = Space::of(dir)
+        && let Ok(Budget { reserve, .. }) = Reserve::default().budget(dir)
+    {
         let inodes = free_inodes.map(|inodes| format!(", {inodes} inodes free")).unwrap_or_default();
         text += &format!("data directory: {free} of {total} bytes free, {reserve} reserved{inodes}\n");
     }

@@ -21,6 +21,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use key_service::Barrier;
+use storage::space::Reserve;
 use tempfile::TempDir;
 use types::{ClusterId, NodeId, Timestamp, TrailChain};
 
@@ -73,6 +74,7 @@ impl TrailFixture {
             now: self.now,
             retention_now: None,
             supervisor: tasks::Supervisor::default(),
+            reserve: Reserve::default(),
         }
     }
 }

@@ -16,6 +16,7 @@ use key_service::Barrier;
 use parking_lot::{Mutex, RwLock};
 #[cfg(test)]
 use storage::log::LogStore;
+use storage::space::Reserve;
 use tasks::Supervisor;
 use types::{AccountId, NodeId, Timestamp};
 
@@ -64,6 +65,8 @@ pub struct TrailOptions {
     pub retention_now: Option<fn() -> Timestamp>,
     /// Receives a panic of the maintenance thread.
     pub supervisor: Supervisor,
+    /// The free space that the archive leaves on its disk.
+    pub reserve: Reserve,
 }
 
 /// The [`TrailOptions`] that can change while a trail is open.
@@ -312,6 +315,10 @@ impl NodeTrail {
     /// Fails if the trail is not open or its key file cannot be written.
     pub fn rewrap_keys(&self) -> io::Result<u32> {
         self.inner.require_store().map_err(io::Error::other)?.terms.renew().map_err(io::Error::other)
+    }
+
+    pub fn reserve(&self) -> &Reserve {
+        &self.inner.options.reserve
     }
 
     pub fn dir(&self) -> &Path {

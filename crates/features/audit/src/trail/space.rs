@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use key_service::Barrier;
 use parking_lot::{Mutex, RwLock};
 use storage::log::{LogStore, has_next_segment};
-use storage::space::Space;
+use storage::space::{Budget, Reserve, Space};
 use types::{NodeId, Timestamp};
 
 use crate::retention::disk::{DiskLimit, Measurement};
@@ -118,7 +118,7 @@ impl NodeTrail {
 impl TrailCore {
     /// Measures the disk. One that does not report its size sets no limit.
     pub(super) fn disk_allowance(&self, store: &Store, files: &Files<'_>) -> Allowance {
-        let Ok(Space { free, reserve, .. }) = Space::of(&self.dir) else {
+        let Ok(Budget { free, reserve, .. }) = self.options.reserve.budget(&self.dir) else {
             self.disk.log_limit.store(u64::MAX, Ordering::Relaxed);
             return Allowance { capacity: u64::MAX, is_urgent: false, held: None };
         };
@@ -191,13 +191,14 @@ pub fn make_room(
     dir: &Path,
     node: NodeId,
     cluster: Arc<Barrier>,
+    reserve: &Reserve,
     needed: u64,
     segment_bytes: u64,
     now: Timestamp,
 ) -> io::Result<UnrecordedEvictions> {
     let mut unrecorded = UnrecordedEvictions::default();
     let needed = needed + if has_next_segment(&dir.join(LOG)) { 0 } else { segment_bytes };
-    let Space { free, reserve, .. } = Space::of(dir)?;
+    let Budget { free, reserve, .. } = reserve.budget(dir)?;
     if free >= needed || !dir.join(TrailKeys::FILE).try_exists()? {
         return Ok(unrecorded);
     }

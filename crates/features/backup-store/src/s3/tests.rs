@@ -4,6 +4,7 @@ use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use storage::backup::BackupWriter;
 use storage::log::LogId;
+use storage::space::Reserve;
 use storage::{Head, scratch};
 use types::{ClusterId, NodeId, Timestamp};
 use zeroize::Zeroizing;
@@ -38,7 +39,7 @@ async fn put(store: &S3ClientOptions, index: u64) -> Result<StoredBackup, Destin
     let at = Timestamp::from_millis(START_MS + index);
     let writer = BackupWriter::begin(&barrier, keyring, head, &state::State::default(), None, at).unwrap();
     let chunks: Vec<_> = writer.map(|chunk| Ok(Bytes::from(chunk))).collect();
-    destination_of(store).put(stream::iter(chunks).boxed(), None).await
+    destination_of(store).put(stream::iter(chunks).boxed(), None, &Reserve::default()).await
 }
 
 /// Runs retention at a time when all but the last three backups are outdated.

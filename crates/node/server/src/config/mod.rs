@@ -27,6 +27,7 @@ use serde::{Deserialize, Deserializer, Serialize, de};
 use service::{Destinations, Rate, RelaxedReads, RotationSettings, ServiceLimits};
 use state::{KeyScope, SettingKey};
 use storage::log::LogOptions;
+use storage::space::Reserve;
 use toml::Table;
 use types::limits::JOIN_HOSTS;
 use types::report::Usage;
@@ -551,6 +552,7 @@ impl Audit {
             now: || Timestamp::ZERO,
             retention_now: None,
             supervisor: tasks::Supervisor::default(),
+            reserve: Reserve::default(),
         }
     }
 

@@ -39,7 +39,7 @@ pub(super) async fn assemble(node: &OpenedNode, services: Services, args: &Optio
 
     service.restrict_key_sources(key_sources, other_ports.clone());
     service.maintain_provider_keys(&config.node.data_dir).await;
-    service.spawn_backup_scheduler(other_ports.clone());
+    service.spawn_backup_scheduler(other_ports.clone(), node.reserve.clone());
     service.rotate(rotation);
     service.monitor(monitoring, sinks.max_lag(&trail));
     let term_grace =
@@ -66,7 +66,7 @@ async fn start_audit(node: &OpenedNode, sinks: Sinks) -> anyhow::Result<(Arc<Nod
     let OpenedNode { config, supervisor, barrier, custody, replica, .. } = node;
     let critical = supervisor.critical();
     let retention = settings::audit_retention(config, &replica.local_state().state, barrier);
-    let trail = trail::open(config, barrier.clone(), retention, supervisor.clone())
+    let trail = trail::open(config, barrier.clone(), retention, supervisor.clone(), node.reserve.clone())
         .await
         .context("cannot open the audit trail")?;
     // Checking before the first new record avoids reusing a sequence number. Anchoring repeats the check.

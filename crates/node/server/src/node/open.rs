@@ -7,6 +7,7 @@ use audit::UnrecordedEvictions;
 use consensus::{PeerTrust, Replica, ReplicaConfig, Timeouts};
 use key_service::Barrier;
 use net::tls::PeerDialer;
+use storage::space::Reserve;
 use tasks::Supervisor;
 use tokio::sync::Mutex;
 use version::VERSION;
@@ -35,6 +36,8 @@ pub(super) struct OpenedNode {
     pub(super) term_count: Arc<TermCount>,
     pub(super) custody: Arc<Custody>,
     pub(super) replica: Replica,
+    /// Shared by everything in this node that writes optional files.
+    pub(super) reserve: Reserve,
     pub(super) unsealed_by: Vec<sealed::Caller>,
     /// The audit records that were evicted so that the replica could start.
     pub(super) evictions: UnrecordedEvictions,
@@ -87,7 +90,8 @@ pub(super) async fn open(
         set_aside(config, &tls.dialer)?;
     }
     ballast::release(&config.node.data_dir);
-    let evictions = space::make_room(config, &barrier).await;
+    let reserve = Reserve::default();
+    let evictions = space::make_room(config, &barrier, &reserve).await;
     let term_count =
         TermCount::resume(&config.node.data_dir, barrier.clone()).context("cannot load the barrier key usage count")?;
     let term_count = Arc::new(term_count);
@@ -122,6 +126,7 @@ pub(super) async fn open(
         term_count,
         custody,
         replica,
+        reserve,
         unsealed_by,
         evictions,
     };

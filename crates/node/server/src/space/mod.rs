@@ -12,7 +12,7 @@ use consensus::{Clock, LOG_DIR, Replica, STATE_DIR, ensure_not_in_use};
 use key_service::Barrier;
 use storage::SledStateStore;
 use storage::log::has_next_segment;
-use storage::space::{NodeNeeds, SLACK_BYTES, Space, set_node_needs};
+use storage::space::{Budget, NodeNeeds, Reserve, SLACK_BYTES};
 
 use crate::audit::trail::AUDIT_DIR;
 use crate::clock::NodeClock;
@@ -22,21 +22,22 @@ const UPDATE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Evicts audit records if the disk is too full for the node to start. A failure is only logged, because the start
 /// reports a lack of space more precisely.
-pub(crate) async fn make_room(config: &Arc<Config>, barrier: &Arc<Barrier>) -> UnrecordedEvictions {
+pub(crate) async fn make_room(config: &Arc<Config>, barrier: &Arc<Barrier>, reserve: &Reserve) -> UnrecordedEvictions {
     let config = config.clone();
     let barrier = barrier.clone();
-    let freeing = async { tasks::blocking(move || evict_for_start(&config, barrier)).await? };
+    let reserve = reserve.clone();
+    let freeing = async { tasks::blocking(move || evict_for_start(&config, barrier, &reserve)).await? };
     freeing.await.unwrap_or_else(|error: anyhow::Error| {
         tracing::warn!(error = format!("{error:#}"), "cannot free disk space by evicting audit records");
         UnrecordedEvictions::default()
     })
 }
 
-fn evict_for_start(config: &Config, barrier: Arc<Barrier>) -> anyhow::Result<UnrecordedEvictions> {
+fn evict_for_start(config: &Config, barrier: Arc<Barrier>, reserve: &Reserve) -> anyhow::Result<UnrecordedEvictions> {
     let data_dir = &config.node.data_dir;
     let checkpoint = checkpoint_bytes(data_dir)?;
-    set_node_needs(data_dir, NodeNeeds { minimum: minimum(config, checkpoint), growth: 0 })?;
-    let Some(space) = Space::of(data_dir).ok().filter(Space::is_short) else {
+    reserve.set_node_needs(data_dir, NodeNeeds { minimum: minimum(config, checkpoint), growth: 0 })?;
+    let Some(space) = reserve.budget(data_dir).ok().filter(Budget::is_short) else {
         return Ok(UnrecordedEvictions::default());
     };
     ensure_not_in_use(data_dir)?;
@@ -45,16 +46,18 @@ fn evict_for_start(config: &Config, barrier: Arc<Barrier>) -> anyhow::Result<Unr
     let foreign = space.total.saturating_sub(space.free).saturating_sub(own?);
     let needed = (checkpoint + SLACK_BYTES + missing_segment(config)).max(space.reserve.saturating_sub(foreign));
     let segment_bytes = config.audit.options(&config.storage).segment_bytes;
-    Ok(audit::make_room(&data_dir.join(AUDIT_DIR), config.node.id, barrier, needed, segment_bytes, NodeClock.now())?)
+    let trail = data_dir.join(AUDIT_DIR);
+    Ok(audit::make_room(&trail, config.node.id, barrier, reserve, needed, segment_bytes, NodeClock.now())?)
 }
 
 /// Keeps the reserve and the trail up to date for as long as the node runs.
 pub(crate) async fn watch(config: Arc<Config>, replica: Replica, trail: Arc<NodeTrail>) {
     loop {
         let config = config.clone();
+        let reserve = trail.reserve().clone();
         let growth = replica.next_checkpoint_bytes();
         let has_failed_checkpoint = replica.checkpoint_failure().is_some();
-        match tasks::blocking(move || update(&config, growth, has_failed_checkpoint)).await {
+        match tasks::blocking(move || update(&config, &reserve, growth, has_failed_checkpoint)).await {
             Ok(Ok(needed)) => trail.leave_free(needed),
             // A checkpoint has replaced the files that were being measured.
             Ok(Err(error)) => tracing::debug!(%error, "cannot measure the node's files"),
@@ -65,10 +68,10 @@ pub(crate) async fn watch(config: Arc<Config>, replica: Replica, trail: Arc<Node
 }
 
 /// Sets the reserve, and returns the free space that the log and the checkpoint need now.
-fn update(config: &Config, growth: u64, has_failed_checkpoint: bool) -> io::Result<u64> {
+fn update(config: &Config, reserve: &Reserve, growth: u64, has_failed_checkpoint: bool) -> io::Result<u64> {
     let data_dir = &config.node.data_dir;
     let checkpoint = checkpoint_bytes(data_dir)?;
-    set_node_needs(data_dir, NodeNeeds { minimum: minimum(config, checkpoint), growth })?;
+    reserve.set_node_needs(data_dir, NodeNeeds { minimum: minimum(config, checkpoint), growth })?;
     let mut needed = missing_segment(config);
     if has_failed_checkpoint {
         // The state cannot have grown by more than the log holds.

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use anyhow::Context;
 use consensus::{LOG_DIR, STATE_DIR};
-use storage::space::Space;
+use storage::space::Reserve;
 use types::format::size;
 
 use super::bytes_in;
@@ -17,7 +17,7 @@ use crate::audit::trail::AUDIT_DIR;
 /// The message says how much space is missing.
 pub fn require_room_to_rejoin(data_dir: &Path, cluster_archive: Option<u64>) -> anyhow::Result<()> {
     let trail = data_dir.join(AUDIT_DIR);
-    let Some(space) = Space::of(data_dir).ok().filter(|_| trail.exists()) else { return Ok(()) };
+    let Some(space) = Reserve::default().budget(data_dir).ok().filter(|_| trail.exists()) else { return Ok(()) };
     let measure = |dir: &Path| bytes_in(dir).with_context(|| format!("cannot measure {}", dir.display()));
     let former_archive = measure(&trail.join(audit::ARCHIVE_DIR))?;
     // The new node's logs and checkpoint will be about as large as the former node's.

@@ -26,7 +26,7 @@ use serde_json::json;
 use server::{InheritedConfig, PROTECTED_KEYFILE, is_on_data_disk};
 use service::JoinToken;
 use state::{JoinStage, Level, Levels};
-use storage::space::Space;
+use storage::space::Reserve;
 use types::Reason;
 use types::format::size;
 use types::shell::quoted;
@@ -225,7 +225,7 @@ impl Joiner<'_> {
     /// Refuses to crowd a former node's audit trail. A disk that is merely small must not prevent a replacement.
     fn check_space(&self, archive_bytes: Option<u64>) -> anyhow::Result<()> {
         server::require_room_to_rejoin(&self.node.data_dir, archive_bytes)?;
-        let space = Space::of(&self.node.data_dir).ok();
+        let space = Reserve::default().budget(&self.node.data_dir).ok();
         let missing = space.zip(archive_bytes).map_or(0, |(space, bytes)| space.missing_for(bytes));
         if missing > 0 {
             warn(&format!("the disk lacks {} for the audit trail, so this node will evict records", size(missing)));

@@ -6,6 +6,7 @@ use std::time::Duration;
 use audit::backup::{Export, Omission, Position, Series};
 use audit::{KNOWN_GAP, Kind, NodeTrail, OfflineVerification, Record, Trail, TrailOptions};
 use backup_store::BackupDestination;
+use storage::space::Reserve;
 use types::VerifyProgress;
 
 use super::*;
@@ -23,6 +24,7 @@ fn open_trail(dir: PathBuf, node: NodeId, barrier: Arc<Barrier>) -> NodeTrail {
         now: || SystemClock.now(),
         retention_now: None,
         supervisor: Default::default(),
+        reserve: Reserve::default(),
     };
     NodeTrail::open(dir, node, barrier, options).unwrap()
 }
@@ -44,12 +46,12 @@ async fn back_up_trail(lost: &LostCluster) -> PathBuf {
         }
         let mut export = Export::new(trail.export().await.unwrap(), series);
         let segment = export.next_segment().unwrap().unwrap();
-        destination.put_audit_file(&segment.name, segment.bytes).await.unwrap();
+        destination.put_audit_file(&segment.name, segment.bytes, &Reserve::default()).await.unwrap();
         export.segment_stored();
         series = export.finish().0;
     }
     let (_, manifest) = series.manifest(&lost.barrier, &Position { epoch: 1, lineage: lost.cluster.0, index: 1, at });
-    destination.put_audit_file(&manifest.name, manifest.bytes).await.unwrap();
+    destination.put_audit_file(&manifest.name, manifest.bytes, &Reserve::default()).await.unwrap();
     lost.path("audit").join(series.segments().next().unwrap().name)
 }
 

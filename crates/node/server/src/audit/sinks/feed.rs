@@ -10,6 +10,7 @@ use anyhow::Context;
 use audit::{NodeTrail, Trail};
 use files::validity::seconds;
 use parking_lot::Mutex;
+use storage::space::Reserve;
 use types::NodeId;
 
 use super::cursor::CursorFile;
@@ -148,6 +149,10 @@ impl Feed {
             self.confirm(0);
             self.rewind();
         }
+    }
+
+    pub(super) fn reserve(&self) -> &Reserve {
+        self.trail.reserve()
     }
 
     pub(super) const fn progress(&self) -> &Arc<Progress> {

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail, ensure};
 use rustix::fs::{Access, access};
-use storage::space::require_unreserved;
+use storage::space::Reserve;
 
 use super::confinement::Confinement;
 use super::event::lines;
@@ -80,8 +80,9 @@ impl FileSink {
         // A write to a dead share never returns, so it runs on a thread that the node can leave behind.
         let placeholder = self.unopened();
         let mut writer = std::mem::replace(self, placeholder);
+        let reserve = feed.reserve().clone();
         let write = move || {
-            let written = writer.append(&lines);
+            let written = writer.append(&lines, &reserve);
             (writer, written)
         };
         let (writer, written) = tasks::blocking(write).await?;
@@ -91,7 +92,7 @@ impl FileSink {
         Ok(Step::after_batch(feed))
     }
 
-    fn append(&mut self, lines: &str) -> io::Result<()> {
+    fn append(&mut self, lines: &str, reserve: &Reserve) -> io::Result<()> {
         let mut file = match self.open.take().filter(|file| self.is_in_place(file)) {
             Some(file) => file,
             None => self.reopen()?,
@@ -100,7 +101,7 @@ impl FileSink {
         if before.is_file() {
             let paused =
                 |error: io::Error| io::Error::new(error.kind(), format!("paused until space is freed: {error}"));
-            require_unreserved(&self.path, lines.len() as u64).map_err(paused)?;
+            reserve.require_unreserved(&self.path, lines.len() as u64).map_err(paused)?;
         }
         if std::mem::replace(&mut self.is_mid_line, true) {
             file.write_all(b"\n")?;
@@ -172,16 +173,16 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("audit.json");
         let mut sink = FileSink::new(path.clone());
-        sink.append("1\n2\n").unwrap();
-        sink.append("3\n").unwrap();
+        sink.append("1\n2\n", &Reserve::default()).unwrap();
+        sink.append("3\n", &Reserve::default()).unwrap();
         fs::rename(&path, dir.path().join("audit.json.1")).unwrap();
-        sink.append("4\n").unwrap();
+        sink.append("4\n", &Reserve::default()).unwrap();
         assert_eq!(fs::read_to_string(dir.path().join("audit.json.1")).unwrap(), "1\n2\n3\n");
         assert_eq!(fs::read_to_string(&path).unwrap(), "4\n");
         assert_eq!(fs::metadata(&path).unwrap().mode() & 0o777, 0o640);
         fs::remove_file(&path).unwrap();
         fs::create_dir(&path).unwrap();
-        assert!(sink.append("5\n").is_err());
+        assert!(sink.append("5\n", &Reserve::default()).is_err());
     }
 
     #[test]
@@ -190,7 +191,7 @@ mod tests {
         let path = dir.path().join("audit.json");
         for (before, after) in [("1\n{\"cut", "1\n{\"cut\n2\n"), ("1\n", "1\n2\n"), ("", "2\n")] {
             fs::write(&path, before).unwrap();
-            FileSink::new(path.clone()).append("2\n").unwrap();
+            FileSink::new(path.clone()).append("2\n", &Reserve::default()).unwrap();
             assert_eq!(fs::read_to_string(&path).unwrap(), after);
         }
     }

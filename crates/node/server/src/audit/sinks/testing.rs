@@ -10,6 +10,7 @@ use audit::{Kind, NodeTrail, Record, Trail, TrailOptions};
 use key_service::Barrier;
 use net::pki::CertificateAuthority;
 use net::tls::{ServerTls, client_port_server_config};
+use storage::space::Reserve;
 use tempfile::TempDir;
 use types::{ClusterId, NodeId, Timestamp};
 
@@ -34,6 +35,7 @@ impl TestTrail {
             now: || NOW,
             retention_now: None,
             supervisor: tasks::Supervisor::default(),
+            reserve: Reserve::default(),
         };
         let dir = tempfile::tempdir().unwrap();
         let barrier = Arc::new(Barrier::ephemeral(ClusterId([7; 16])));

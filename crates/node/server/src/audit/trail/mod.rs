@@ -16,6 +16,7 @@ use consensus::{Clock, Replica, TrailNote, TrailParcel, TrailSource};
 use futures_util::future::BoxFuture;
 use key_service::Barrier;
 use state::{Level, State, TrailAnchor, TrailAnchors};
+use storage::space::Reserve;
 use tasks::Supervisor;
 use types::{NodeId, TrailCopy, VerifyProgress, VerifyStep};
 
@@ -43,6 +44,7 @@ pub(crate) async fn open(
     barrier: Arc<Barrier>,
     retention: Option<RetentionLimits>,
     supervisor: Supervisor,
+    reserve: Reserve,
 ) -> anyhow::Result<Arc<NodeTrail>> {
     let RetentionLimits { days, archive_bytes } = retention.unwrap_or(config.audit.retention());
     let options = TrailOptions {
@@ -52,6 +54,7 @@ pub(crate) async fn open(
         now: || NodeClock.now(),
         retention_now: Some(|| NodeClock.cutoff().for_deletion()),
         supervisor,
+        reserve,
         ..config.audit.options(&config.storage)
     };
     let dir = config.node.data_dir.join(AUDIT_DIR);

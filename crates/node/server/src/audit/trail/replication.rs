@@ -11,7 +11,7 @@ use std::time::Duration;
 use audit::{Gap, GapCause, Hole, NodeTrail, Parcel, Trail};
 use consensus::{Replica, TrailParcel, TrailPeer};
 use key_service::record_term;
-use storage::space::Space;
+use storage::space::Budget;
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
@@ -292,9 +292,10 @@ impl Copier {
         Ok(())
     }
 
-    async fn disk_is(&self, condition: fn(&Space) -> bool) -> bool {
+    async fn disk_is(&self, condition: fn(&Budget) -> bool) -> bool {
         let dir = self.trail.dir().to_owned();
-        tasks::blocking(move || Space::of(&dir).is_ok_and(|space| condition(&space))).await.unwrap_or(false)
+        let reserve = self.trail.reserve().clone();
+        tasks::blocking(move || reserve.budget(&dir).is_ok_and(|budget| condition(&budget))).await.unwrap_or(false)
     }
 
     /// Returns the operators' account, once the cluster has one.

@@ -12,6 +12,7 @@ use ::backup_store::{BackupDestination, DestinationError};
 use audit::Trail;
 use audit::backup::{Export, ExportSource, MAX_FILE_BYTES, ManifestName, Omission, Position, Series, obsolete};
 use key_service::Barrier;
+use storage::space::Reserve;
 use types::Timestamp;
 
 /// Maximum number of damaged parts of the trail listed in a failure message.
@@ -22,6 +23,7 @@ const MAX_SEARCHED_MANIFESTS: usize = 12;
 /// Parameters for one copy of the audit trail.
 pub(super) struct Request<'a> {
     pub(super) destination: &'a BackupDestination,
+    pub(super) reserve: &'a Reserve,
     pub(super) trail: &'a Arc<dyn Trail>,
     /// The barrier key terms of the accompanying backup.
     pub(super) barrier: &'a Barrier,
@@ -59,7 +61,7 @@ impl AuditCopier {
     /// # Errors
     /// Returns why records were not copied, or why obsolete files remain.
     pub(super) async fn copy(&mut self, request: Request<'_>) -> Result<Copied, String> {
-        let Request { destination, trail, barrier, position, cutoff, oldest_backup, time_slice } = request;
+        let Request { destination, reserve, trail, barrier, position, cutoff, oldest_backup, time_slice } = request;
         self.is_unfinished = false;
         let source = trail.export().await.map_err(|reason| format!("the leader cannot read it: {reason}"))?;
         let files = destination.audit_files().await.map_err(|error| error.with_causes())?;
@@ -75,7 +77,7 @@ impl AuditCopier {
             }
         };
 
-        let (export, stored) = store_segments(destination, Export::new(source, series), time_slice).await?;
+        let (export, stored) = store_segments(destination, reserve, Export::new(source, series), time_slice).await?;
         let (series, faults) = export.finish();
         self.faults.extend(faults);
         let (base, series) = self.current.insert((newest, series));
@@ -90,7 +92,8 @@ impl AuditCopier {
         }
         let (name, manifest) = series.manifest(barrier, &position);
         if newest != Some(name) {
-            destination.put_audit_file(&manifest.name, manifest.bytes).await.map_err(|error| error.with_causes())?;
+            let written = destination.put_audit_file(&manifest.name, manifest.bytes, reserve).await;
+            written.map_err(|error| error.with_causes())?;
         }
         *base = Some(name);
         let mut unused = obsolete(&files, series, name, oldest_backup, cutoff);
@@ -200,6 +203,7 @@ fn can_continue(series: &Series, files: &BTreeMap<String, u64>, source: &ExportS
 /// a failure.
 async fn store_segments(
     destination: &BackupDestination,
+    reserve: &Reserve,
     mut export: Export,
     time_slice: Duration,
 ) -> Result<(Export, Result<Copied, String>), String> {
@@ -216,7 +220,7 @@ async fn store_segments(
             Ok(None) => return Ok((export, Ok(Copied::All))),
             Err(error) => return Ok((export, Err(format!("the leader cannot read it: {error}")))),
         };
-        if let Err(error) = destination.put_audit_file(&segment.name, segment.bytes).await {
+        if let Err(error) = destination.put_audit_file(&segment.name, segment.bytes, reserve).await {
             return Ok((export, Err(error.with_causes())));
         }
         export.segment_stored();
@@ -279,6 +283,7 @@ mod tests {
             now: || NOW,
             retention_now: None,
             supervisor: tasks::Supervisor::default(),
+            reserve: Reserve::default(),
         };
         Arc::new(NodeTrail::open(dir.join(node.to_string()), NodeId(node), barrier.clone(), options).unwrap())
     }
@@ -330,6 +335,7 @@ mod tests {
             copier
                 .copy(Request {
                     destination,
+                    reserve: &Reserve::default(),
                     trail,
                     barrier,
                     position,

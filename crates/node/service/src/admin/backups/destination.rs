@@ -7,6 +7,7 @@ use ::backup_store::{BackupDestination, Bucket, Credentials, DestinationError, S
 use consensus::{Member, Replica};
 use key_service::Barrier;
 use state::{BackupSettings, State};
+use storage::space::Reserve;
 use types::{SecretArn, StagingLabel, limits};
 
 use super::{BackupState, store};
@@ -33,6 +34,11 @@ pub(super) async fn open_destination(
     };
     let reach = pipeline.extension::<BackupState>().reach.get().cloned().ok_or("the node is starting")?;
     open_bucket(settings, credentials, &reach).await
+}
+
+/// Returns the disk space that this node's writes to a destination must leave free.
+pub(super) fn reserve(pipeline: &Pipeline<Replica>) -> Result<&Reserve, String> {
+    Ok(pipeline.extension::<BackupState>().reserve.get().ok_or("the node is starting")?)
 }
 
 /// Opens the destination of a schedule from a stopped node's state, for a caller who has unsealed that node. No audit trail

@@ -34,6 +34,7 @@ use state::{
     SetBackupSchedule, State,
 };
 use storage::backup::BackupReader;
+use storage::space::Reserve;
 use tasks::{FairPool, PoolLimits};
 use types::{ApiError, ErrorCode, Namespace, Principal, Timestamp, limits};
 
@@ -89,6 +90,8 @@ fn history(pipeline: &crate::pipeline::Pipeline<consensus::Replica>) -> History 
 pub(crate) struct BackupState {
     /// Egress rules for backup destinations. Set when the backup scheduler starts.
     reach: OnceLock<Arc<EgressPolicy>>,
+    /// What backups to a directory leave free. Set when the backup scheduler starts.
+    reserve: OnceLock<Reserve>,
     /// Keyed by principal, because only one account may read backups.
     pub(crate) searches: FairPool<Option<String>>,
     probe: probe::LastProbe,
@@ -96,7 +99,12 @@ pub(crate) struct BackupState {
 
 impl Default for BackupState {
     fn default() -> Self {
-        Self { reach: OnceLock::new(), searches: FairPool::new(BACKUP_SEARCHES), probe: probe::LastProbe::default() }
+        Self {
+            reach: OnceLock::new(),
+            reserve: OnceLock::new(),
+            searches: FairPool::new(BACKUP_SEARCHES),
+            probe: probe::LastProbe::default(),
+        }
     }
 }
 
@@ -128,11 +136,10 @@ impl Service {
 
     /// Spawns the task that runs scheduled backups whenever this node is the leader, until the service is dropped.
     /// `ports` lists the node's ports that are not part of its membership entry.
-    pub fn spawn_backup_scheduler(&self, ports: Vec<u16>) {
-        self.pipeline
-            .extension::<BackupState>()
-            .reach
-            .get_or_init(|| Arc::new(self.reach(Destinations::default(), ports)));
+    pub fn spawn_backup_scheduler(&self, ports: Vec<u16>, reserve: Reserve) {
+        let backups = self.pipeline.extension::<BackupState>();
+        backups.reach.get_or_init(|| Arc::new(self.reach(Destinations::default(), ports)));
+        backups.reserve.get_or_init(|| reserve);
         let isolated = self.pipeline.supervisor.isolated();
         isolated.spawn_loop("backup scheduler", &self.pipeline, scheduler::run);
         isolated.spawn_loop("backup destination probe", &self.pipeline, probe::run);

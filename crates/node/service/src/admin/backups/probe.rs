@@ -153,7 +153,10 @@ async fn write_failure(
     let Some(name) = BackupName::parse(&last.name) else {
         return Some(format!("{} is not the name of a backup", last.name));
     };
-    destination.check_writable(&name).await.err().map(|error| error.with_causes())
+    match destination::reserve(pipeline) {
+        Ok(reserve) => destination.check_writable(&name, reserve).await.err().map(|error| error.with_causes()),
+        Err(reason) => Some(reason),
+    }
 }
 
 async fn inspect(

@@ -141,7 +141,8 @@ async fn create_and_verify(
     let source_node = backup.source_node();
     let secrets = backup.secrets();
     let chunks = backup.into_chunks().map(|chunk| chunk.map_err(|error| error.to_string())).boxed();
-    let stored = destination.put(chunks, Some(pipeline.shared_barrier())).await.map_err(|error| error.with_causes())?;
+    let stored = destination.put(chunks, Some(pipeline.shared_barrier()), destination::reserve(pipeline)?).await;
+    let stored = stored.map_err(|error| error.with_causes())?;
     *full = LastFull::after(full.take(), &stored, source_node, schedule, now);
     let StoredBackup { name, header, sum } = stored;
 
@@ -192,7 +193,10 @@ async fn copy_audit(
     };
     let trail = &pipeline.recording.trail;
     let cutoff = pipeline.agreed_cutoff().map(Cutoff::for_deletion);
-    copier.copy(Request { destination, trail, barrier: &barrier, position, cutoff, oldest_backup, time_slice }).await
+    let reserve = destination::reserve(pipeline)?;
+    let request =
+        Request { destination, reserve, trail, barrier: &barrier, position, cutoff, oldest_backup, time_slice };
+    copier.copy(request).await
 }
 
 fn audit_failure(copied: Result<Copied, String>, copier: &mut AuditCopier, now: Timestamp) -> Option<BackupFailure> {

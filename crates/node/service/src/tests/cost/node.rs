@@ -15,6 +15,7 @@ use parking_lot::Mutex;
 use state::{CertificateName, Command, Envelope, Holder, IdentityChange, NewBinding, State};
 use storage::LogCodec;
 use storage::log::{LogEntry, LogId, LogStore, Payload, SegmentLog};
+use storage::space::Reserve;
 use tasks::Supervisor;
 use tokio::sync::oneshot;
 use types::{NodeId, Principal, ProposalId, Timestamp, limits};
@@ -189,6 +190,7 @@ impl Backend {
             now: || START,
             retention_now: None,
             supervisor: Supervisor::default(),
+            reserve: Reserve::default(),
         };
         let trail = NodeTrail::open_without_deleting(dir.join("audit"), ID, barrier.clone(), options).unwrap();
         trail.enable_intents(|| true);

@@ -11,6 +11,7 @@ use audit::{
     ActorKind, Attribute, Kind, LocatedRecord, NodeTrail, Page, Record, Search, Ticket, Trail, TrailFuture,
     TrailOptions, Unavailable, Value,
 };
+use storage::space::Reserve;
 use types::{ApiError, ErrorCode, NodeId, Timestamp};
 
 use crate::cloudtrail::{LookupEvents, SearchEvents};
@@ -176,6 +177,7 @@ fn on_disk(dir: &Path, world: &World) -> NodeTrail {
         now: || START,
         retention_now: None,
         supervisor: tasks::Supervisor::default(),
+        reserve: Reserve::default(),
     };
     let trail = NodeTrail::open(dir.join("audit"), NodeId(1), world.barrier.clone(), options).unwrap();
     trail.enable_intents(|| true);
