@@ -13,6 +13,7 @@ mod data_dir;
 pub mod dev;
 pub mod install;
 pub mod key_policy_reset;
+mod local_node;
 pub mod operator;
 pub mod probe;
 pub mod provision;

@@ -5,9 +5,9 @@
 //!
 //! ```text
 //! free space
-//!     |   sinks, backups, restores and support bundles write (`Reserve::require_unreserved`)
+//!     |   sinks and scheduled backups write (`Reserve::require_unreserved`)
 //!     +-- reserve + headroom
-//!     |   only the audit archive grows, so that optional output does not displace history
+//!     |   only the audit archive and an operator's commands write, so that routine output does not displace history
 //!     +-- reserve
 //!     |   the archive evicts what it adds; logs and checkpoints write (`require_space`)
 //!     0
@@ -54,13 +54,21 @@ struct NodeDisk {
     /// The device that holds the data directory.
     device: u64,
     needs: NodeNeeds,
+    has_headroom: bool,
 }
 
 impl Reserve {
+    /// Returns the reserve for a command on the machine of the node in `data_dir`. It has no headroom, so that an operator
+    /// can still write a backup or a support bundle when the node has stopped its own optional output.
+    pub fn for_command(data_dir: &Path, needs: NodeNeeds) -> io::Result<Self> {
+        let device = data_dir.metadata()?.dev();
+        Ok(Self(Arc::new(Mutex::new(Some(NodeDisk { device, needs, has_headroom: false })))))
+    }
+
     /// Makes the reserve of the file system of `data_dir` cover `needs`.
     pub fn set_node_needs(&self, data_dir: &Path, needs: NodeNeeds) -> io::Result<()> {
         let device = data_dir.metadata()?.dev();
-        *self.0.lock() = Some(NodeDisk { device, needs });
+        *self.0.lock() = Some(NodeDisk { device, needs, has_headroom: true });
         Ok(())
     }
 
@@ -70,11 +78,12 @@ impl Reserve {
         let Space { total, free, .. } = Space::of(&existing)?;
         let device = existing.metadata()?.dev();
         let node = self.0.lock().filter(|node| node.device == device);
+        let has_headroom = node.is_some_and(|node| node.has_headroom);
         Ok(Budget {
             total,
             free,
             reserve: reserve(total, node.map(|node| node.needs)),
-            headroom: node.map_or(0, |_| (total / HEADROOM_DIVISOR).min(MAX_HEADROOM_BYTES)),
+            headroom: if has_headroom { (total / HEADROOM_DIVISOR).min(MAX_HEADROOM_BYTES) } else { 0 },
         })
     }
 

@@ -32,7 +32,6 @@ use key_service::{Barrier, BulkSha256, Keyring};
 use serde_json::{Value, json};
 use state::RecordKind;
 use storage::backup::{BACKUP_TRAILER_BYTES, BackupChecksum, BackupHeader, BackupReader};
-use storage::space::Reserve;
 use types::Timestamp;
 use types::format::{counted, size};
 use types::shell::{path_text, quoted};
@@ -40,6 +39,7 @@ use types::shell::{path_text, quoted};
 use self::args::BackupCommand;
 use self::keyring::BackupUnsealArgs;
 use self::store::{StoreArgs, locate, resolve_location};
+use crate::local_node;
 
 /// Destination that means stdout.
 const STDOUT: &str = "-";
@@ -105,7 +105,7 @@ async fn create(client: &Client, destination: Option<BackupDestination>, output:
         return Ok(());
     };
     let StoredBackup { name, header, sum } =
-        destination.put(with_progress(chunk_stream(backup), &progress), None, &Reserve::default()).await?;
+        destination.put(with_progress(chunk_stream(backup), &progress), None, &local_node::installed_reserve()).await?;
     drop(progress);
     let created = CreatedBackup { name: name.to_string(), header, bytes: sum.bytes };
     let took = began.elapsed();
@@ -356,7 +356,8 @@ async fn rewrap(client: &Client, file: &Path, output: Output) -> anyhow::Result<
     let chunks = backup.rewrapped(keyring)?.map(|chunk| chunk.map(Bytes::from).map_err(|error| error.to_string()));
     let progress = Progress::start();
     progress.phase("rewriting the backup");
-    let sum = replace(file, with_progress(stream::iter(chunks).boxed(), &progress), &Reserve::default()).await?;
+    let sum =
+        replace(file, with_progress(stream::iter(chunks).boxed(), &progress), &local_node::installed_reserve()).await?;
     drop(progress);
     let json = json!({ "file": file.display().to_string(), "bytes": sum.bytes, "opens_with": opens_with });
     output.print(&json, |out| {

@@ -15,12 +15,12 @@ use cli::output::{Output, note, stdio};
 use futures_util::{StreamExt, stream};
 use key_service::Keyring;
 use storage::backup::BackupWriter;
-use storage::space::Reserve;
 use types::report::Usage;
 
 use super::keyring::{NodeUnsealArgs, unseal_node};
 use super::{CreatedBackup, with_progress};
 use crate::data_dir::read_data_dir;
+use crate::local_node;
 
 const KEYRING_FILE: &str = "keyring";
 
@@ -92,8 +92,11 @@ pub(super) async fn create(
         note(&format!("{}\n{origin}", lines.join("\n")));
         return Ok(());
     };
+    // `dir` may be the disk of another machine, so a node that is installed here takes precedence.
+    let reserve = local_node::reserve_of(&local_node::installed_data_dir()).or_else(|| local_node::reserve_of(dir));
+    let reserve = reserve.unwrap_or_default();
     let chunks = with_progress(stream::iter(writer.map(|chunk| Ok(Bytes::from(chunk)))).boxed(), &progress);
-    let bytes = destination.put_as(Some(name.clone()), chunks, Some(barrier), &Reserve::default()).await?.sum.bytes;
+    let bytes = destination.put_as(Some(name.clone()), chunks, Some(barrier), &reserve).await?.sum.bytes;
     drop(progress);
     let created = CreatedBackup { name, header, bytes };
     let took = began.elapsed();

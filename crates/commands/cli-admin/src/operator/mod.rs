@@ -25,6 +25,7 @@ use types::report::Usage;
 use types::{AccountId, shell};
 
 use self::args::{ClusterArgs, OperatorCommand, ensure_distinct_ports};
+use crate::local_node::SYSTEM_DATA_DIR;
 use crate::seal::args::ProviderChoice;
 use crate::seal::write_shares;
 use crate::unseal_input;
@@ -40,9 +41,6 @@ pub(crate) use self::issue_node::{
 pub(crate) use self::issue_node::{install_first_node, mark_node_removed};
 pub(crate) use self::rebuild::contents::{RebuildArgs, RebuiltFiles};
 pub(crate) use self::staging::StagedDir;
-
-/// The default data directory under systemd, inside the unit's `StateDirectory`.
-const SYSTEM_DATA_DIR: &str = "/var/lib/conclave/data";
 
 const MISSING_TOKEN_OPTIONS: &str = "--provider pkcs11 requires --pkcs11-module, --pkcs11-token and --pkcs11-pin-file";
 

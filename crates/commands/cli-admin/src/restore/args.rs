@@ -13,14 +13,13 @@ use zeroize::Zeroizing;
 
 use crate::backup::store::StoreArgs;
 use crate::install::args::NodeArgs;
+use crate::local_node::SYSTEM_DATA_DIR;
 use crate::operator::KeyfileProtection;
 use crate::seal::args::TokenArgs;
 use crate::unseal_input::{self, AttendedArgs, ShareReader};
 
 /// Configuration directory of the packaged system service.
 const SYSTEM_DIR: &str = "/etc/conclave";
-/// Data directory of the packaged system service.
-const SYSTEM_DATA_DIR: &str = "/var/lib/conclave/data";
 
 #[derive(Clone, Debug, Args)]
 pub struct RestoreArgs {

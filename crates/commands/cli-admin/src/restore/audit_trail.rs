@@ -18,13 +18,13 @@ use cli::period::{self, AgeOrTime};
 use key_service::Barrier;
 use server::{AUDIT_DIR, anchors};
 use state::State;
-use storage::space::Reserve;
 use tokio::runtime::Handle;
 use types::format::{rounded_duration, size};
 use types::{NodeId, Timestamp};
 
 use super::audit_report::{AuditReport, date};
 use super::decrypt::RestoreInputs;
+use crate::local_node;
 use crate::restore::args::RestoreArgs;
 
 /// The default retention period, which applies to a restored node until its settings are copied.
@@ -108,7 +108,8 @@ impl AuditRestore {
 
     /// Fails if the records will not fit on the file system of `data_dir`.
     pub(super) fn check_space(&self, data_dir: &Path) -> anyhow::Result<()> {
-        let Ok(space) = Reserve::default().budget(data_dir) else { return Ok(()) };
+        // A drill may share its disk with the installed node.
+        let Ok(space) = local_node::installed_reserve().budget(data_dir) else { return Ok(()) };
         let needed = self.bytes().saturating_mul(DISK_PERCENT) / 100;
         anyhow::ensure!(
             needed == 0 || space.missing_for(needed) == 0,

@@ -21,12 +21,12 @@ use cli::output::{Output, note, stdio, warn};
 use files::Access;
 use jiff::Timestamp;
 use serde_json::json;
-use storage::space::Reserve;
 use types::report::Usage;
 use version::VERSION;
 
 use self::part::Part;
 use self::redact::Redactor;
+use crate::local_node;
 
 #[derive(Debug, Args)]
 pub struct SupportBundleArgs {
@@ -70,7 +70,9 @@ pub fn run(args: &SupportBundleArgs, output: Output) -> anyhow::Result<()> {
         let mut out = stdio::raw_stdout();
         return Ok(out.write_all(&bytes).and_then(|()| out.flush())?);
     }
-    Reserve::default()
+    let data_dir = args.config.as_deref().and_then(local_node::configured_data_dir);
+    let reserve = data_dir.and_then(|dir| local_node::reserve_of(&dir)).unwrap_or_else(local_node::installed_reserve);
+    reserve
         .require_unreserved(&args.out, bytes.len() as u64)
         .with_context(|| format!("cannot write {path}; choose another disk, or pass `--out -`"))?;
     files::create(&args.out, Access::Private, &bytes)?;

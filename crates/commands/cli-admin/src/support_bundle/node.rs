@@ -11,12 +11,13 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, anyhow, ensure};
 use files::ownership::effective_uid;
 use files::validity::date;
-use storage::space::{Budget, Reserve, Space};
+use storage::space::{Budget, Space};
 use tokio::process::Command;
 use toml::Table;
 
 use super::part::{MAX_PART_BYTES, Part, tail};
 use super::redact::Redactor;
+use crate::local_node;
 
 const MAX_LISTED_FILES: usize = 5_000;
 const JOURNAL_ARGUMENTS: &str = "--unit conclave --lines 20000 --output short-iso --no-pager --quiet";
@@ -152,7 +153,7 @@ fn system(data_dir: Option<&Path>) -> String {
     let mut text = format!("{cpus} CPUs, {}\n", std::env::consts::ARCH);
     if let Some(dir) = data_dir
         && let Ok(Space { free, total, free_inodes }) = Space::of(dir)
-        && let Ok(Budget { reserve, .. }) = Reserve::default().budget(dir)
+        && let Ok(Budget { reserve, .. }) = local_node::reserve_of(dir).unwrap_or_default().budget(dir)
     {
         let inodes = free_inodes.map(|inodes| format!(", {inodes} inodes free")).unwrap_or_default();
         text += &format!("data directory: {free} of {total} bytes free, {reserve} reserved{inodes}\n");

@@ -391,6 +391,11 @@ impl Default for Storage {
 }
 
 impl Storage {
+    /// Returns the defaults, with log segments of `bytes` if that is a valid size.
+    pub(crate) fn with_segment_bytes(bytes: u64) -> Self {
+        Self { log_segment_bytes: SEGMENT_BYTES.contains(&bytes).then_some(bytes), ..Self::default() }
+    }
+
     /// Every segment holds a file descriptor, so the default size grows with the log that is retained.
     pub(crate) fn segment_bytes(&self) -> u64 {
         let share = self.checkpoint_log_bytes.saturating_add(self.kept_log_bytes) / USUAL_SEGMENTS;

@@ -1,5 +1,6 @@
 //! Tells the [rule for disk space](storage::space) what this node needs, and has the audit trail provide it.
 
+pub(crate) mod estimate;
 pub(crate) mod rejoin;
 
 use std::io;
@@ -16,7 +17,7 @@ use storage::space::{Budget, NodeNeeds, Reserve, SLACK_BYTES};
 
 use crate::audit::trail::AUDIT_DIR;
 use crate::clock::NodeClock;
-use crate::config::Config;
+use crate::config::{Audit, Config, Storage};
 
 const UPDATE_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -36,7 +37,10 @@ pub(crate) async fn make_room(config: &Arc<Config>, barrier: &Arc<Barrier>, rese
 fn evict_for_start(config: &Config, barrier: Arc<Barrier>, reserve: &Reserve) -> anyhow::Result<UnrecordedEvictions> {
     let data_dir = &config.node.data_dir;
     let checkpoint = checkpoint_bytes(data_dir)?;
-    reserve.set_node_needs(data_dir, NodeNeeds { minimum: minimum(config, checkpoint), growth: 0 })?;
+    reserve.set_node_needs(
+        data_dir,
+        NodeNeeds { minimum: minimum(&config.storage, &config.audit, checkpoint), growth: 0 },
+    )?;
     let Some(space) = reserve.budget(data_dir).ok().filter(Budget::is_short) else {
         return Ok(UnrecordedEvictions::default());
     };
@@ -71,7 +75,8 @@ pub(crate) async fn watch(config: Arc<Config>, replica: Replica, trail: Arc<Node
 fn update(config: &Config, reserve: &Reserve, growth: u64, has_failed_checkpoint: bool) -> io::Result<u64> {
     let data_dir = &config.node.data_dir;
     let checkpoint = checkpoint_bytes(data_dir)?;
-    reserve.set_node_needs(data_dir, NodeNeeds { minimum: minimum(config, checkpoint), growth })?;
+    reserve
+        .set_node_needs(data_dir, NodeNeeds { minimum: minimum(&config.storage, &config.audit, checkpoint), growth })?;
     let mut needed = missing_segment(config);
     if has_failed_checkpoint {
         // The state cannot have grown by more than the log holds.
@@ -80,9 +85,9 @@ fn update(config: &Config, reserve: &Reserve, growth: u64, has_failed_checkpoint
     Ok(needed)
 }
 
-fn minimum(config: &Config, checkpoint: u64) -> u64 {
-    let audit = config.audit.options(&config.storage);
-    config.storage.segment_bytes() + audit.segment_bytes + audit.log_bytes + checkpoint + SLACK_BYTES
+fn minimum(storage: &Storage, audit: &Audit, checkpoint: u64) -> u64 {
+    let audit = audit.options(storage);
+    storage.segment_bytes() + audit.segment_bytes + audit.log_bytes + checkpoint + SLACK_BYTES
 }
 
 /// Returns the size of the Raft log's next segment, unless it is already allocated.

@@ -4,10 +4,10 @@ use std::path::Path;
 
 use anyhow::Context;
 use consensus::{LOG_DIR, STATE_DIR};
-use storage::space::Reserve;
 use types::format::size;
 
 use super::bytes_in;
+use super::estimate::estimate_reserve;
 use crate::audit::trail::AUDIT_DIR;
 
 /// Fails if `data_dir` has a former audit trail, and no room for a second one. Otherwise the new node would evict the
@@ -17,7 +17,9 @@ use crate::audit::trail::AUDIT_DIR;
 /// The message says how much space is missing.
 pub fn require_room_to_rejoin(data_dir: &Path, cluster_archive: Option<u64>) -> anyhow::Result<()> {
     let trail = data_dir.join(AUDIT_DIR);
-    let Some(space) = Reserve::default().budget(data_dir).ok().filter(|_| trail.exists()) else { return Ok(()) };
+    // The new node will need what the former one did. Damage to its files is no reason to refuse their replacement.
+    let reserve = estimate_reserve(data_dir).ok().flatten().unwrap_or_default();
+    let Some(space) = reserve.budget(data_dir).ok().filter(|_| trail.exists()) else { return Ok(()) };
     let measure = |dir: &Path| bytes_in(dir).with_context(|| format!("cannot measure {}", dir.display()));
     let former_archive = measure(&trail.join(audit::ARCHIVE_DIR))?;
     // The new node's logs and checkpoint will be about as large as the former node's.

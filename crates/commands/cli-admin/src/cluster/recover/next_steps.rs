@@ -13,9 +13,7 @@ use server::StoppedNode;
 use types::shell::{path_text, quoted};
 
 use crate::cluster::recover::args::RecoverArgs;
-
-/// The configuration file of the packaged systemd service.
-const SYSTEM_CONFIG: &str = "/etc/conclave/conclave.toml";
+use crate::local_node::SYSTEM_CONFIG;
 
 /// The other members before the recovery, which the recovery erases from the membership.
 #[derive(Default, Serialize, Deserialize)]

@@ -26,7 +26,6 @@ use serde_json::json;
 use server::{InheritedConfig, PROTECTED_KEYFILE, is_on_data_disk};
 use service::JoinToken;
 use state::{JoinStage, Level, Levels};
-use storage::space::Reserve;
 use types::Reason;
 use types::format::size;
 use types::shell::quoted;
@@ -41,6 +40,7 @@ use super::keyfile::{KeyfileStore, report_source};
 use super::systemd::Launcher;
 use super::{bind_ports, existing};
 use crate::install::args::{JoinArgs, NodeArgs};
+use crate::local_node;
 use crate::operator::{
     ConfiguredNode, ExternalKeyfile, ExternalKeys, KeyfileProtection, RestoredFiles, bracketed, write_adjusted,
 };
@@ -225,7 +225,8 @@ impl Joiner<'_> {
     /// Refuses to crowd a former node's audit trail. A disk that is merely small must not prevent a replacement.
     fn check_space(&self, archive_bytes: Option<u64>) -> anyhow::Result<()> {
         server::require_room_to_rejoin(&self.node.data_dir, archive_bytes)?;
-        let space = Reserve::default().budget(&self.node.data_dir).ok();
+        let reserve = local_node::reserve_of(&self.node.data_dir).unwrap_or_default();
+        let space = reserve.budget(&self.node.data_dir).ok();
         let missing = space.zip(archive_bytes).map_or(0, |(space, bytes)| space.missing_for(bytes));
         if missing > 0 {
             warn(&format!("the disk lacks {} for the audit trail, so this node will evict records", size(missing)));

@@ -59,6 +59,12 @@ impl Default for Retention {
 }
 
 impl Retention {
+    /// Estimates the free space that the checkpoint after one of `size` bytes needs. Until then, both the log and the
+    /// state can grow.
+    pub fn next_checkpoint_bytes(&self, size: u64) -> u64 {
+        size + 2 * self.max_growth(size)
+    }
+
     /// Returns how much the log may grow after a checkpoint of `size` bytes.
     fn max_growth(&self, size: u64) -> u64 {
         size.max(MIN_LOG_BYTES).min(self.log_bytes)
@@ -108,10 +114,9 @@ pub enum CheckpointError {
 }
 
 impl LocalStore {
-    /// Estimates the free space that the next checkpoint needs. Until then, both the log and the state can grow.
+    /// Estimates the free space that the next checkpoint needs.
     pub(crate) fn next_checkpoint_bytes(&self) -> u64 {
-        let size = self.checkpoints.bytes();
-        size + 2 * self.retention.max_growth(size)
+        self.retention.next_checkpoint_bytes(self.checkpoints.bytes())
     }
 
     /// Writes a checkpoint that covers at least the currently applied entries, then purges the log behind it. Returns
