@@ -1,4 +1,4 @@
-//! HTTP proxy support, configured by `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY`.
+//! HTTP proxy support, configured by `HTTPS_PROXY`, `HTTP_PROXY`, `ALL_PROXY` and `NO_PROXY`.
 //!
 //! hyper-util's [`Matcher`] parses the values, but does not read the environment: it would prefer the uppercase names,
 //! and connect directly if a value is invalid.
@@ -37,11 +37,17 @@ const LOOPBACK: &str = "localhost,127.0.0.0/8,::1";
 /// The proxy settings of a process. The default is no proxy.
 #[derive(Clone, Default)]
 pub struct Proxies {
-    /// A proxy URL may contain a password.
-    http: Option<Zeroizing<String>>,
-    https: Option<Zeroizing<String>>,
+    http: Option<Setting>,
+    https: Option<Setting>,
     bypass: String,
     excludes_loopback: bool,
+}
+
+#[derive(Clone)]
+struct Setting {
+    variable: &'static str,
+    /// May contain a password.
+    url: Zeroizing<String>,
 }
 
 impl fmt::Debug for Proxies {
@@ -61,9 +67,10 @@ impl Proxies {
         let read = |name: &str| {
             variable(&name.to_ascii_lowercase()).or_else(|| variable(name)).filter(|value| !value.is_empty())
         };
+        let setting = |variable: &'static str| read(variable).map(|url| Setting { variable, url: Zeroizing::new(url) });
         Self {
-            http: read("HTTP_PROXY").map(Zeroizing::new),
-            https: read("HTTPS_PROXY").map(Zeroizing::new),
+            http: setting("HTTP_PROXY").or_else(|| setting("ALL_PROXY")),
+            https: setting("HTTPS_PROXY").or_else(|| setting("ALL_PROXY")),
             bypass: read("NO_PROXY").unwrap_or_default(),
             excludes_loopback: false,
         }
@@ -78,8 +85,10 @@ impl Proxies {
 
     /// Selects the proxy for a request. An invalid setting is an error, so that a typo cannot bypass the proxy.
     pub(crate) fn select(&self, uri: &Uri, origin: &Origin) -> Result<Option<Proxy>, FetchError> {
-        let (variable, url) = if origin.is_tls { ("HTTPS_PROXY", &self.https) } else { ("HTTP_PROXY", &self.http) };
-        let Some(url) = url.as_ref().filter(|_| !self.bypasses(uri, origin.port)) else { return Ok(None) };
+        let setting = if origin.is_tls { &self.https } else { &self.http };
+        let Some(Setting { variable, url }) = setting.as_ref().filter(|_| !self.bypasses(uri, origin.port)) else {
+            return Ok(None);
+        };
         let intercept = Matcher::builder().all(url.trim()).build().intercept(uri);
         let is_http = |proxy: &Intercept| [Some(&Scheme::HTTP), Some(&Scheme::HTTPS)].contains(&proxy.uri().scheme());
         let proxy = intercept.filter(is_http).and_then(|proxy| {
@@ -252,6 +261,13 @@ mod tests {
             let proxy = selected(&[("HTTPS_PROXY", "proxy:1"), ("NO_PROXY", bypass)], url).unwrap();
             assert_eq!(proxy.is_none(), is_direct, "{bypass} {url}");
         }
+    }
+
+    #[test]
+    fn all_proxy_applies_to_schemes_without_their_own_variable() {
+        let variables = [("ALL_PROXY", "all:1"), ("HTTP_PROXY", "plain:2")];
+        assert_eq!(selected(&variables, "https://store.test/").unwrap().as_deref(), Some("all:1"));
+        assert_eq!(selected(&variables, "http://store.test/").unwrap().as_deref(), Some("plain:2"));
     }
 
     #[test]
