@@ -79,13 +79,8 @@ pub(crate) struct ApplyContext<'a> {
     pub(crate) index: u64,
 }
 
-/// Expands to the level that a command requires: the first level, a literal, or the result of one of the command's
-/// methods.
+/// Expands to the level that a command requires: a literal, or the result of one of the command's methods.
 macro_rules! level_of {
-    ($command:ident) => {{
-        let _ = $command;
-        Level::FIRST
-    }};
     ($command:ident $level:literal) => {{
         let _ = $command;
         Level($level)
@@ -99,12 +94,12 @@ macro_rules! level_of {
 macro_rules! commands {
     (
         with_keys {
-            $($(#[$doc:meta])* $kind:ident $(on $target:ident)? $(from $level:tt)?: $perform:expr;)+
+            $($(#[$doc:meta])* $kind:ident $(on $target:ident)? from $level:tt: $perform:expr;)+
         }
         without_keys {
             $(
                 $(#[$other_doc:meta])*
-                $other:ident $(on $other_target:ident)? $(from $other_level:tt)?: $other_perform:expr;
+                $other:ident $(on $other_target:ident)? from $other_level:tt: $other_perform:expr;
             )+
         }
     ) => {
@@ -136,8 +131,8 @@ macro_rules! commands {
             /// Returns the lowest level at which the command may be written to the log.
             pub fn level(&self) -> Level {
                 match self {
-                    $(Self::$kind(command) => level_of!(command $($level)?),)+
-                    $(Self::$other(command) => level_of!(command $($other_level)?),)+
+                    $(Self::$kind(command) => level_of!(command $level),)+
+                    $(Self::$other(command) => level_of!(command $other_level),)+
                 }
             }
 
@@ -173,55 +168,54 @@ macro_rules! commands {
 // `with_keys` extends it to the encryption keys that the command uses.
 //
 // `from 2` marks a command that was introduced in level 2. A command that later gained a field or a variant specifies a
-// method instead, which returns the level depending on whether the addition is used. A command without `from` is
-// available at the first level.
+// method instead, which returns the level depending on whether the addition is used.
 commands! {
     // Commands that change an encryption key or wrap something with one.
     with_keys {
         /// Creates a secret, with or without an initial version.
-        CreateSecret: |state, by, command| state.create_secret(by.principal, command);
+        CreateSecret from 1: |state, by, command| state.create_secret(by.principal, command);
         PutSecretValue on target from level: |state, by, command| state.put_secret_value(by.principal, command);
         /// Updates a secret, with or without a new version.
         UpdateSecret on target from level: |state, by, command| state.update_secret(by.index, by.principal, command);
-        ReplicateSecretToRegions on target: |state, by, command| state.replicate(by.index, &command);
+        ReplicateSecretToRegions on target from 1: |state, by, command| state.replicate(by.index, &command);
         /// Changes an existing encryption key.
         ChangeKey from level: |state, by, command| state.change_key(by.index, by.principal, command);
-        CreateAlias: |state, by, command| state.create_alias(by.index, command);
-        UpdateAlias: |state, by, command| state.update_alias(by.index, command);
+        CreateAlias from 1: |state, by, command| state.create_alias(by.index, command);
+        UpdateAlias from 1: |state, by, command| state.update_alias(by.index, command);
         /// Rewraps data keys after a key rotation.
-        RewrapDataKeys: |state, _, command| state.rewrap_data_keys(command);
+        RewrapDataKeys from 1: |state, _, command| state.rewrap_data_keys(command);
         /// Adds the wrapped data keys that a replica is missing.
-        WrapForReplica: |state, _, command| state.wrap_for_replica(command);
+        WrapForReplica from 1: |state, _, command| state.wrap_for_replica(command);
     }
     without_keys {
         /// Initializes the cluster. Rejected if the cluster is already initialized.
         Bootstrap from level: |state, by, command| state.bootstrap(by.index, command);
         /// Deletes a secret, immediately or after a recovery window.
-        DeleteSecret on target: |state, _, command| state.delete_secret(&command);
-        UpdateSecretVersionStage on target:
+        DeleteSecret on target from 1: |state, _, command| state.delete_secret(&command);
+        UpdateSecretVersionStage on target from 1:
             |state, by, command| state.update_secret_version_stage(by.principal, &command);
-        RestoreSecret on target: |state, _, command| state.restore_secret(&command);
-        TagResource on target: |state, _, command| state.tag_resource(command);
-        UntagResource on target: |state, _, command| state.untag_resource(&command);
+        RestoreSecret on target from 1: |state, _, command| state.restore_secret(&command);
+        TagResource on target from 1: |state, _, command| state.tag_resource(command);
+        UntagResource on target from 1: |state, _, command| state.untag_resource(&command);
         /// Updates `LastAccessedDate` after `GetSecretValue` calls.
-        Touch: |state, _, command| Ok(state.touch(&command));
+        Touch from 1: |state, _, command| Ok(state.touch(&command));
         /// Removes secrets whose recovery windows have expired.
-        Purge: |state, _, command| Ok(state.purge_due(&command));
+        Purge from 1: |state, _, command| Ok(state.purge_due(&command));
         /// Reports a node's boots.
-        RegisterBoot: |state, _, command| state.register_boot(&command);
+        RegisterBoot from 1: |state, _, command| state.register_boot(&command);
         /// Excludes a data directory that has lost acknowledged data.
-        MarkReverted: |state, _, command| state.mark_reverted(command);
+        MarkReverted from 1: |state, _, command| state.mark_reverted(command);
         PutResourcePolicy on target from level: |state, by, command| state.put_resource_policy(by.index, command);
-        DeleteResourcePolicy on target: |state, by, command| state.delete_resource_policy(by.index, &command);
-        RemoveRegionsFromReplication on target: |state, by, command| state.remove_regions(by.index, &command);
-        StopReplicationToReplica on target: |state, by, command| state.stop_replication(by.index, &command);
-        RotateSecret on target: |state, _, command| state.rotate_secret(command);
-        CancelRotateSecret on target: |state, _, command| state.cancel_rotate_secret(&command);
+        DeleteResourcePolicy on target from 1: |state, by, command| state.delete_resource_policy(by.index, &command);
+        RemoveRegionsFromReplication on target from 1: |state, by, command| state.remove_regions(by.index, &command);
+        StopReplicationToReplica on target from 1: |state, by, command| state.stop_replication(by.index, &command);
+        RotateSecret on target from 1: |state, _, command| state.rotate_secret(command);
+        CancelRotateSecret on target from 1: |state, _, command| state.cancel_rotate_secret(&command);
         /// Creates a customer managed key, or a region's service-managed key.
         CreateKey from level: |state, by, command| state.create_key(by.index, command);
-        DeleteAlias: |state, by, command| state.delete_alias(by.index, &command);
+        DeleteAlias from 1: |state, by, command| state.delete_alias(by.index, &command);
         /// Destroys keys whose deletion windows have expired.
-        PurgeKeys: |state, by, command| Ok(state.purge_keys(by.index, &command));
+        PurgeKeys from 1: |state, by, command| Ok(state.purge_keys(by.index, &command));
         /// Distributes a new keyring to all nodes.
         SetKeyring from level: |state, by, command| state.set_keyring(by.index, command);
         /// Re-encrypts stored keys under a newer barrier key term.
@@ -229,23 +223,23 @@ commands! {
         /// Changes an IAM identity.
         ChangeIdentity from level: |state, by, command| state.change_identity(by.index, command);
         /// Records when access keys were last used.
-        KeysUsed: |state, _, command| Ok(state.keys_used(command));
+        KeysUsed from 1: |state, _, command| Ok(state.keys_used(command));
         SetQuota from level: |state, _, command| state.set_quota(command);
         /// Changes a tenant account.
-        ChangeAccount: |state, by, command| state.change_account(by.index, command);
+        ChangeAccount from 1: |state, by, command| state.change_account(by.index, command);
         /// Removes the data of closed accounts whose recovery windows have expired.
-        PurgeAccount: |state, by, command| Ok(state.purge_account(by.index, &command));
+        PurgeAccount from 1: |state, by, command| Ok(state.purge_account(by.index, &command));
         /// Updates a rotation that is in progress.
         ChangeRotation on target from level: |state, _, command| state.change_rotation(command);
-        CreateRotator: |state, _, command| state.create_rotator(command);
-        DeleteRotator: |state, _, command| state.delete_rotator(command);
+        CreateRotator from 1: |state, _, command| state.create_rotator(command);
+        DeleteRotator from 1: |state, _, command| state.delete_rotator(command);
         /// Records the head of a node's audit trail.
         AnchorTrail from level: |state, _, command| state.anchor_trail(command);
         /// Starts the change history that watches resume from.
-        BeginHistory: |state, by, command| state.begin_history(by.index, &command);
+        BeginHistory from 1: |state, by, command| state.begin_history(by.index, &command);
         /// Changes the level. Before proposing this command, the caller must ensure that every member that will receive
         /// it supports the new level.
-        SetLevel: |state, _, command| state.set_level(&command);
+        SetLevel from 1: |state, _, command| state.set_level(&command);
         /// Garbage-collects old proposal results and tombstones.
         Forget from 2: |state, _, command| Ok(state.collect_garbage(&command));
         /// Installs new cluster CAs.

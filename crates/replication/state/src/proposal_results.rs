@@ -3,6 +3,7 @@
 use imbl::OrdMap;
 use types::{ProposalId, Timestamp, limits};
 
+use crate::cluster::level::Level;
 use crate::outcome::Outcome;
 use crate::state::State;
 use crate::store::table::{Check, Stored, Table, ensure};
@@ -114,6 +115,10 @@ impl Stored for ProposalResult {
 
     fn number(&self) -> u64 {
         self.index
+    }
+
+    fn level(&self) -> Level {
+        Level::FIRST
     }
 
     fn check(&self, state: &State) -> Check {

@@ -409,6 +409,10 @@ impl Stored for AlarmEvent {
     fn number(&self) -> u64 {
         self.uid
     }
+
+    fn level(&self) -> Level {
+        Level::FIRST
+    }
 }
 
 debug_as_name!(Alarm, AlarmSettings, Watched, MetricWatch, AlarmStatus, AlarmEvent);

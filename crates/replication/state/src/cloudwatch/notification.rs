@@ -177,6 +177,10 @@ impl Stored for Notice {
     fn number(&self) -> u64 {
         self.uid
     }
+
+    fn level(&self) -> Level {
+        Level::FIRST
+    }
 }
 
 debug_as_name!(Notice, NoticeText, MessageAttribute, Publish);

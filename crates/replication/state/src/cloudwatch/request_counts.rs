@@ -9,6 +9,7 @@ use types::{Month, Namespace, NodeId};
 
 use super::usage::{UsageAmounts, UsageGroup};
 use super::{Datum, Monitoring};
+use crate::cluster::level::Level;
 use crate::outcome::{Applied, Outcome, Refusal};
 use crate::state::State;
 use crate::store::table::Stored;
@@ -85,6 +86,10 @@ impl Stored for Meter {
 
     fn number(&self) -> u64 {
         self.node.0
+    }
+
+    fn level(&self) -> Level {
+        Level::FIRST
     }
 }
 

@@ -367,6 +367,10 @@ impl Stored for Series {
     fn number(&self) -> u64 {
         self.uid
     }
+
+    fn level(&self) -> Level {
+        Level::FIRST
+    }
 }
 
 impl Stored for Points {
@@ -378,6 +382,10 @@ impl Stored for Points {
 
     fn number(&self) -> u64 {
         self.uid
+    }
+
+    fn level(&self) -> Level {
+        Level::FIRST
     }
 
     fn check(&self, _: &State) -> Check {

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use types::{AccountId, Month, Namespace, Region, Timestamp, limits};
 
 use super::{Monitoring, namespace_lower_bound};
+use crate::cluster::level::Level;
 use crate::secrets::secret::{Secret, SecretUid};
 use crate::state::State;
 use crate::store::table::Stored;
@@ -237,6 +238,10 @@ impl Stored for Usage {
     fn number(&self) -> u64 {
         self.uid
     }
+
+    fn level(&self) -> Level {
+        Level::FIRST
+    }
 }
 
 impl Stored for BillingInterval {
@@ -250,6 +255,10 @@ impl Stored for BillingInterval {
     fn number(&self) -> u64 {
         self.secret.0
     }
+
+    fn level(&self) -> Level {
+        Level::FIRST
+    }
 }
 
 impl Stored for Trial {
@@ -262,6 +271,10 @@ impl Stored for Trial {
 
     fn number(&self) -> u64 {
         self.account.number()
+    }
+
+    fn level(&self) -> Level {
+        Level::FIRST
     }
 }
 

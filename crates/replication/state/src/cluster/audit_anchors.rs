@@ -119,6 +119,10 @@ impl Stored for TrailAnchors {
         self.node.0
     }
 
+    fn level(&self) -> Level {
+        Level::FIRST
+    }
+
     fn check(&self, state: &State) -> Check {
         ensure(self.anchors.iter().all(|anchor| anchor.at <= state.time), "has a timestamp in the future")?;
         ensure(

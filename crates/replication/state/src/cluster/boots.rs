@@ -13,6 +13,7 @@ use std::sync::Arc;
 
 use types::NodeId;
 
+use crate::cluster::level::Level;
 use crate::outcome::{Applied, Outcome, Refusal};
 use crate::state::State;
 use crate::store::table::Stored;
@@ -180,6 +181,10 @@ impl Stored for NodeBoot {
 
     fn number(&self) -> u64 {
         self.node.0
+    }
+
+    fn level(&self) -> Level {
+        Level::FIRST
     }
 }
 

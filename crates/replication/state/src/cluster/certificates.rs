@@ -236,6 +236,10 @@ impl Stored for NodeCertificates {
     fn number(&self) -> u64 {
         self.node.0
     }
+
+    fn level(&self) -> Level {
+        Level::FIRST
+    }
 }
 
 impl Stored for ClientAuthorities {

@@ -257,6 +257,10 @@ impl Stored for Keyring {
 
     fn key(&self) {}
 
+    fn level(&self) -> Level {
+        Level::FIRST
+    }
+
     fn check(&self, state: &State) -> Check {
         ensure(self.revision > 0 && self.at <= state.time, "has revision 0 or a timestamp in the future")
     }

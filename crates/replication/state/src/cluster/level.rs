@@ -411,6 +411,10 @@ impl Stored for Upgrade {
 
     fn key(&self) {}
 
+    fn level(&self) -> Level {
+        Level::FIRST
+    }
+
     fn check(&self, _: &State) -> Check {
         ensure(self.level > Level::FIRST, "is for the first level, which has no level record")
     }

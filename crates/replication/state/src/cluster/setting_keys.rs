@@ -4,8 +4,6 @@
 
 use self::SettingKind::{Certificates, Secret, Text, Toml, Url};
 use crate::cluster::level::Level;
-use crate::cluster::settings::Settings;
-use crate::iam::read_only_access::LegacyReadOnly;
 
 /// The length from which a segment of a URL's path is assumed to be a token.
 const TOKEN_CHARS: usize = 20;
@@ -62,70 +60,72 @@ pub struct SettingKey {
     /// The section and the key, as in `audit.file.path`.
     pub name: &'static str,
     pub kind: SettingKind,
+    /// The first level at which the key can be stored.
+    pub level: Level,
 }
 
-const fn key(name: &'static str, kind: SettingKind) -> SettingKey {
-    SettingKey { name, kind }
+const fn key(name: &'static str, kind: SettingKind, level: Level) -> SettingKey {
+    SettingKey { name, kind, level }
 }
 
 impl SettingKey {
-    pub const REGIONS: Self = key("cluster.regions", Toml);
+    pub const REGIONS: Self = key("cluster.regions", Toml, Level(3));
     /// Exists only in the cluster, and not in the configuration file.
-    pub const HOSTS: Self = key("cluster.hosts", Toml);
-    /// A [`LegacyReadOnly`]. Exists only in the cluster, because all nodes must authorize alike.
-    pub const LEGACY_READ_ONLY: Self = key("iam.legacy_read_only_access", Text);
-    pub const AUDIT_DAYS: Self = key("audit.days", Toml);
-    pub const AUDIT_MAX_BYTES: Self = key("audit.max_bytes", Toml);
-    pub const TRUSTED_PROXIES: Self = key("client.trusted_proxies", Toml);
+    pub const HOSTS: Self = key("cluster.hosts", Toml, Level(5));
+    /// A [`LegacyReadOnly`](crate::LegacyReadOnly). Exists only in the cluster, because all nodes must authorize alike.
+    pub const LEGACY_READ_ONLY: Self = key("iam.legacy_read_only_access", Text, Level(6));
+    pub const AUDIT_DAYS: Self = key("audit.days", Toml, Level(4));
+    pub const AUDIT_MAX_BYTES: Self = key("audit.max_bytes", Toml, Level(4));
+    pub const TRUSTED_PROXIES: Self = key("client.trusted_proxies", Toml, Level(6));
 
     pub const ALL: &'static [Self] = &[
         Self::REGIONS,
         Self::HOSTS,
         Self::AUDIT_DAYS,
         Self::AUDIT_MAX_BYTES,
-        key("audit.file.path", Text),
-        key("audit.syslog.address", Text),
-        key("audit.syslog.ca", Certificates),
-        key("audit.syslog.certificate", Certificates),
-        key("audit.syslog.key", Secret),
-        key("audit.syslog.max_message_bytes", Toml),
-        key("audit.syslog.confirm_by_close", Toml),
-        key("audit.https.url", Url),
-        key("audit.https.ca", Certificates),
-        key("audit.https.authorization_file", Secret),
+        key("audit.file.path", Text, Level(3)),
+        key("audit.syslog.address", Text, Level(3)),
+        key("audit.syslog.ca", Certificates, Level(3)),
+        key("audit.syslog.certificate", Certificates, Level(3)),
+        key("audit.syslog.key", Secret, Level(3)),
+        key("audit.syslog.max_message_bytes", Toml, Level(3)),
+        key("audit.syslog.confirm_by_close", Toml, Level(3)),
+        key("audit.https.url", Url, Level(3)),
+        key("audit.https.ca", Certificates, Level(3)),
+        key("audit.https.authorization_file", Secret, Level(3)),
         Self::TRUSTED_PROXIES,
         Self::LEGACY_READ_ONLY,
-        key("keys.retire_barrier_terms", Toml),
-        key("limits.failure_burst", Toml),
-        key("limits.failures_per_second", Toml),
-        key("limits.request_burst", Toml),
-        key("limits.requests_per_second", Toml),
-        key("notify.allow_hosts", Toml),
-        key("notify.allow_networks", Toml),
-        key("notify.allow_loopback", Toml),
-        key("notify.ca", Certificates),
-        key("notify.signing_key_file", Secret),
-        key("notify.smtp.address", Text),
-        key("notify.smtp.from", Text),
-        key("notify.smtp.allow_domains", Toml),
-        key("notify.smtp.tls", Text),
-        key("notify.smtp.ca", Certificates),
-        key("notify.smtp.username", Text),
-        key("notify.smtp.password_file", Secret),
-        key("notify.smtp.ehlo_name", Text),
-        key("oidc.allow_hosts", Toml),
-        key("oidc.allow_networks", Toml),
-        key("reads.lease", Toml),
-        key("reads.stale_max_age_ms", Toml),
-        key("rotation.allow_hosts", Toml),
-        key("rotation.allow_networks", Toml),
-        key("rotation.at_once", Toml),
-        key("rotation.per_second", Toml),
-        key("rotation.retry_after_s", Toml),
-        key("usage.currency", Text),
-        key("usage.price_per_secret_month", Toml),
-        key("usage.price_per_10000_calls", Toml),
-        key("usage.trial", Text),
+        key("keys.retire_barrier_terms", Toml, Level(6)),
+        key("limits.failure_burst", Toml, Level(6)),
+        key("limits.failures_per_second", Toml, Level(6)),
+        key("limits.request_burst", Toml, Level(6)),
+        key("limits.requests_per_second", Toml, Level(6)),
+        key("notify.allow_hosts", Toml, Level(3)),
+        key("notify.allow_networks", Toml, Level(3)),
+        key("notify.allow_loopback", Toml, Level(3)),
+        key("notify.ca", Certificates, Level(3)),
+        key("notify.signing_key_file", Secret, Level(3)),
+        key("notify.smtp.address", Text, Level(3)),
+        key("notify.smtp.from", Text, Level(3)),
+        key("notify.smtp.allow_domains", Toml, Level(3)),
+        key("notify.smtp.tls", Text, Level(3)),
+        key("notify.smtp.ca", Certificates, Level(3)),
+        key("notify.smtp.username", Text, Level(3)),
+        key("notify.smtp.password_file", Secret, Level(3)),
+        key("notify.smtp.ehlo_name", Text, Level(3)),
+        key("oidc.allow_hosts", Toml, Level(3)),
+        key("oidc.allow_networks", Toml, Level(3)),
+        key("reads.lease", Toml, Level(6)),
+        key("reads.stale_max_age_ms", Toml, Level(6)),
+        key("rotation.allow_hosts", Toml, Level(3)),
+        key("rotation.allow_networks", Toml, Level(3)),
+        key("rotation.at_once", Toml, Level(3)),
+        key("rotation.per_second", Toml, Level(3)),
+        key("rotation.retry_after_s", Toml, Level(3)),
+        key("usage.currency", Text, Level(3)),
+        key("usage.price_per_secret_month", Toml, Level(3)),
+        key("usage.price_per_10000_calls", Toml, Level(3)),
+        key("usage.trial", Text, Level(3)),
     ];
 
     pub fn named(name: &str) -> Option<Self> {
@@ -158,21 +158,6 @@ impl SettingKey {
     /// audit records or lock out clients.
     pub fn changes_only_by_name(self) -> bool {
         self.is_audit_retention() || self == Self::HOSTS
-    }
-
-    /// Returns the first level at which the key can be stored.
-    pub fn level(self) -> Level {
-        if self == Self::HOSTS {
-            Settings::HOSTS_SINCE
-        } else if self == Self::LEGACY_READ_ONLY {
-            LegacyReadOnly::SINCE
-        } else if self.is_audit_retention() {
-            Level(4)
-        } else if matches!(self.section(), "client" | "keys" | "limits" | "reads") {
-            Level(6)
-        } else {
-            Settings::SINCE
-        }
     }
 
     /// If this key holds a credential, returns the keys that determine who receives it.

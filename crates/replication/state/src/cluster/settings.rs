@@ -92,7 +92,7 @@ impl SetSettings {
 
 fn level_of<'a>(values: impl IntoIterator<Item = &'a Setting>) -> Level {
     let keys = values.into_iter().filter_map(|setting| SettingKey::named(&setting.key));
-    keys.map(SettingKey::level).max().unwrap_or(Settings::SINCE)
+    keys.map(|key| key.level).max().unwrap_or(Settings::SINCE)
 }
 
 impl State {

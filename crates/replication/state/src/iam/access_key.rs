@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use types::{AccessKeyId, AccountId, Region, Timestamp, UniqueId, limits};
 
+use crate::cluster::level::Level;
 use crate::outcome::Applied;
 use crate::state::State;
 use crate::store::table::{Check, Stored, ensure};
@@ -92,6 +93,10 @@ impl Stored for AccessKey {
         self.uid
     }
 
+    fn level(&self) -> Level {
+        Level::FIRST
+    }
+
     fn check(&self, state: &State) -> Check {
         let is_owned = match &self.owner {
             Owner::Root(account) => state.has_account(*account),
@@ -111,6 +116,10 @@ impl Stored for LastUse {
 
     fn number(&self) -> u64 {
         self.uid
+    }
+
+    fn level(&self) -> Level {
+        Level::FIRST
     }
 
     fn check(&self, state: &State) -> Check {

@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use types::{AccessKeyId, AccountId, ApiError, Principal, Timestamp, limits};
 
+use crate::cluster::level::Level;
 use crate::command::Command;
 use crate::iam::{AccessKey, Binding, CertificateName, Holder, Owner};
 use crate::outcome::{Applied, Outcome, Refusal};
@@ -264,6 +265,10 @@ impl Stored for Account {
 
     fn number(&self) -> u64 {
         self.uid
+    }
+
+    fn level(&self) -> Level {
+        Level::FIRST
     }
 
     fn check(&self, state: &State) -> Check {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use types::{AccountId, SessionName, Timestamp, UniqueId};
 
+use crate::cluster::level::Level;
 use crate::state::State;
 use crate::store::table::{Check, Stored, ensure};
 
@@ -87,6 +88,10 @@ impl Stored for Binding {
 
     fn number(&self) -> u64 {
         self.uid
+    }
+
+    fn level(&self) -> Level {
+        Level::FIRST
     }
 
     fn check(&self, state: &State) -> Check {

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use types::{AccountId, IdentityKind, UniqueId, limits};
 
 use super::credential::TRACKS_ANCESTORS;
+use crate::cluster::level::Level;
 use crate::state::State;
 use crate::store::table::Stored;
 
@@ -105,5 +106,9 @@ impl Stored for DeletedIdentity {
 
     fn number(&self) -> u64 {
         self.uid
+    }
+
+    fn level(&self) -> Level {
+        Level::FIRST
     }
 }

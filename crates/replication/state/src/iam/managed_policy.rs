@@ -6,6 +6,7 @@ use types::{AccountId, IamPath, IdentityKind, PolicyName, Tag, Timestamp, Unique
 
 use super::policy_document::Document;
 use super::tags;
+use crate::cluster::level::Level;
 use crate::state::State;
 use crate::store::table::{Check, Stored, ensure};
 
@@ -117,6 +118,10 @@ impl Stored for ManagedPolicy {
 
     fn number(&self) -> u64 {
         self.uid
+    }
+
+    fn level(&self) -> Level {
+        Level::FIRST
     }
 
     fn check(&self, state: &State) -> Check {

@@ -235,6 +235,10 @@ impl Stored for MfaDevice {
         self.uid
     }
 
+    fn level(&self) -> Level {
+        Level::FIRST
+    }
+
     fn check(&self, state: &State) -> Check {
         ensure(self.created <= state.time, "has a timestamp in the future")?;
         let is_owned = |enabled: EnabledFor| state.user(&enabled.user).is_some_and(|user| user.account == self.account);

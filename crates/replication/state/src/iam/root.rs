@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use types::{AccountId, KeyId};
 
+use crate::cluster::level::Level;
 use crate::state::State;
 use crate::store::table::{Check, Stored, ensure};
 
@@ -26,6 +27,10 @@ impl Stored for Cluster {
     type Key = ();
 
     fn key(&self) {}
+
+    fn level(&self) -> Level {
+        Level::FIRST
+    }
 
     fn check(&self, state: &State) -> Check {
         let default = state.keys.by_id.get(&self.default_key);

@@ -304,6 +304,10 @@ impl Stored for EndedSession {
     fn number(&self) -> u64 {
         self.uid
     }
+
+    fn level(&self) -> Level {
+        Level::FIRST
+    }
 }
 
 debug_as_name!(LoginProfile, Password, PutLoginProfile);

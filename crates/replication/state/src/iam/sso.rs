@@ -282,6 +282,10 @@ impl Stored for RevokedSubject {
     fn number(&self) -> u64 {
         self.uid
     }
+
+    fn level(&self) -> Level {
+        Level::FIRST
+    }
 }
 
 impl Stored for DeviceApproval {
@@ -293,5 +297,9 @@ impl Stored for DeviceApproval {
 
     fn number(&self) -> u64 {
         self.uid
+    }
+
+    fn level(&self) -> Level {
+        Level::FIRST
     }
 }

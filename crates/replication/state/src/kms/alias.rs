@@ -274,6 +274,10 @@ impl Stored for Alias {
         self.uid
     }
 
+    fn level(&self) -> Level {
+        Level::FIRST
+    }
+
     fn check(&self, state: &State) -> Check {
         let is_named = state.keys.by_id.get(&self.key).is_some_and(|key| key.is_visible_in(&self.namespace));
         ensure(is_named, "refers to a key that does not exist")?;

@@ -10,6 +10,7 @@ use imbl::OrdMap;
 use types::{AccountId, KeyId, Region, Timestamp, limits};
 
 use super::key::EncryptionKey;
+use crate::cluster::level::Level;
 use crate::outcome::Applied;
 use crate::state::State;
 use crate::store::table::{Check, Stored, Table, ensure};
@@ -178,6 +179,10 @@ impl Stored for DestroyedKey {
 
     fn number(&self) -> u64 {
         self.uid
+    }
+
+    fn level(&self) -> Level {
+        Level::FIRST
     }
 
     fn check(&self, state: &State) -> Check {

@@ -14,6 +14,7 @@ use types::{KeyId, Timestamp};
 
 use super::key::EncryptionKey;
 use super::replica_wraps::{VersionWrap, VersionWraps};
+use crate::cluster::level::Level;
 use crate::outcome::{Applied, Outcome, Refusal};
 use crate::secrets::secret::{SealedValue, Secret, SecretUid, Version, VersionEntry};
 use crate::state::State;
@@ -216,6 +217,10 @@ impl Stored for RewrapJob {
 
     fn number(&self) -> u64 {
         self.key_uid
+    }
+
+    fn level(&self) -> Level {
+        Level::FIRST
     }
 
     fn check(&self, state: &State) -> Check {

@@ -658,6 +658,10 @@ impl Stored for RotationJob {
         self.secret.0
     }
 
+    fn level(&self) -> Level {
+        Level::FIRST
+    }
+
     fn check(&self, state: &State) -> Check {
         let secret = state.secrets.get(&self.secret).ok_or("refers to a missing secret")?;
         let holds = |label| secret.version_with_label(&label) == Some(&self.token);

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use types::{AccountId, ApiError, ErrorCode, Namespace, SecretArn, Timestamp, TlsMode, limits};
 
+use crate::cluster::level::Level;
 use crate::outcome::{Applied, Outcome, Refusal};
 use crate::rotation::job::Rotations;
 use crate::state::State;
@@ -256,6 +257,10 @@ impl Stored for RegisteredRotator {
 
     fn number(&self) -> u64 {
         self.uid
+    }
+
+    fn level(&self) -> Level {
+        Level::FIRST
     }
 
     fn check(&self, state: &State) -> Check {

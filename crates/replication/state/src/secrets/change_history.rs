@@ -15,6 +15,7 @@ use imbl::OrdSet;
 use imbl::ordmap::DiffItem;
 use types::{AccountId, Namespace, SecretArn, SecretName, Timestamp, limits};
 
+use crate::cluster::level::Level;
 use crate::outcome::{Applied, Outcome, Refusal};
 use crate::secrets::secret::{Secret, SecretUid};
 use crate::state::State;
@@ -186,6 +187,10 @@ impl Stored for History {
 
     fn key(&self) {}
 
+    fn level(&self) -> Level {
+        Level::FIRST
+    }
+
     fn check(&self, state: &State) -> Check {
         ensure(
             state.changes.by_index.len() == state.changes.gone.len(),
@@ -204,6 +209,10 @@ impl Stored for GoneSecret {
 
     fn number(&self) -> u64 {
         self.uid.0
+    }
+
+    fn level(&self) -> Level {
+        Level::FIRST
     }
 
     fn check(&self, state: &State) -> Check {

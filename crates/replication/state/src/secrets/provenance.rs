@@ -86,4 +86,8 @@ impl Stored for PastRotations {
     fn number(&self) -> u64 {
         self.secret.0
     }
+
+    fn level(&self) -> Level {
+        Level::FIRST
+    }
 }

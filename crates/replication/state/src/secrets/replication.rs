@@ -20,6 +20,7 @@ use types::{
     AliasName, ApiError, ErrorCode, KeyId, Namespace, Principal, Region, SecretArn, SecretName, Timestamp, VersionId,
 };
 
+use crate::cluster::level::Level;
 use crate::cluster::quotas::Quota;
 use crate::command::{Access, Command};
 use crate::invariants::{BrokenInvariant, require};
@@ -616,6 +617,10 @@ impl Stored for Replica {
 
     fn number(&self) -> u64 {
         self.uid.0
+    }
+
+    fn level(&self) -> Level {
+        Level::FIRST
     }
 
     fn check(&self, state: &State) -> Check {

@@ -10,6 +10,7 @@ use std::sync::{Arc, LazyLock};
 use arcstr::ArcStr;
 use types::{KeyId, Namespace, SecretArn, SecretName, StagingLabel, Tag, Timestamp, ValueKind, VersionId};
 
+use crate::cluster::level::Level;
 use crate::kms::RegionWraps;
 use crate::rotation::config::Rotation;
 use crate::secrets::ciphertexts::Ciphertexts;
@@ -109,6 +110,13 @@ pub struct SecretDetails {
     pub facts_changed_at: u64,
     /// `None` until the first change that the secret's other dates do not account for.
     pub label_history: Option<Arc<LabelHistory>>,
+}
+
+impl Secret {
+    /// Returns the level that the secret and its versions require. A revert below it is refused while the secret exists.
+    pub(crate) const fn level(&self) -> Level {
+        Level::FIRST
+    }
 }
 
 impl SecretDetails {

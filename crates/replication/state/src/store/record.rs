@@ -138,10 +138,9 @@ macro_rules! records {
             }
 
             /// Returns the keys of the records that require a level above `level`. They block a downgrade.
-            ///
-            /// The `apart` kinds are not checked: none of them has a field from a later level yet.
             pub fn records_above(&self, level: Level) -> Vec<RecordKey> {
-                let mut above = Vec::new();
+                let secrets = self.secrets.values().filter(|secret| secret.level() > level);
+                let mut above: Vec<_> = secrets.map(|secret| RecordKey::numbered(RecordKind::Secret, secret.uid.0)).collect();
                 $(above.extend(self.$($place).+.above(level));)+
                 above
             }

@@ -52,11 +52,11 @@ pub(crate) trait Stored: HasRecordKind + Clone + Eq + fmt::Debug + Send + Sync +
         0
     }
 
-    /// Returns the lowest level at which the record may exist. Override this for a type or field that was introduced at
-    /// a later level.
-    fn level(&self) -> Level {
-        Level::FIRST
-    }
+    /// Returns the level that the record requires. A revert below it is refused while the record exists.
+    ///
+    /// Some records from levels up to 7 return the first level although they are newer, because the reverts of
+    /// their time discarded them. Those levels are frozen.
+    fn level(&self) -> Level;
 
     fn check(&self, _state: &State) -> Check {
         Ok(())
