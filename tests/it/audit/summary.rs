@@ -1,7 +1,6 @@
-//! A node that starts from the summary of its audit log loses nothing, and a downgrade deletes the summary.
+//! A node that starts from the summary of its audit log loses nothing.
 
 use proto::secrets::v1::BatchGetSecretValueRequest;
-use state::Level;
 use testkit::{Cluster, WAIT_TIMEOUT, requests, until_async};
 use uuid::Uuid;
 
@@ -12,7 +11,7 @@ const READS: usize = 50;
 
 #[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn summary_survives_a_crash_but_not_a_downgrade() {
+async fn summary_survives_a_crash() {
     let cluster = Cluster::start(1).unwrap();
     let node = cluster.nodes().unwrap().remove(0);
     let mut client = cluster.secrets(node.id).unwrap();
@@ -37,11 +36,4 @@ async fn summary_survives_a_crash_but_not_a_downgrade() {
     let verified = cluster.conclave(["audit", "verify", "--output", "json"]).run().unwrap().json().unwrap();
     let chains = verified["nodes"][0]["chains"].as_array().unwrap();
     assert!(chains.len() == 1 && chains[0]["fault"].is_null(), "{verified}");
-
-    // Only the last step, to cluster version 2, deletes the summary.
-    for _ in 2..Level::NEWEST.0 {
-        assert!(summary.exists());
-        cluster.conclave(["cluster", "upgrade", "revert"]).run().unwrap().success().unwrap();
-    }
-    assert!(!summary.exists());
 }

@@ -69,6 +69,7 @@ const JOBS: &[(&str, Schedule)] = &[
     ("clock record", Undated),
     ("cluster settings", Undated),
     ("cluster upgrade", Undated),
+    ("cluster version floor", Undated),
     ("connection balancing", Undated),
     ("connection shedding", Undated),
     ("disk monitor", Undated),

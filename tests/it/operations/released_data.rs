@@ -8,7 +8,7 @@ use client::{CreateSecret, PutSecretValue, SecretValue};
 use serde_json::Value;
 use state::Level;
 use testkit::provision::source_root;
-use testkit::{Cluster, Program};
+use testkit::{Cluster, Program, WAIT_TIMEOUT, until_async};
 
 use crate::operations::restore::backup;
 use crate::support::health::Health;
@@ -54,6 +54,35 @@ async fn release_0_6_data_loads_intact() {
     check_release_data(&Release::new("7ddce19")).await;
 }
 
+#[ignore = "cluster, python, openssl"]
+#[tokio::test]
+async fn release_0_7_data_loads_intact() {
+    check_release_data(&Release::new("5becae6")).await;
+}
+
+/// Release 0.7.0 reverted this cluster from version 7 to 6, which discarded the label histories. Nodes 1 and 2 have a
+/// checkpoint from after the revert. Node 3 was killed during it, and must replay the entry to the same result.
+#[ignore = "cluster"]
+#[tokio::test]
+async fn interrupted_revert_of_release_0_7_replays_unchanged() {
+    /// The second of the secret's three values was current at this time.
+    const BEFORE_THE_REVERT: &str = "2027-01-05T16:06:42Z";
+    let temporary = tempfile::tempdir().unwrap();
+    unpack(&Release::new("5becae6").directory.join("interrupted-revert.tar.xz"), temporary.path()).unwrap();
+
+    let cluster = Cluster::start_in(temporary.path(), &[]).unwrap();
+    cluster.common_digest().await.unwrap();
+    let client = cluster.client().unwrap();
+    let status = client.upgrade_status().await.unwrap();
+    assert_eq!((status.level, status.held), (Level::FLOOR.0, true));
+    assert_eq!(client.get_secret_value("prod/db").await.unwrap().value.expose_str(), Some("three"));
+
+    let rollback = ["secret", "rollback", "prod/db", "--at", BEFORE_THE_REVERT, "--dry-run", "--output", "json"];
+    let plan = cluster.conclave(rollback).run().unwrap();
+    assert_eq!(plan.code, Some(6), "{plan:?}");
+    assert_eq!(serde_json::from_str::<Value>(&plan.stdout).unwrap()["Secrets"][0]["Action"], "unknown");
+}
+
 /// A directory under `golden/released`. It holds a `conclave dev` cluster as written by the build of one commit.
 struct Release {
     directory: PathBuf,
@@ -82,7 +111,8 @@ impl Release {
         let level_4 = (self.level >= 4).then(|| python("read_released_level4.py").args([cluster.provision().binary()]));
         let level_5 = (self.level >= 5).then(|| python("read_released_level5.py").args([cluster.provision().binary()]));
         let level_6 = (self.level >= 6).then(|| python("read_released_level6.py").args([cluster.provision().binary()]));
-        let programs = [level_2, level_3, level_4, level_5, level_6, Some(python("read_released.py"))];
+        let level_7 = (self.level >= 7).then(|| python("read_released_level7.py").args([cluster.provision().binary()]));
+        let programs = [level_2, level_3, level_4, level_5, level_6, level_7, Some(python("read_released.py"))];
         for program in programs.into_iter().flatten() {
             let program = match restored {
                 Some(node) => node.redirect(program),
@@ -97,6 +127,7 @@ async fn check_release_data(release: &Release) {
     let temporary = tempfile::tempdir().unwrap();
     unpack(&release.directory.join("dev-cluster.tar.xz"), temporary.path()).unwrap();
     let mut cluster = Cluster::start_in(temporary.path(), &[]).unwrap();
+    assert_eq!(cluster.client().unwrap().upgrade_status().await.unwrap().level, Level::FLOOR.0.max(release.level));
     release.verify(&cluster, None);
 
     // The cluster accepts writes, and loses nothing in a checkpoint and a restart.
@@ -126,17 +157,14 @@ async fn check_release_data(release: &Release) {
         unpack(&release.directory.join("backups.tar.xz"), released.path()).unwrap();
         backups.push((released.path().to_owned(), released.path().join("root.keyfile")));
     }
-    if release.level >= 3 {
-        // A downgrade keeps everything that its target level can store.
-        for target in (release.level..Level::NEWEST.0).rev() {
-            if release.level == 5 && target == 5 {
-                switch_read_only_access_and_back(&cluster);
-            }
-            cluster.conclave(["cluster", "upgrade", "revert"]).run().unwrap().success().unwrap();
-        }
-        release.verify(&cluster, None);
+    cluster.conclave(["cluster", "upgrade", "revert"]).run().unwrap().success().unwrap();
+    release.verify(&cluster, None);
+    if release.level == 5 {
+        switch_read_only_access(&cluster);
     }
     assert_eq!(cluster.terminate().unwrap(), Some(0));
+
+    check_without_third_node(release, &cluster).await;
     for (backup, keyfile) in backups {
         let mut node = Restored::new(&cluster);
         node.restore(&backup, &keyfile).run().unwrap().success().unwrap();
@@ -145,14 +173,33 @@ async fn check_release_data(release: &Release) {
     }
 }
 
-fn switch_read_only_access_and_back(cluster: &Cluster) {
+/// Starts only two nodes of the stopped `cluster`, on a new copy of the release's data, and then the third.
+async fn check_without_third_node(release: &Release, cluster: &Cluster) {
+    let original = tempfile::tempdir().unwrap();
+    unpack(&release.directory.join("dev-cluster.tar.xz"), original.path()).unwrap();
+    for node in cluster.nodes().unwrap() {
+        fs::remove_dir_all(&node.data_dir).unwrap();
+        fs::rename(original.path().join(format!("nodes/{}/data", node.id)), &node.data_dir).unwrap();
+    }
+
+    cluster.restart_all(&[1, 2]).unwrap();
+    for id in [1, 2] {
+        let is_ready = async || Ok(cluster.get(id, "/readyz").await.ok().filter(|(status, _)| status.is_success()));
+        until_async("the node to be ready", WAIT_TIMEOUT, is_ready).await.unwrap();
+    }
+    release.verify(cluster, None);
+    let secret = CreateSecret::new("new").value(SecretValue::string("1"));
+    cluster.client().unwrap().create_secret(secret).await.unwrap();
+
+    cluster.restart(3).unwrap();
+    cluster.common_digest().await.unwrap();
+    cluster.kill_9(&[1, 2, 3]).unwrap();
+}
+
+fn switch_read_only_access(cluster: &Cluster) {
     let finding = Health::of(cluster).expect("read-only-access", "is used by user/");
     finding.printed("read_only_access", "conclave cluster config unset iam.legacy_read_only_access").run();
     finding.clears();
-    let refusal = cluster.conclave(["cluster", "upgrade", "revert"]).run().unwrap();
-    let consent = "iam.legacy_read_only_access=everywhere";
-    assert!(refusal.code == Some(1) && refusal.stderr.contains(consent), "{refusal:?}");
-    cluster.conclave(["cluster", "config", "set", consent]).run().unwrap().success().unwrap();
 }
 
 /// Unpacks an archive to `directory`, and substitutes that path in its text files.

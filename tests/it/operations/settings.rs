@@ -214,34 +214,17 @@ async fn webhook_allowlist_changes_without_restart() {
 
 #[ignore = "cluster"]
 #[test]
-fn regions_are_recorded_after_upgrade_and_allow_downgrade() {
+fn recorded_regions_survive_a_restore() {
     let regions = ("CONCLAVE_CLUSTER_REGIONS", "['eu-west-1', 'us-east-1']");
-    let cluster = Cluster::start_with(1, &[("CONCLAVE_MAX_LEVEL", "2"), regions]).unwrap();
-    let expected = |source| json!([[source, ["eu-west-1", "us-east-1"]]]);
-    let wait_for =
-        |source| settings_when(&cluster.conclave(GET), |all| values(all, "cluster.regions") == expected(source));
-    let upgrade = |command| cluster.conclave(["cluster", "upgrade", command]);
-    wait_for("file");
-    fail(&cluster.conclave(SET).args(["usage.currency=EUR"]), "upgrade finalize");
-
-    cluster.kill_9(&[1]).unwrap();
-    succeed(&cluster.restart_command(1).envs([("CONCLAVE_MAX_LEVEL", "3")]));
-    wait_for("file");
-    succeed(&upgrade("finalize"));
-    wait_for("recorded");
-    succeed(&cluster.conclave(SET).args(["usage.currency=EUR"]));
-    fail(&upgrade("revert"), "cluster config unset");
-    succeed(&cluster.conclave(UNSET).args(["usage"]));
+    let cluster = Cluster::start_with(1, &[regions]).unwrap();
+    let expected = json!([["recorded", ["eu-west-1", "us-east-1"]]]);
+    settings_when(&cluster.conclave(GET), |all| values(all, "cluster.regions") == expected);
     let backups = TempDir::new().unwrap();
     let file = backup(&cluster, backups.path());
-    succeed(&upgrade("revert"));
-    cluster.kill_9(&[1]).unwrap();
-    cluster.restart(1).unwrap();
-    wait_for("file");
 
     cluster.kill_9(&[1]).unwrap();
     let mut node = Restored::new(&cluster);
     succeed(&node.restore(&file, &node.keyfile()));
     node.start();
-    assert_eq!(values(&settings_when(&node.conclave(GET), |_| true), "cluster.regions"), expected("recorded"));
+    assert_eq!(values(&settings_when(&node.conclave(GET), |_| true), "cluster.regions"), expected);
 }

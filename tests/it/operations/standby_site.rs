@@ -44,7 +44,7 @@ async fn sites_switch_and_survive_a_cut() {
     wait_for_lag(&cluster, |seconds| seconds == 0);
     wait_for_audit_record(&cluster, 4);
     until("the cluster to be healthy", WAIT_TIMEOUT, || {
-        Ok(health.findings().iter().all(|it| it["severity"] != "problem" && it["check"] != "learner").then_some(()))
+        Ok(health.findings().iter().all(|it| it["severity"] != "problem").then_some(()))
     })
     .unwrap();
 }

@@ -28,7 +28,7 @@ pub struct ServerArgs {
     #[arg(long, conflicts_with = "check")]
     pub(crate) rejoin: bool,
     /// Emulate an older release that supports cluster versions up to this level (for tests).
-    #[arg(long, env = "CONCLAVE_MAX_LEVEL", value_name = "N", value_parser = clap::value_parser!(u32).range(1..),
+    #[arg(long, env = "CONCLAVE_MAX_LEVEL", value_name = "N", value_parser = clap::value_parser!(u32).range(i64::from(Level::FLOOR.0)..),
           hide = true)]
     pub(crate) max_level: Option<u32>,
 }
@@ -89,7 +89,14 @@ fn print_check_report(report: CheckReport, untested: Option<&str>, output: Outpu
     });
     output.print(&json, |out| {
         warnings.iter().try_for_each(|warning| writeln!(out, "warning: {warning}"))?;
-        if let Some(level) = level.filter(|level| *level != levels.newest) {
+        if let Some(level) = level.filter(|level| *level < Level::FLOOR) {
+            writeln!(
+                out,
+                "the data is at cluster version {level}: starting this binary raises it to {}, after which no release \
+                 before 0.7.0 can open it",
+                Level::FLOOR
+            )?;
+        } else if let Some(level) = level.filter(|level| *level != levels.newest) {
             writeln!(
                 out,
                 "the data is at cluster version {level}, and this binary supports {levels}: the cluster stays at \

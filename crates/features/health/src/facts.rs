@@ -23,6 +23,8 @@ pub struct ClusterFacts {
     pub joins: Vec<JoinFacts>,
     /// The cluster version, or `None` if it is unknown.
     pub level: Option<u32>,
+    /// The member whose release keeps the cluster version too low for the newer nodes to serve.
+    pub outdated_member: Option<NodeId>,
     /// True from a restore or recovery until `cluster resume`.
     pub awaits_resume: bool,
     /// True if scheduled backups and audit sinks are not allowed to run.
@@ -31,8 +33,7 @@ pub struct ClusterFacts {
     pub conflict: Option<HistoryConflict>,
     /// `None` if there is no backup schedule.
     pub backups: Option<BackupFacts>,
-    /// `None` if the cluster does not record the outcome of alarm notifications.
-    pub alarms: Option<AlarmFacts>,
+    pub alarms: AlarmFacts,
     pub rotations: RotationFacts,
     /// The first account's secrets that expire soon, counted by region.
     pub expiring_secrets: BTreeMap<String, u64>,
@@ -311,12 +312,13 @@ pub struct NodeReport {
     /// The client connections that were refused in the last minute because of a PROXY protocol header.
     #[serde(default)]
     pub refused_proxy_headers: u64,
-    /// `None` before release 0.6.
+    /// `None` if the node could not inspect its files.
     pub keys: Option<KeySetup>,
-    /// The first of `scrape_ages_s`, for release 0.6.
+    /// The first of `scrape_ages_s`, which release 0.7 reads from its peers.
     pub scrape_age_s: Option<u64>,
-    /// The seconds since each of the latest scrapes of `/metrics`, newest first. `None` before release 0.7.
-    pub scrape_ages_s: Option<Vec<u64>>,
+    /// The seconds since each of the latest scrapes of `/metrics`, newest first.
+    #[serde(default)]
+    pub scrape_ages_s: Vec<u64>,
 }
 
 impl NodeReport {

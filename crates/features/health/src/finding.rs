@@ -37,7 +37,6 @@ checks! {
     Endpoint = "endpoint",
     NextStart = "next-start",
     Voters = "voters",
-    Learner = "learner",
     Join = "join",
     DataLoss = "data-loss",
     History = "history",

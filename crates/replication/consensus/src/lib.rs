@@ -53,6 +53,7 @@ pub use protocol::latency::Link;
 pub use protocol::local_store::checkpoint::{CheckpointError, Retention};
 pub use protocol::local_store::compaction::Holdings;
 pub use protocol::maintenance::backup::{Backup, BackupBase, BackupError, Series};
+pub use protocol::maintenance::floor::OutdatedMember;
 pub use protocol::maintenance::purge::Purged;
 pub use protocol::maintenance::upgrade::{NodeLevels, UpgradeError, UpgradeStatus};
 pub use protocol::membership::change::MembershipError;

@@ -114,7 +114,7 @@ pub use cluster::certificates::{
     CertificateNote, ChangeClientAuthority, ClientAuthorities, ExpiringClient, NodeCertificates, NoteCertificates,
 };
 pub use cluster::joins::{
-    AdvanceJoin, CreateJoin, Join, JoinCreator, JoinStage, JoiningMember, RedeemJoin, RevokeJoin, SUPPORTS_STANDBYS,
+    AdvanceJoin, CreateJoin, Join, JoinCreator, JoinStage, JoiningMember, RedeemJoin, RevokeJoin,
 };
 pub use cluster::key_scope::KeyScope;
 pub use cluster::keyring::{Keyring, Reseal, Resealed, SealedKey, SetKeyring};
@@ -133,7 +133,7 @@ pub use command::{
 pub use gc::Forget;
 pub use iam::RevokedCredential;
 pub use iam::account::{Account, AccountChange, AccountState, ChangeAccount, NewAccount, PurgeAccount};
-pub use iam::credential::{CredentialKind, Revocation, TRACKS_ANCESTORS};
+pub use iam::credential::{CredentialKind, Revocation};
 pub use iam::deleted::DeletedIdentity;
 pub use iam::parent::Parent;
 pub use iam::read_only_access::LegacyReadOnly;

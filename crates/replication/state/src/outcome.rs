@@ -100,7 +100,8 @@ pub enum Refusal {
     /// this was the first attempt, the request is evaluated again. If it was a retry, its outcome is reported as
     /// unknown.
     Forgotten,
-    /// A client error.
+    /// A client error whose text is replicated, and can therefore never be reworded. A new rejection must be typed like
+    /// the variants below.
     Api(ApiError),
     /// A client error about an encryption key. The service builds a message to suit the operation, which may target the
     /// key or a secret.

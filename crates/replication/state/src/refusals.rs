@@ -1,7 +1,7 @@
 //! Errors for rejected commands, using AWS's wording where it is known.
 //!
-//! `apply` stores these messages in the replicated state, so their text must be identical in every release. See
-//! [`crate::versioned_errors`] for how to reword one.
+//! `apply` stores these messages in the replicated state, so their text must be identical in every release. Add no
+//! sentence here: a new rejection is a typed [`Refusal`](crate::Refusal), which the service words.
 
 use types::{ApiError, ErrorCode, SecretArn, SecretName, StagingLabel, VersionId};
 

@@ -1,8 +1,8 @@
-//! Rejections whose wording depends on the cluster's level.
+//! The English rejections that `apply` stores in the replicated state, where their wording depends on the level.
 //!
-//! `apply` stores a rejection's message in the replicated state, so every node must produce the same text. Below
-//! [`REWORDED_AT`], a node of an earlier release may be a member, and the message must be the one that it produces.
-//! Never edit the second message of a pair.
+//! This module is [frozen](crate::cluster::level#frozen-replay-rules): every node must produce the same text for an
+//! entry, including entries that earlier releases wrote. Add no sentence here. A new rejection is a typed
+//! [`Refusal`](crate::Refusal), which the service words.
 
 use types::{AccountId, ApiError, ErrorCode, NodeId, Region, limits};
 

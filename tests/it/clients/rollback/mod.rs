@@ -22,22 +22,7 @@ const WRITERS: usize = 20;
 async fn every_past_moment_is_returned_exactly() {
     let cluster = Cluster::start(1).unwrap();
     let mut model = Model::new(&cluster);
-    model.change(50, true).await;
-    model.check_every_moment(&cluster).await;
-}
-
-#[ignore = "cluster"]
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn older_data_is_returned_or_reported_as_unknown() {
-    let cluster = Cluster::start_with(1, &[("CONCLAVE_MAX_LEVEL", "6")]).unwrap();
-    let mut model = Model::new(&cluster);
-    model.change(40, false).await;
-
-    cluster.kill_9(&[1]).unwrap();
-    cluster.restart_command(1).envs([("CONCLAVE_MAX_LEVEL", "7")]).run().unwrap().success().unwrap();
-    cluster.settled().await.unwrap();
-    cluster.conclave(["cluster", "upgrade", "finalize"]).run().unwrap().success().unwrap();
-    model.change(10, true).await;
+    model.change(50).await;
     model.check_every_moment(&cluster).await;
 }
 

@@ -34,8 +34,6 @@ impl Secret {
 struct Snapshot {
     time: SystemTime,
     secrets: BTreeMap<String, Secret>,
-    /// Whether the cluster version recorded timelines at the time.
-    is_recorded: bool,
 }
 
 pub(crate) struct Model {
@@ -53,10 +51,10 @@ impl Model {
         Self { client: cluster.client().unwrap(), random, secrets: BTreeMap::new(), history: Vec::new() }
     }
 
-    pub(crate) async fn change(&mut self, steps: usize, is_recorded: bool) {
+    pub(crate) async fn change(&mut self, steps: usize) {
         for _ in 0..steps {
             self.change_one().await;
-            self.history.push(Snapshot { time: past_moment(), secrets: self.secrets.clone(), is_recorded });
+            self.history.push(Snapshot { time: past_moment(), secrets: self.secrets.clone() });
         }
     }
 
@@ -64,15 +62,13 @@ impl Model {
     pub(crate) async fn check_every_moment(&mut self, cluster: &Cluster) {
         let mut moments: Vec<usize> = (0..self.history.len()).collect();
         self.random.shuffle(&mut moments);
-        let mut unknown = 0;
         for moment in &moments {
-            unknown += self.roll_back(cluster, *moment).await;
-            self.change(1, true).await;
+            self.roll_back(cluster, *moment).await;
+            self.change(1).await;
         }
         for moment in (moments.len()..self.history.len()).step_by(5) {
             self.roll_back(cluster, moment).await;
         }
-        eprintln!("{} moments of {SECRETS} secrets, {unknown} reported as unknown", moments.len());
     }
 
     async fn change_one(&mut self) {
@@ -114,8 +110,7 @@ impl Model {
         }
     }
 
-    /// Returns how many secrets were reported as unknown.
-    async fn roll_back(&mut self, cluster: &Cluster, moment: usize) -> usize {
+    async fn roll_back(&mut self, cluster: &Cluster, moment: usize) {
         let past = &self.history[moment];
         let at = rfc_3339(past.time);
         // The cluster may have been started by the previous release.
@@ -124,7 +119,6 @@ impl Model {
         let output = command.run().unwrap();
         let report: Value = serde_json::from_str(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"));
         let entries = report["Secrets"].as_array().unwrap();
-        let mut unknown = 0;
         for (name, secret) in &mut self.secrets {
             let action = &entries.iter().find(|entry| entry["Name"] == **name).unwrap()["Action"];
             let context = format!("{name} at moment {moment}: {report:#}");
@@ -134,23 +128,16 @@ impl Model {
                 Err(error) => panic!("{error}"),
             };
             match past.secrets.get(name) {
-                _ if action == "unknown" => {
-                    assert!(!past.is_recorded, "{context}");
-                    unknown += 1;
-                }
-                // A deletion that was cancelled before cluster version 7 has left no trace.
-                Some(then) if !then.is_deleted || !past.is_recorded && actual.as_ref() == Some(then.value()) => {
+                Some(then) if !then.is_deleted => {
                     secret.current = then.current;
                     secret.is_deleted = false;
                 }
-                None if !secret.is_deleted => assert_eq!(action, "keep", "{context}"),
-                Some(_) if !secret.is_deleted && past.is_recorded => assert_eq!(action, "keep", "{context}"),
+                _ if !secret.is_deleted => assert_eq!(action, "keep", "{context}"),
                 _ => {}
             }
             assert_eq!(actual.as_ref(), secret.readable_value(), "{context}");
         }
-        assert_eq!(output.code, Some(if unknown > 0 { 6 } else { 0 }), "{output:?}");
-        self.history.push(Snapshot { time: past_moment(), secrets: self.secrets.clone(), is_recorded: true });
-        unknown
+        assert_eq!(output.code, Some(0), "{output:?}");
+        self.history.push(Snapshot { time: past_moment(), secrets: self.secrets.clone() });
     }
 }

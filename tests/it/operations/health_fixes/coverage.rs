@@ -12,6 +12,7 @@ const UNTESTED: &[(&str, &str, &str)] = &[
     ("audit", "conclave audit lookup --all-accounts --event AuditEviction", "past evictions cannot be undone"),
     ("audit", "conclave audit verify", "it locates lost or modified records, which no command brings back"),
     ("audit_retention", "conclave cluster config set audit.max_bytes={}", "a forecast needs days of records"),
+    ("availability", "conclave cluster remove-node {}", "a node must die while it is joining or leaving"),
     ("durability", "conclave cluster recover", "the `quorum` finding leads to the same procedure"),
     (
         "history",

@@ -1,6 +1,5 @@
 //! Joining works after an upgrade, a restore, a recovery, and the rotation of CAs and keys.
 
-use state::Level;
 use testkit::{WAIT_TIMEOUT, until};
 
 use super::{assert_refused, assert_refused_without_changes};
@@ -8,37 +7,13 @@ use crate::support::joined_cluster::{HOST, JoinedCluster, SHARED_HOST};
 
 #[ignore = "cluster"]
 #[test]
-fn upgraded_cluster_joins_and_replaces_once_finalized() {
+fn members_are_joined_and_replaced_by_host() {
     let (mut cluster, _) = JoinedCluster::init(&[], "");
-    cluster.server_env.insert("CONCLAVE_MAX_LEVEL", "2".to_owned());
     cluster.start_node(1);
     cluster.create_secret("db", "correct horse");
-    cluster.json(&["cluster", "upgrade", "hold"]);
-    cluster.server_env.remove("CONCLAVE_MAX_LEVEL");
-    cluster.start_node(1);
-    cluster.wait_for_voters(&[1]);
-    for command in [&["join-token", "create"][..], &["replace-node", "1"]] {
-        assert_refused(&cluster.conclave(["cluster"]).args(command).args(["--host", HOST]), "upgrade finalize");
-    }
-
-    // A join in progress blocks a downgrade to level 2 until it is revoked. An unused token does not survive one.
-    cluster.json(&["cluster", "upgrade", "finalize"]);
-    let (id, redeemed) = cluster.create_token();
-    let (_, unused) = cluster.create_token();
-    let machine = cluster.new_machine();
-    cluster.join(&machine, &redeemed).run().unwrap().success().unwrap();
-    for _ in 3..Level::NEWEST.0 {
-        cluster.json(&["cluster", "upgrade", "revert"]);
-    }
-    assert_refused(&cluster.conclave(["cluster", "upgrade", "revert"]), &format!("join-token revoke {id}"));
-    cluster.json(&["cluster", "join-token", "revoke", &id.to_string()]);
-    cluster.wait_for_join(id, "revoked");
-    cluster.json(&["cluster", "upgrade", "revert"]);
-    cluster.json(&["cluster", "upgrade", "finalize"]);
-    assert_refused_without_changes(&machine, &cluster.join(&machine, &unused), "does not know this join token");
 
     let token = cluster.create_token();
-    cluster.join_and_start(machine, &token);
+    cluster.join_and_start(cluster.new_machine(), &token);
     cluster.wait_for_join(token.0, "joined");
     let replacement = cluster.create_replacement_token(1);
     cluster.join_and_start(cluster.new_machine(), &replacement);

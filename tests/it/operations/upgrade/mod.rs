@@ -157,30 +157,17 @@ async fn kill_leader_during_finalize(cluster: &Cluster, new: Release<'_>, round:
     assert_level(cluster, Level::NEWEST.0).await;
 }
 
-/// Downgrades the cluster from the newest version to `level`, one version at a time.
-async fn revert_to(cluster: &Cluster, new: Release<'_>, level: u32) {
-    for lower in (level..Level::NEWEST.0).rev() {
-        new.upgrade(cluster, "revert").success().unwrap();
-        assert_level(cluster, lower).await;
-    }
-}
-
-#[ignore = "cluster, heavy"]
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn upgrade_and_rollback_from_first_level() {
-    // Each further round would revert through every level again.
-    upgrade_and_roll_back(Level::FIRST.0, scaled(1)).await;
+async fn revert(cluster: &Cluster, new: Release<'_>) {
+    new.upgrade(cluster, "revert").success().unwrap();
+    assert_level(cluster, Level::NEWEST.0 - 1).await;
 }
 
 #[ignore = "cluster, heavy"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn upgrade_and_rollback_from_previous_level() {
-    upgrade_and_roll_back(Level::NEWEST.0 - 1, scaled(FINALIZE_KILLS)).await;
-}
-
-/// Upgrades a cluster node by node and rolls it back, under load. This build, capped at cluster version `level`, acts
-/// as the old release. The cluster version is raised `rises` times.
-async fn upgrade_and_roll_back(level: u32, rises: u32) {
+    // This build, capped at the previous cluster version, acts as the old release.
+    let level = Level::NEWEST.0 - 1;
+    let rises = scaled(FINALIZE_KILLS);
     let max_level = level.to_string();
     let limited = [("CONCLAVE_MAX_LEVEL", max_level.as_str())];
     let cluster = Cluster::start_with(3, &limited).unwrap();
@@ -218,14 +205,14 @@ async fn upgrade_and_roll_back(level: u32, rises: u32) {
         kill_leader_during_finalize(&cluster, new, round).await;
         clients.wait_for_progress().await;
         if round + 1 < rises {
-            revert_to(&cluster, new, level).await;
+            revert(&cluster, new).await;
         }
     }
 
     old.must_not_start(&cluster, last, &format!(" {}: conclave ", Level::NEWEST));
     new.start(&cluster, last);
     cluster.settled().await.unwrap();
-    revert_to(&cluster, new, level).await;
+    revert(&cluster, new).await;
     for id in ids {
         old.replace(&cluster, id).await;
     }
@@ -283,10 +270,10 @@ async fn previous_release_data_is_returned_to_past_moments() {
     let new = Release { binary: provision.binary(), settings: &[] };
     let cluster = Cluster::start_build(&previous, 1, &[]).unwrap();
     let mut model = Model::new(&cluster);
-    model.change(40, false).await;
+    model.change(40).await;
 
     new.replace(&cluster, 1).await;
     new.upgrade(&cluster, "finalize").success().unwrap();
-    model.change(10, true).await;
+    model.change(10).await;
     model.check_every_moment(&cluster).await;
 }

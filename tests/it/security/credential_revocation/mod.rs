@@ -21,7 +21,7 @@ use std::time::SystemTime;
 use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
 use net::pki::{CertificateAuthority, PrivateKeyPem};
-use state::{CredentialKind, Level, Revocation};
+use state::{CredentialKind, Revocation};
 use tempfile::TempDir;
 use testkit::{Cluster, WAIT_TIMEOUT, free_port, until};
 use tokio::net::{TcpListener, TcpStream};
@@ -62,13 +62,6 @@ struct Case {
 impl Case {
     fn is_revoked(&self) -> bool {
         self.revocation.is_some_and(|revocation| manual::revokes(revocation, &self.chain, self.is_root).unwrap())
-    }
-
-    /// Returns whether the credential is valid at cluster version 2, which has no join tokens or deleted identities.
-    fn survives_downgrade(&self) -> bool {
-        !self.is_revoked()
-            && !self.chain.contains(&CredentialKind::JoinToken)
-            && !matches!(self.revocation, Some(Revocation::DeleteUser | Revocation::DeleteRole))
     }
 
     async fn check(&self, nodes: &[Node], expected: bool, phase: &str) {
@@ -154,13 +147,13 @@ fn shared_prefix(revocation: Option<Revocation>, chain: &[CredentialKind]) -> &[
     &chain[..=(1..chain.len()).find(enters_code).unwrap_or(0)]
 }
 
-/// Returns one half of the matrix: the cases that block a downgrade, or the others.
-fn groups(blocking: bool) -> Vec<Group> {
+/// Returns one half of the matrix: the cases that involve single sign-on, or the others.
+fn groups(with_sso: bool) -> Vec<Group> {
     let mut groups: Vec<Group> = Vec::new();
     for (revocation, chain, is_root) in matrix() {
         // Tenants cannot reach a provider on loopback or create join tokens.
         let needs_first_account = chain[0] == CredentialKind::SsoIdentity || chain.contains(&CredentialKind::JoinToken);
-        if blocks_downgrade(revocation, &chain) != blocking
+        if involves_sso(revocation, &chain) != with_sso
             || needs_first_account && revocation == Some(Revocation::CloseAccount)
         {
             continue;
@@ -193,8 +186,7 @@ fn run(cluster: &Cluster, line: &str) -> String {
     cluster.conclave(line.split(' ')).run().unwrap().success().unwrap()
 }
 
-/// Returns whether a case leaves something in the state that blocks a downgrade.
-fn blocks_downgrade(revocation: Option<Revocation>, chain: &[CredentialKind]) -> bool {
+fn involves_sso(revocation: Option<Revocation>, chain: &[CredentialKind]) -> bool {
     chain[0] == CredentialKind::SsoIdentity || revocation == Some(Revocation::RevokeSubjectSessions)
 }
 
@@ -224,14 +216,9 @@ async fn run_group(nodes: &[Node], Group { revocation, mut chains, is_root }: Gr
 
 /// Runs one half of the matrix. Takes one backup before the credentials are issued and one after they are revoked, and
 /// returns the path of the first.
-async fn issue_and_revoke(
-    cluster: &Cluster,
-    nodes: &[Node],
-    backups: &Path,
-    blocking: bool,
-) -> (Vec<Subject>, Vec<Case>, PathBuf) {
+async fn issue_and_revoke(cluster: &Cluster, nodes: &[Node], backups: &Path, with_sso: bool) -> (Vec<Case>, PathBuf) {
     let provider = Provider::start().await;
-    let groups = groups(blocking);
+    let groups = groups(with_sso);
     let subjects = groups
         .iter()
         .enumerate()
@@ -242,7 +229,7 @@ async fn issue_and_revoke(
     let runs = groups.into_iter().zip(&subjects).map(|(group, subject)| run_group(nodes, group, subject));
     let cases = stream::iter(runs).buffer_unordered(CONCURRENT_SUBJECTS).concat().await;
     backup(cluster, backups);
-    (subjects, cases, first)
+    (cases, first)
 }
 
 /// Restores the first backup, with and without the newer one.
@@ -274,16 +261,10 @@ async fn revoked_credentials_stay_rejected_everywhere() {
     let cluster = Cluster::start_with(3, &NO_THROTTLING).unwrap();
     let nodes = Node::all(&cluster);
     let backups = TempDir::with_prefix("conclave-backups-").unwrap();
-    let (subjects, cases, first) = issue_and_revoke(&cluster, &nodes, backups.path(), false).await;
+    let (cases, first) = issue_and_revoke(&cluster, &nodes, backups.path(), false).await;
 
-    for _ in 2..Level::NEWEST.0 {
-        run(&cluster, "cluster upgrade revert");
-    }
-    check_all(&cases, &nodes, "after a downgrade", |case| Some(case.survives_downgrade())).await;
-    stream::iter(&subjects).for_each_concurrent(CONCURRENT_SUBJECTS, |it| it.allow_first_level(&nodes[0])).await;
     run(&cluster, "cluster upgrade revert");
-    run(&cluster, "cluster upgrade finalize");
-    check_all(&cases, &nodes, "after level 1", |case| case.is_revoked().then_some(false)).await;
+    check_all(&cases, &nodes, "after a downgrade", |case| Some(!case.is_revoked())).await;
     check_restores(cluster, &cases, &first).await;
 }
 
@@ -293,14 +274,10 @@ async fn revoked_sso_credentials_stay_rejected_everywhere() {
     let cluster = Cluster::start_with(3, &NO_THROTTLING).unwrap();
     let nodes = Node::all(&cluster);
     let backups = TempDir::with_prefix("conclave-backups-").unwrap();
-    let (_, cases, first) = issue_and_revoke(&cluster, &nodes, backups.path(), true).await;
+    let (cases, first) = issue_and_revoke(&cluster, &nodes, backups.path(), true).await;
 
-    for _ in 3..Level::NEWEST.0 {
-        run(&cluster, "cluster upgrade revert");
-    }
-    check_all(&cases, &nodes, "after a downgrade", |case| case.is_revoked().then_some(false)).await;
-    let refusal = cluster.conclave(["cluster", "upgrade", "revert"]).run().unwrap().success().unwrap_err();
-    assert!(format!("{refusal:#}").contains("single sign-on through"), "{refusal:#}");
+    run(&cluster, "cluster upgrade revert");
+    check_all(&cases, &nodes, "after a downgrade", |case| Some(!case.is_revoked())).await;
     check_restores(cluster, &cases, &first).await;
 }
 

@@ -6,7 +6,7 @@ use std::time::SystemTime;
 
 use base64::Engine as _;
 use client::Client;
-use client::accounts::{CloseAccountRequest, CreateAccountRequest, ReopenAccountRequest};
+use client::accounts::{CloseAccountRequest, CreateAccountRequest};
 use client::console::CreateConsoleLinkRequest;
 use client::identity::{BindCertificateRequest, UnbindCertificateRequest};
 use client::join_tokens::CreateJoinTokenRequest;
@@ -41,7 +41,6 @@ pub(super) struct Subject {
     operator: Key,
     key: Option<Key>,
     device: Option<Device>,
-    has_password: bool,
     /// Whether the credentials are root's instead of the user's.
     is_root: bool,
     provider: Arc<Provider>,
@@ -66,18 +65,8 @@ impl Subject {
         let account = FIRST_ACCOUNT.to_owned();
         let root = operator.clone();
         let has_password = kinds.contains(&Kind::Password) || kinds.contains(&Kind::PasswordSession);
-        let mut subject = Self {
-            name,
-            account,
-            root,
-            operator,
-            key: None,
-            device: None,
-            has_password,
-            is_root,
-            provider,
-            stored: None,
-        };
+        let mut subject =
+            Self { name, account, root, operator, key: None, device: None, is_root, provider, stored: None };
         if is_root || group.revocation == Some(Revocation::CloseAccount) {
             let request = CreateAccountRequest { name: subject.name.clone(), account_id: None };
             let tenant = subject.as_operator(node).accounts().create_account(request).await.unwrap();
@@ -288,20 +277,6 @@ impl Subject {
             },
             Revocation::CloseAccount => self.close_account(node).await,
         }
-    }
-
-    /// Deletes the password, which would otherwise block the downgrade to cluster version 1.
-    pub(super) async fn allow_first_level(&self, node: &Node) {
-        if !self.has_password {
-            return;
-        }
-        if self.account == FIRST_ACCOUNT {
-            return self.delete_password(node).await;
-        }
-        let request = ReopenAccountRequest { account_id: self.account.clone() };
-        self.as_operator(node).accounts().reopen_account(request).await.unwrap();
-        self.delete_password(node).await;
-        self.close_account(node).await;
     }
 
     async fn create_key(&mut self, node: &Node) -> Key {

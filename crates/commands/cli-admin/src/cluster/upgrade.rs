@@ -41,7 +41,8 @@ pub enum UpgradeCommand {
     },
     /// Lower the cluster version to allow a downgrade.
     ///
-    /// Works only if nothing depends on the current cluster version. You can then reinstall the previous release.
+    /// Loses no data: the command fails and names whatever needs the current cluster version. You can then reinstall the
+    /// previous release. The lowest cluster version is 7.
     Revert {
         #[command(flatten)]
         connection: Connection,

@@ -63,7 +63,6 @@ impl std::fmt::Debug for Parcel {
 #[derive(Clone, Debug)]
 struct CachedParcel {
     parcel: Parcel,
-    is_packed: bool,
     /// Sequence number of the last record.
     last: u64,
     /// Time of the latest record.
@@ -78,10 +77,10 @@ pub(crate) struct RecentParcels(Mutex<VecDeque<CachedParcel>>);
 impl RecentParcels {
     /// Returns the cached parcel that follows `sequence`. Parcels under an older barrier term are ignored, because the
     /// peer may no longer be able to decrypt them.
-    fn after(&self, node: NodeId, sequence: u64, term: u32, packed: bool) -> Option<CachedParcel> {
-        let is_next = |CachedParcel { parcel, is_packed, .. }: &&CachedParcel| {
+    fn after(&self, node: NodeId, sequence: u64, term: u32) -> Option<CachedParcel> {
+        let is_next = |CachedParcel { parcel, .. }: &&CachedParcel| {
             let is_next = parcel.node == node && parcel.first == sequence + 1;
-            is_next && *is_packed == packed && record_term(&parcel.sealed) == Some(term)
+            is_next && record_term(&parcel.sealed) == Some(term)
         };
         self.0.lock().iter().find(is_next).cloned()
     }
@@ -149,15 +148,13 @@ pub(crate) struct ParcelSource<'a> {
 
 impl ParcelSource<'_> {
     /// Returns parcels with the records after `known`, which maps each node to the last sequence number that the peer
-    /// has. For a node that is missing from `known`, the parcels start at its oldest record. `packed` enables
-    /// compression.
+    /// has. For a node that is missing from `known`, the parcels start at its oldest record.
     ///
     /// Runs whose latest record has expired are skipped. A peer that has deleted all records of a removed node forgets
     /// that chain's head on restart, and would otherwise receive the records again.
     pub(crate) fn parcels_after(
         &self,
         known: &BTreeMap<NodeId, u64>,
-        packed: bool,
         is_expired: impl Fn(Timestamp) -> bool,
     ) -> Result<Vec<Parcel>, ReadError> {
         let mut reader = Reader::new(self.store);
@@ -168,11 +165,11 @@ impl ParcelSource<'_> {
             let mut sequence = known.get(&node).copied().unwrap_or(0);
             let mut limit = RESPONSE_BYTES;
             while sequence < head.sequence && bytes < limit {
-                let created = self.recent_parcels.after(node, sequence, self.cluster.active_term(), packed);
+                let created = self.recent_parcels.after(node, sequence, self.cluster.active_term());
                 let created = match created.filter(|created| !is_expired(created.latest)) {
                     Some(created) => Ok(Some(created)),
                     None => self
-                        .build_parcel(&mut reader, node, sequence, packed, &is_expired)
+                        .build_parcel(&mut reader, node, sequence, &is_expired)
                         .inspect(|created| self.recent_parcels.insert(created.as_ref())),
                 };
                 match created {
@@ -205,7 +202,6 @@ impl ParcelSource<'_> {
         reader: &mut Reader<'_>,
         node: NodeId,
         mut sequence: u64,
-        is_packed: bool,
         is_expired: impl Fn(Timestamp) -> bool,
     ) -> Result<Option<CachedParcel>, ReadError> {
         let next = |sequence| self.catalog.after(node, sequence);
@@ -217,13 +213,9 @@ impl ParcelSource<'_> {
             None => read_after(reader, self.catalog, node, sequence)?,
         };
         let Some(RecordSpan { facts, before, after, frames }) = collected else { return Ok(None) };
-        let sealed = if is_packed {
-            Packed::of(facts, before, after, &frames)?.seal(self.cluster)
-        } else {
-            Run::parse(node, facts.first, Run::bytes_of(before, &frames))?.seal(self.cluster)
-        };
+        let sealed = Packed::of(facts, before, after, &frames)?.seal(self.cluster);
         let parcel = Parcel { node, first: facts.first, sealed };
-        Ok(Some(CachedParcel { parcel, is_packed, last: facts.last(), latest: facts.latest }))
+        Ok(Some(CachedParcel { parcel, last: facts.last(), latest: facts.latest }))
     }
 
     /// Returns the next records if they are still in memory.

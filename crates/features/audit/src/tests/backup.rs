@@ -71,7 +71,6 @@ async fn restore_reports_exactly_the_gap_on_every_node() {
     let joining = TrailFixture { node: NodeId(102), ..home.of_peer() };
     let restored = restored.open();
     let joining = joining.open();
-    joining.enable_intents(|| true);
     assert_eq!(faults(&joining, &anchors), [(home.node, 1, false)], "anchors without records");
     copy(&restored, &joining).await;
     for node in [&restored, &joining] {
@@ -83,8 +82,7 @@ async fn restore_reports_exactly_the_gap_on_every_node() {
 
     // The lost node's disk is recovered.
     drop(trail);
-    let parcels =
-        joining.open_former(&home.audit(), None).unwrap().parcels_after(&joining.last_sequences(), true).unwrap();
+    let parcels = joining.open_former(&home.audit(), None).unwrap().parcels_after(&joining.last_sequences()).unwrap();
     joining.import_parcels(&parcels).unwrap().durable().await.unwrap();
     assert_eq!(found(&joining, &reads()).await[0], read(710));
     assert_eq!(faults(&joining, &anchors), [(home.node, backed_up.head.sequence + 2, true)]);

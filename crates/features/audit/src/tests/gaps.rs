@@ -105,7 +105,7 @@ async fn gap_cannot_cover_what_a_peer_holds() {
     run_rounds(&holder, &[&hiding, &holder]).await;
     assert_eq!(found(&holder, &with(Attribute::EventName("AuditGap".to_owned()))).await.len(), 2);
 
-    let without_lost = holder.parcels_after(&[(lost.node(), u64::MAX)].into(), false).unwrap();
+    let without_lost = holder.parcels_after(&[(lost.node(), u64::MAX)].into()).unwrap();
     hiding.import_parcels(&without_lost).unwrap().durable().await.unwrap();
     assert_eq!(faults(&hiding, &[]), [false]);
     copy(&holder, &hiding).await;

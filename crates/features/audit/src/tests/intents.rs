@@ -2,8 +2,6 @@
 
 use std::fs;
 use std::path::Path;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::{SEGMENT_BYTES, TrailFixture, add, all, end, found, long, only_chain, requests, until};
 use crate::fixtures::read;
@@ -21,13 +19,11 @@ async fn begin(trail: &NodeTrail, requests: impl IntoIterator<Item = Record>) {
 async fn unfinished_requests_of_a_former_node_are_adopted() {
     let home = TrailFixture::new();
     let trail = home.open();
-    trail.enable_intents(|| true);
     trail.begin(&read(1)).unwrap().durable().await.unwrap();
     drop(trail);
 
     let successor = home.of_peer();
     let trail = successor.open();
-    trail.enable_intents(|| true);
     let former = trail.open_former(&home.audit(), None).unwrap();
     trail.adopt_unfinished(&former).unwrap().durable().await.unwrap();
     assert_eq!(trail.take_unfinished(), [read(1)]);
@@ -41,7 +37,6 @@ fn requests_on_many_threads_are_recorded_once() {
     const ROUNDS: u64 = 20;
     let home = TrailFixture::new();
     let trail = home.open();
-    trail.enable_intents(|| true);
     let in_flight = std::sync::Barrier::new(usize::try_from(THREADS).unwrap());
     let client = |number| {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
@@ -74,7 +69,6 @@ fn requests_on_many_threads_are_recorded_once() {
 async fn intent_resolved_in_same_batch_is_omitted() {
     let home = TrailFixture::new();
     let trail = home.open();
-    trail.enable_intents(|| true);
     let intent = trail.begin(&read(1)).unwrap();
     drop(trail.end(&read(1), &intent));
     intent.durable().await.unwrap();
@@ -92,8 +86,6 @@ async fn intent_resolved_in_same_batch_is_omitted() {
 async fn unresolved_intents_are_reported_after_restart() {
     let home = TrailFixture::new();
     let trail = home.open();
-    assert!(trail.begin(&read(0)).is_none(), "intent records are not enabled yet");
-    trail.enable_intents(|| true);
     begin(&trail, (1..=4).map(read)).await;
     drop(end(&trail, &read(2)));
     trail.withdraw(&read(3).request_id, &Ticket::completed(Ok(())));
@@ -117,7 +109,6 @@ async fn unresolved_intents_are_reported_after_restart() {
 async fn oversized_intent_batch_is_written() {
     let home = TrailFixture::new();
     let trail = home.open();
-    trail.enable_intents(|| true);
     // These intents share one batch, which is larger than both a log entry and a segment.
     begin(&trail, (0..200).map(long)).await;
     for time in 0..199 {
@@ -141,7 +132,6 @@ async fn disk_recovery_spares_in_flight_intents() {
     };
     mount(&disk);
     let trail = home.open();
-    trail.enable_intents(|| true);
     begin(&trail, (1..=2).map(read)).await;
     mount(&nothing);
     until("the log still accepts writes without its directory", async || trail.add(long(3)).durable().await.err())
@@ -158,7 +148,6 @@ async fn disk_recovery_spares_in_flight_intents() {
 async fn archiving_and_verification_skip_intents() {
     let home = TrailFixture { log_bytes: SEGMENT_BYTES, ..TrailFixture::new() };
     let trail = home.open();
-    trail.enable_intents(|| true);
     let mut records = requests(0..3_000);
     for some in records.chunks(100) {
         begin(&trail, some.to_vec()).await;
@@ -174,23 +163,4 @@ async fn archiving_and_verification_skip_intents() {
     assert_eq!((chain.last - chain.first, chain.fault), (2_999, None));
     drop(trail);
     assert!(home.open().take_unfinished().is_empty());
-}
-
-#[tokio::test]
-async fn downgrade_purges_intents() {
-    let home = TrailFixture::new();
-    let trail = home.open();
-    let is_allowed = Arc::new(AtomicBool::new(true));
-    let allowed = Arc::clone(&is_allowed);
-    trail.enable_intents(move || allowed.load(Ordering::Relaxed));
-    begin(&trail, [read(1)]).await;
-    assert!(trail.log_has_intents());
-    is_allowed.store(false, Ordering::Relaxed);
-    assert!(trail.begin(&read(2)).is_none());
-    // Archiving waits for the last intent to be resolved.
-    let (forgotten, ()) = tokio::join!(trail.purge_intents(), async { drop(end(&trail, &read(1))) });
-    forgotten.unwrap();
-    add(&trail, [read(2)]).await;
-    assert!(!trail.log_has_intents());
-    assert_eq!(found(&trail, &all()).await, [read(2), read(1)]);
 }

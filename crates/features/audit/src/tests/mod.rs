@@ -162,7 +162,7 @@ fn end(trail: &NodeTrail, record: &Record) -> Ticket {
 /// Replicates the missing records from `from` to `to`, as peers do.
 async fn copy(from: &NodeTrail, to: &NodeTrail) {
     loop {
-        let parcels = from.parcels_after(&to.last_sequences(), to.accepts_packed()).unwrap();
+        let parcels = from.parcels_after(&to.last_sequences()).unwrap();
         if parcels.iter().all(|parcel| parcel.node == to.node()) {
             return;
         }

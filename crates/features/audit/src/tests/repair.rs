@@ -43,7 +43,7 @@ fn fill_holes(trail: &NodeTrail, peer: &NodeTrail) {
     let mut holes = trail.holes();
     while let Some(hole) = holes.pop() {
         let known = BTreeMap::from([(peer.node(), u64::MAX), (hole.node, hole.sequences.start() - 1)]);
-        holes.extend(trail.fill_hole(&hole, &peer.parcels_after(&known, true).unwrap()).unwrap());
+        holes.extend(trail.fill_hole(&hole, &peer.parcels_after(&known).unwrap()).unwrap());
     }
 }
 

@@ -15,8 +15,6 @@ async fn records_replicate_to_every_node() {
     let one = home.open();
     let other = peer.open();
     // This also lets copies be stored compressed.
-    one.enable_intents(|| true);
-    other.enable_intents(|| true);
     for round in 0..8 {
         // Some of these are replicated from the archive.
         for some in requests(round * 1_000..round * 1_000 + 500).chunks(50) {
@@ -52,7 +50,7 @@ async fn parcels_are_cached_per_barrier_term() {
     add(&trail, [read(0)]).await;
     let known = trail.last_sequences();
     add(&trail, (1..10).map(read)).await;
-    let parcels = || trail.parcels_after(&known, false).unwrap();
+    let parcels = || trail.parcels_after(&known).unwrap();
     let first = parcels();
     assert_eq!(parcels(), first);
     add(&trail, (10..20).map(read)).await;
@@ -70,7 +68,7 @@ async fn expired_records_are_not_replicated() {
     let one = home.open();
     let other = peer.open();
     add(&one, [read(1)]).await;
-    assert!(one.parcels_after(&other.last_sequences(), false).unwrap().is_empty());
+    assert!(one.parcels_after(&other.last_sequences()).unwrap().is_empty());
     let kept = read(now().as_millis());
     add(&one, [kept.clone()]).await;
     copy(&one, &other).await;
@@ -125,7 +123,7 @@ async fn tampering_contradicts_anchors_and_copies() {
     let early = TrailFixture { cluster: Arc::clone(&home.cluster), ..TrailFixture::new() };
     let early = early.open();
     add(&early, (1..21).map(read)).await;
-    let parcels = early.parcels_after(&other.last_sequences(), false).unwrap();
+    let parcels = early.parcels_after(&other.last_sequences()).unwrap();
     other.import_parcels(&parcels).unwrap().durable().await.unwrap();
     assert_eq!(other.contradicted_chains(), [NodeId(3)].into());
     assert_eq!(other.last_sequences(), early.last_sequences(), "copying continues");
@@ -143,7 +141,7 @@ async fn unknown_barrier_term_defers_replication() {
     let from = ahead.open();
     let to = behind.open();
     add(&from, [read(1)]).await;
-    let parcels = from.parcels_after(&to.last_sequences(), to.accepts_packed()).unwrap();
+    let parcels = from.parcels_after(&to.last_sequences()).unwrap();
     assert!(to.import_parcels(&parcels).is_err());
     assert!(to.contradicted_chains().is_empty(), "the parcels are unmodified");
     behind.cluster.adopt(&ahead.cluster);
@@ -157,7 +155,6 @@ async fn each_after_visits_every_record_once() {
     let of_peer = home.of_peer();
     let trail = home.open();
     let peer = of_peer.open();
-    peer.enable_intents(|| true);
     for times in [1..=3, 4..=6] {
         add(&trail, times.map(read)).await;
         copy(&trail, &peer).await;

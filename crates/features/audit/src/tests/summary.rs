@@ -3,7 +3,6 @@
 use std::fs;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use storage::log::{LogEntry, LogOptions, LogStore, Payload, SegmentLog};
 
@@ -13,13 +12,6 @@ use crate::store::files::append_durably;
 use crate::store::intents;
 use crate::write::group_commit::MAX_REQUEST_TIME;
 use crate::{Attribute, NodeTrail, Record, Trail};
-
-fn open(home: &TrailFixture) -> NodeTrail {
-    let trail = home.open();
-    trail.enable_intents(|| true);
-    trail.enable_summaries(|| true);
-    trail
-}
 
 fn summary_file(home: &TrailFixture) -> PathBuf {
     home.audit().join("summary")
@@ -57,7 +49,7 @@ fn rewrite_log(home: &TrailFixture, edit: impl FnOnce(&mut Vec<LogEntry>)) {
 /// Returns a closed trail with ten entries of one record each, all of which are summarized.
 async fn summarized_trail() -> TrailFixture {
     let home = TrailFixture::new();
-    let trail = open(&home);
+    let trail = home.open();
     add_entries(&trail, 0..10).await;
     assert!(trail.summarize().await);
     drop(trail);
@@ -68,7 +60,7 @@ async fn summarized_trail() -> TrailFixture {
 async fn start_replays_only_entries_after_summary() {
     let home = TrailFixture::new();
     let peer = home.of_peer();
-    let trail = open(&home);
+    let trail = home.open();
     let other = peer.open();
     add_entries(&trail, 0..10).await;
     add_entries(&other, 10..20).await;
@@ -79,7 +71,7 @@ async fn start_replays_only_entries_after_summary() {
     let sequences = trail.last_sequences();
     drop(trail);
 
-    let trail = open(&home);
+    let trail = home.open();
     assert!(trail.replayed_entries().unwrap() <= 4, "the last summarized batch may be replayed too");
     assert_eq!((trail.head(), trail.last_sequences()), (head, sequences));
     add_entries(&trail, 23..24).await;
@@ -90,30 +82,19 @@ async fn start_replays_only_entries_after_summary() {
 }
 
 #[tokio::test]
-async fn summary_is_written_only_while_allowed() {
+async fn summary_is_written_once_enough_records_are_new() {
     let home = TrailFixture::new();
     let trail = home.open();
-    let is_allowed = Arc::new(AtomicBool::new(false));
-    let allowed = Arc::clone(&is_allowed);
-    trail.enable_summaries(move || allowed.load(Ordering::Relaxed));
     for _ in 0..10 {
         add(&trail, (0..2_000).map(read)).await;
     }
-    assert!(!trail.summarize().await && !summary_file(&home).exists());
-
-    is_allowed.store(true, Ordering::Relaxed);
     until("no summary is written", async || summary_file(&home).exists().then_some(())).await;
-
-    is_allowed.store(false, Ordering::Relaxed);
-    trail.remove_summary().unwrap();
-    assert!(!trail.summarize().await && !summary_file(&home).exists());
-    trail.remove_summary().unwrap();
 }
 
 #[tokio::test]
 async fn summary_keeps_requests_in_flight_unfinished() {
     let home = TrailFixture::new();
-    let trail = open(&home);
+    let trail = home.open();
     let intents = [1, 2].map(|time| trail.begin(&read(time)).unwrap());
     trail.flush().durable().await.unwrap();
     drop(trail.end(&read(1), &intents[0]));
@@ -125,29 +106,29 @@ async fn summary_keeps_requests_in_flight_unfinished() {
     assert!(trail.summarize().await);
     drop(trail);
 
-    let trail = open(&home);
+    let trail = home.open();
     assert!(trail.replayed_entries().unwrap() < 10, "completed requests do not hold back the summary");
     assert!(!trail.summarize().await, "the request has no record yet");
     assert_eq!(trail.take_unfinished(), [read(4)]);
     assert!(!trail.summarize().await, "the service has not added the record yet");
     drop(trail);
 
-    let trail = open(&home);
+    let trail = home.open();
     assert_eq!(trail.take_unfinished(), [read(4)]);
     drop(trail.add(read(4)));
     assert!(trail.summarize().await);
     drop(trail);
-    assert_eq!(open(&home).take_unfinished(), []);
+    assert_eq!(home.open().take_unfinished(), []);
 }
 
 #[tokio::test]
 async fn unfinished_request_is_retried_if_its_record_is_rejected() {
     let home = TrailFixture::new();
-    let trail = open(&home);
+    let trail = home.open();
     trail.begin(&read(1)).unwrap().durable().await.unwrap();
     drop(trail);
 
-    let trail = open(&home);
+    let trail = home.open();
     assert_eq!(trail.take_unfinished(), [read(1)]);
     let stall = trail.stall_log();
     while trail.ready().is_ok() {
@@ -162,13 +143,13 @@ async fn unfinished_request_is_retried_if_its_record_is_rejected() {
     add(&trail, [read(1)]).await;
     assert!(trail.summarize().await);
     drop(trail);
-    assert_eq!(open(&home).take_unfinished(), []);
+    assert_eq!(home.open().take_unfinished(), []);
 }
 
 #[tokio::test]
 async fn summary_keeps_intent_that_directly_follows_the_archive() {
     let home = TrailFixture::new();
-    let trail = open(&home);
+    let trail = home.open();
     // The request starts while entry 0 is in flight, so its intent becomes entry 1.
     let stall = trail.stall_log();
     drop(trail.add(read(10)));
@@ -179,27 +160,27 @@ async fn summary_keeps_intent_that_directly_follows_the_archive() {
     trail.archive_before(1);
     assert!(trail.summarize().await);
     drop(trail);
-    assert_eq!(open(&home).take_unfinished(), [read(1)]);
+    assert_eq!(home.open().take_unfinished(), [read(1)]);
 }
 
 #[tokio::test]
 async fn purged_intent_does_not_hold_back_the_summary() {
     let home = TrailFixture::new();
-    let trail = open(&home);
+    let trail = home.open();
     trail.begin(&read(1)).unwrap().durable().await.unwrap();
     add_entries(&trail, 10..20).await;
     trail.archive_before(3);
     assert!(trail.summarize().await);
     drop(trail);
-    assert!(open(&home).replayed_entries().unwrap() <= 1, "only the last summarized batch may be replayed");
+    assert!(home.open().replayed_entries().unwrap() <= 1, "only the last summarized batch may be replayed");
 }
 
 #[tokio::test]
 async fn summary_keeps_intents_of_other_nodes() {
     let home = TrailFixture::new();
     let peer = home.of_peer();
-    let witness = open(&home);
-    let other = open(&peer);
+    let witness = home.open();
+    let other = peer.open();
     drop(other.begin(&read(1)));
     assert!(witness.witness(other.node(), &other.note().unwrap().0));
     witness.persist_notes();
@@ -208,7 +189,7 @@ async fn summary_keeps_intents_of_other_nodes() {
     witness.process_notes_after(MAX_REQUEST_TIME);
     assert!(!witness.summarize().await);
     drop(witness);
-    assert_eq!(open(&home).take_unfinished(), [read(1)]);
+    assert_eq!(home.open().take_unfinished(), [read(1)]);
 }
 
 #[tokio::test]
@@ -220,12 +201,12 @@ async fn corrupt_or_missing_summary_falls_back_to_full_replay() {
     let truncated = intact[..intact.len() / 2].to_vec();
     for bytes in [flipped(0), flipped(8), flipped(intact.len() / 2), truncated, Vec::new(), foreign] {
         fs::write(summary_file(&home), bytes).unwrap();
-        let trail = open(&home);
+        let trail = home.open();
         assert_eq!(trail.replayed_entries(), Some(10));
         assert_eq!(found(&trail, &all()).await, newest_first(0..10));
     }
     fs::remove_file(summary_file(&home)).unwrap();
-    assert_eq!(open(&home).replayed_entries(), Some(10));
+    assert_eq!(home.open().replayed_entries(), Some(10));
     assert!(!home.audit().join("damaged-1").exists());
 }
 
@@ -234,13 +215,13 @@ async fn summary_of_a_different_log_is_ignored() {
     let home = summarized_trail().await;
     rewrite_log(&home, |entries| entries.truncate(8));
     fs::remove_file(home.audit().join("head")).unwrap();
-    let trail = open(&home);
+    let trail = home.open();
     assert_eq!(trail.replayed_entries(), Some(8));
     // The log grows past the end of the summary, with other records.
     add_entries(&trail, 20..24).await;
     drop(trail);
 
-    let trail = open(&home);
+    let trail = home.open();
     assert_eq!(trail.replayed_entries(), Some(12));
     assert_eq!(found(&trail, &all()).await, [newest_first(20..24), newest_first(0..8)].concat());
 }
@@ -249,7 +230,7 @@ async fn summary_of_a_different_log_is_ignored() {
 #[tokio::test]
 async fn summary_may_overlap_the_archive() {
     let mut home = TrailFixture::new();
-    let trail = open(&home);
+    let trail = home.open();
     for some in requests(0..1_000).chunks(50) {
         add(&trail, some.to_vec()).await;
     }
@@ -277,14 +258,14 @@ async fn summary_may_overlap_the_archive() {
 async fn damage_under_a_summary_is_found_in_the_background() {
     let home = summarized_trail().await;
     rewrite_log(&home, |entries| entries[3].payload = Payload::Command(vec![1; 100].into()));
-    let trail = open(&home);
+    let trail = home.open();
     let gap = until("the gap is not recorded", async || events(&trail, "AuditGap").await?.pop()).await;
     assert_eq!(gap.count, 1);
     assert!(home.audit().join("damaged-1").join("log").exists(), "the log is kept");
     add(&trail, [read(10)]).await;
     drop(trail);
 
-    let trail = open(&home);
+    let trail = home.open();
     assert_eq!(events(&trail, "GetSecretValue").await, Some([newest_first(4..11), newest_first(0..3)].concat()));
     assert_eq!(events(&trail, "AuditGap").await.unwrap().len(), 1);
 }
@@ -292,13 +273,13 @@ async fn damage_under_a_summary_is_found_in_the_background() {
 #[tokio::test]
 async fn checksum_error_under_a_summary_is_found_at_start() {
     let home = TrailFixture::new();
-    let trail = open(&home);
+    let trail = home.open();
     add_long(&trail, 0..500).await;
     assert!(trail.summarize().await);
     drop(trail);
     damage_log(&home);
 
-    let trail = open(&home);
+    let trail = home.open();
     let left = events(&trail, "GetSecretValue").await.unwrap().len() as u64;
     assert_eq!(events(&trail, "AuditGap").await.unwrap()[0].count, 500 - left);
     assert_eq!(trail.own_count_after(0), left + 1, "the catalog does not list the lost records");
@@ -309,7 +290,7 @@ async fn checksum_error_under_a_summary_is_found_at_start() {
 async fn summary_that_lists_a_lost_entry_is_discarded() {
     let home = summarized_trail().await;
     rewrite_log(&home, |entries| entries[3] = intents::blank(home.node, 3));
-    let trail = open(&home);
+    let trail = home.open();
     until("the log is not replayed", async || (trail.replayed_entries() == Some(10)).then_some(())).await;
     assert!(!summary_file(&home).exists());
     assert_eq!(found(&trail, &all()).await, [newest_first(4..10), newest_first(0..3)].concat());

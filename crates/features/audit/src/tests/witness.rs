@@ -21,8 +21,6 @@ impl Pair {
         let peer = home.of_peer();
         let node = home.open();
         let witness = peer.open();
-        node.enable_intents(|| true);
-        witness.enable_intents(|| true);
         Self { homes: [home, peer], node, witness }
     }
 
@@ -105,7 +103,6 @@ async fn witness_discards_only_durable_notes() {
     // Restart the node without any state from its first run.
     let home = TrailFixture { cluster: Arc::clone(&pair.homes[0].cluster), ..TrailFixture::new() };
     pair.node = home.open();
-    pair.node.enable_intents(|| true);
     pair.begin(2..=2);
     pair.send_note();
     // The second batch is submitted only after the first has completed.
@@ -137,7 +134,6 @@ async fn witness_rejects_notes_it_cannot_hold() {
     let (note, _) = pair.node.note().unwrap();
     let node = pair.node.node();
     assert!(!pair.witness.witness(node, &note[..23]), "an invalid note is rejected");
-    assert!(!TrailFixture::new().open().witness(node, &note), "the cluster does not use intent records yet");
     let mut of_later_term = note.to_vec();
     of_later_term[25] += 1;
     assert!(!pair.witness.witness(node, &of_later_term), "the witness could not decrypt it");

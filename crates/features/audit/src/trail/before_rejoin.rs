@@ -70,7 +70,7 @@ impl FormerTrail {
     ///
     /// # Errors
     /// Fails if later records exist but cannot be read.
-    pub fn parcels_after(&self, known: &BTreeMap<NodeId, u64>, packed: bool) -> io::Result<Vec<Parcel>> {
+    pub fn parcels_after(&self, known: &BTreeMap<NodeId, u64>) -> io::Result<Vec<Parcel>> {
         let recent_parcels = RecentParcels::default();
         let recent = RecentRuns::default();
         let store = &self.store;
@@ -83,7 +83,7 @@ impl FormerTrail {
             own: (self.node, &recent),
             on_damage: &|_, _| ControlFlow::Break(()),
         };
-        let parcels = source.parcels_after(known, packed, |time| time < self.cutoff).map_err(io::Error::other)?;
+        let parcels = source.parcels_after(known, |time| time < self.cutoff).map_err(io::Error::other)?;
         let is_left = |(node, head): (NodeId, crate::Head)| {
             let last_run = catalog.after(node, head.sequence.saturating_sub(1));
             known.get(&node).is_none_or(|known| *known < head.sequence)

@@ -23,7 +23,7 @@ use crate::verify::chain::cutoff;
 /// Nice value increment for the maintenance thread.
 const NICE: i32 = 10;
 /// Interval between maintenance passes.
-pub(super) const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(1);
+const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(1);
 /// The interval on a disk that is so full that its log may have to be archived sooner.
 const TIGHT_INTERVAL: Duration = Duration::from_millis(100);
 /// When the log is archived, the newest 1/N of its entries stay in it.

@@ -69,13 +69,8 @@ pub trait Trail: Send + Sync {
     /// Adds a record. Records are stored in the order in which they are added.
     fn add(&self, record: Record) -> Ticket;
 
-    /// Returns whether an intent is logged when a request starts.
-    fn intents_enabled(&self) -> bool {
-        false
-    }
-
     /// Logs an intent for a request, so that its response need not wait for the final record. The caller must follow up
-    /// with [`Self::end`] or [`Self::withdraw`]. Returns `None` if intents are disabled.
+    /// with [`Self::end`] or [`Self::withdraw`]. Returns `None` if the trail keeps no intents.
     fn begin(&self, _intent: &Record) -> Option<Ticket> {
         None
     }

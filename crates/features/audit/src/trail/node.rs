@@ -29,19 +29,15 @@ use crate::retention::forecast::Growth;
 use crate::store::run::Head;
 use crate::trail::before_rejoin::FormerTrail;
 use crate::trail::completeness::ALL_TIME;
-use crate::trail::maintenance::MAINTENANCE_INTERVAL;
 use crate::trail::read::unreadable;
 use crate::trail::shared::TrailCore;
 use crate::trail::space::UnrecordedEvictions;
 use crate::trail::{Trail, TrailFuture};
 use crate::unavailable::Unavailable;
 use crate::verify::chain::cutoff;
-use crate::write::group_commit::MAX_REQUEST_TIME;
 use crate::write::ticket::Ticket;
 use crate::write::witness::{NOTE_STALE_AFTER, Receipt};
 
-/// Polling interval while waiting for in-flight requests to complete.
-const DRAIN_POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How long a search waits for earlier records to become durable.
 const SEARCH_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a backup waits for the newest records of the other members.
@@ -167,27 +163,6 @@ impl NodeTrail {
         self.inner.committer.set_load_gauge(in_flight);
     }
 
-    /// Lets responses wait for their intent instead of their final record, whenever `may_begin` returns true. Binaries
-    /// at cluster version 1 cannot open a log that contains intents.
-    pub fn enable_intents(&self, may_begin: impl Fn() -> bool + Send + Sync + 'static) {
-        self.inner.committer.enable_intents(Box::new(may_begin));
-    }
-
-    /// Periodically summarizes the log whenever `is_allowed` returns true, so that the next start need not decrypt all
-    /// of it. Binaries at cluster version 2 do not keep the summary up to date.
-    pub fn enable_summaries(&self, is_allowed: impl Fn() -> bool + Send + Sync + 'static) {
-        self.inner.summaries.enable(Box::new(is_allowed));
-    }
-
-    /// Deletes the summary of the log. If summaries were disabled before the call, no new one is written. Blocks on
-    /// disk I/O.
-    ///
-    /// # Errors
-    /// Fails if the file cannot be deleted.
-    pub fn remove_summary(&self) -> io::Result<()> {
-        self.inner.remove_summary()
-    }
-
     /// Writes a summary now, however few records are new. Returns whether it was written.
     #[cfg(test)]
     pub(crate) async fn summarize(&self) -> bool {
@@ -283,21 +258,12 @@ impl NodeTrail {
         }
     }
 
-    /// Archives the whole log, which drops its intents. If intents were disabled before the call, binaries at cluster
-    /// version 1 can open the trail afterwards.
+    /// Archives the whole log now.
     ///
     /// # Errors
     /// Fails if the trail is not open or cannot be written.
-    pub async fn purge_intents(&self) -> io::Result<()> {
-        let inner = &self.inner;
-        let committer = &self.inner.committer;
-        // Allow one maintenance pass to detect an unfinished request, and another for the service to record it.
-        let until = Instant::now() + MAX_REQUEST_TIME + 2 * MAINTENANCE_INTERVAL;
-        let is_busy = || committer.has_open_intents() || inner.witness.has_notes() || inner.needs_intents();
-        while is_busy() && Instant::now() < until {
-            tokio::time::sleep(DRAIN_POLL_INTERVAL).await;
-        }
-        committer.flush().durable().await.map_err(io::Error::other)?;
+    pub async fn archive_all(&self) -> io::Result<()> {
+        self.inner.committer.flush().durable().await.map_err(io::Error::other)?;
         let inner = Arc::clone(&self.inner);
         tasks::blocking(move || inner.archive_all()).await.map_err(io::Error::other)?
     }
@@ -335,8 +301,8 @@ impl NodeTrail {
     }
 
     /// Returns each node's next records after the sequence numbers in `known`, up to a size limit, for replication to a
-    /// peer. If `packed` is set, they are compressed; see [`Self::accepts_packed`]. Blocks on disk I/O.
-    pub fn parcels_after(&self, known: &BTreeMap<NodeId, u64>, packed: bool) -> Result<Vec<Parcel>, Unavailable> {
+    /// peer. Blocks on disk I/O.
+    pub fn parcels_after(&self, known: &BTreeMap<NodeId, u64>) -> Result<Vec<Parcel>, Unavailable> {
         let inner = &self.inner;
         let store = self.inner.require_store()?;
         let own = (inner.node, inner.committer.recent());
@@ -352,13 +318,7 @@ impl NodeTrail {
                 ControlFlow::Continue(())
             },
         };
-        source.parcels_after(known, packed, inner.expiry()).map_err(|error| unreadable(&error))
-    }
-
-    /// Returns whether copies of other nodes' records may be stored compressed. As with intents, binaries at cluster
-    /// version 1 cannot read compressed copies.
-    pub fn accepts_packed(&self) -> bool {
-        self.inner.committer.intents_enabled()
+        source.parcels_after(known, inner.expiry()).map_err(|error| unreadable(&error))
     }
 
     /// Opens the trail that a former node of this cluster left in `dir`, with that node's barrier keys if they differ from
@@ -480,12 +440,8 @@ impl Trail for NodeTrail {
         self.inner.committer.add(&record)
     }
 
-    fn intents_enabled(&self) -> bool {
-        self.inner.committer.intents_enabled()
-    }
-
     fn begin(&self, intent: &Record) -> Option<Ticket> {
-        self.inner.committer.begin(intent)
+        Some(self.inner.committer.begin(intent))
     }
 
     fn end(&self, record: &Record, intent: &Ticket) -> Ticket {

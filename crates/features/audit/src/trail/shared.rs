@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use key_service::Barrier;
+use parking_lot::Mutex;
 use tasks::{FairPool, PoolLimits};
 use types::{AccountId, NodeId};
 
@@ -19,7 +20,6 @@ use crate::trail::node::TrailOptions;
 use crate::trail::open::Opening;
 use crate::trail::read::LoggedDamage;
 use crate::trail::space::DiskState;
-use crate::trail::summaries::SummaryGate;
 use crate::trail::verification::Verifications;
 use crate::unavailable::Unavailable;
 use crate::write::group_commit::Committer;
@@ -45,7 +45,8 @@ pub(super) struct TrailCore {
     /// Cache of the parcels recently built for peers.
     pub(super) parcels: RecentParcels,
     pub(super) witness: Witness,
-    pub(super) summaries: SummaryGate,
+    /// Held while the summary is written or deleted.
+    pub(super) summary_file: Mutex<()>,
     pub(super) completeness: Completeness,
     pub(super) verifications: Verifications,
     pub(super) opening: Opening,
@@ -71,7 +72,7 @@ impl TrailCore {
             logged_damage: LoggedDamage::default(),
             parcels: RecentParcels::default(),
             witness: Witness::default(),
-            summaries: SummaryGate::default(),
+            summary_file: Mutex::default(),
             completeness: Completeness::default(),
             verifications: Verifications::default(),
             opening: Opening::default(),

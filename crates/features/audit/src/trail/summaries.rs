@@ -3,8 +3,6 @@
 
 use std::io;
 
-use parking_lot::{Mutex, MutexGuard};
-
 use crate::store::files::{OpenError, Store};
 use crate::store::summary;
 use crate::trail::shared::{TrailCore, error_line};
@@ -13,45 +11,15 @@ use crate::unavailable::Unavailable;
 /// Number of new records after which the summary is rewritten. A start replays up to about this many.
 const SUMMARY_INTERVAL_RECORDS: u64 = 20_000;
 
-type IsAllowed = Box<dyn Fn() -> bool + Send + Sync>;
-
-/// Decides whether a summary may be written. Its lock is held while the file is written or deleted.
-#[derive(Default)]
-pub(super) struct SummaryGate(Mutex<Option<IsAllowed>>);
-
-impl SummaryGate {
-    pub(super) fn enable(&self, is_allowed: IsAllowed) {
-        *self.lock() = Some(is_allowed);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Option<IsAllowed>> {
-        self.0.lock()
-    }
-
-    /// Returns a guard if a summary may be written.
-    fn enter(&self) -> Option<MutexGuard<'_, Option<IsAllowed>>> {
-        let guard = self.lock();
-        guard.as_ref().is_some_and(|is_allowed| is_allowed()).then_some(guard)
-    }
-}
-
-impl std::fmt::Debug for SummaryGate {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("SummaryGate")
-    }
-}
-
 impl TrailCore {
     pub(super) fn summarize_if_due(&self, store: &Store) -> io::Result<()> {
-        let is_allowed = self.summaries.enter().is_some();
-        if is_allowed && store.unsummarized_records(&self.catalog) >= SUMMARY_INTERVAL_RECORDS {
+        if store.unsummarized_records(&self.catalog) >= SUMMARY_INTERVAL_RECORDS {
             self.summarize(store)?;
         }
         Ok(())
     }
 
-    /// Writes a summary, unless summaries are disabled or interrupted requests still lack their records. Returns
-    /// whether it was written.
+    /// Writes a summary, unless interrupted requests still lack their records. Returns whether it was written.
     pub(super) fn summarize(&self, store: &Store) -> io::Result<bool> {
         // The order matters. Once the index is fixed, each earlier intent is either unfinished, or its final record has
         // been added and the flush makes that record durable.
@@ -60,12 +28,12 @@ impl TrailCore {
             return Ok(false);
         }
         self.flush_blocking()?;
-        let Some(_writing) = self.summaries.enter() else { return Ok(false) };
+        let _writing = self.summary_file.lock();
         store.write_summary(&self.catalog, replay_from)
     }
 
-    pub(super) fn remove_summary(&self) -> io::Result<()> {
-        let _not_writing = self.summaries.lock();
+    fn remove_summary(&self) -> io::Result<()> {
+        let _not_writing = self.summary_file.lock();
         summary::remove(&self.dir)
     }
 

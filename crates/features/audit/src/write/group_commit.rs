@@ -179,8 +179,6 @@ pub(crate) struct Committer {
     enough: Condvar,
     /// Gauge of this node's in-flight requests.
     load_gauge: OnceLock<Arc<AtomicUsize>>,
-    /// Returns whether intents may currently be written.
-    may_begin: OnceLock<Box<dyn Fn() -> bool + Send + Sync>>,
     /// Number of this node's records made durable since startup.
     written: AtomicU64,
     /// This node's most recent durable records.
@@ -220,31 +218,15 @@ impl Committer {
         let state = Mutex::new(state);
         let enough = Condvar::new();
         let load_gauge = OnceLock::new();
-        let may_begin = OnceLock::new();
         let written = AtomicU64::new(0);
         let recent = RecentRuns::default();
-        Self { node, catalog, head_file, state, enough, load_gauge, may_begin, written, recent }
+        Self { node, catalog, head_file, state, enough, load_gauge, written, recent }
     }
 
     /// Sets the gauge of in-flight requests that drives batching.
     pub(crate) fn set_load_gauge(&self, in_flight: Arc<AtomicUsize>) {
         // A node has only one service, so this is set once.
         let _first = self.load_gauge.set(in_flight);
-    }
-
-    /// Enables intents whenever `may_begin` returns true.
-    pub(crate) fn enable_intents(&self, may_begin: Box<dyn Fn() -> bool + Send + Sync>) {
-        // A node has only one state machine, so this is set once.
-        let _first = self.may_begin.set(may_begin);
-    }
-
-    pub(crate) fn intents_enabled(&self) -> bool {
-        self.may_begin.get().is_some_and(|may_begin| may_begin())
-    }
-
-    /// Returns whether any request has an intent but no final record.
-    pub(crate) fn has_open_intents(&self) -> bool {
-        self.state.lock().begun > 0
     }
 
     /// Resumes writing to a newly opened log. Returns the number of records rejected while it was unavailable.
@@ -352,17 +334,13 @@ impl Committer {
         }
     }
 
-    /// Adds an intent to the open batch without triggering a flush. Returns `None` if intents are disabled.
-    pub(crate) fn begin(self: &Arc<Self>, intent: &Record) -> Option<Ticket> {
+    /// Adds an intent to the open batch without triggering a flush.
+    pub(crate) fn begin(self: &Arc<Self>, intent: &Record) -> Ticket {
         let frame = to_frame(intent);
         let mut state = self.state.lock();
-        // Check under the lock, so that a flush issued after intents are disabled covers the last intent.
-        if !self.intents_enabled() {
-            return None;
-        }
         state.begun += 1;
         if let Some(reason) = state.rejection() {
-            return Some(Ticket::completed(Err(reason)));
+            return Ticket::completed(Err(reason));
         }
         state.open.intents.extend_from_slice(&frame);
         state.open.awaited += 1;
@@ -371,7 +349,7 @@ impl Committer {
         let completion = state.open.completer.completion();
         let end = state.open.intents.len();
         drop(state);
-        Some(Ticket::for_intent(completion, Arc::clone(self), IntentPosition { end, earliest_index }))
+        Ticket::for_intent(completion, Arc::clone(self), IntentPosition { end, earliest_index })
     }
 
     /// Returns the position of the open batch.
@@ -395,7 +373,7 @@ impl Committer {
     /// Adds frames with witnessed intents or their withdrawals. Returns whether they were accepted.
     pub(crate) fn add_witnessed(self: &Arc<Self>, frames: &[u8]) -> bool {
         let state = self.state.lock();
-        let is_taken = !frames.is_empty() && self.intents_enabled() && state.rejection().is_none();
+        let is_taken = !frames.is_empty() && state.rejection().is_none();
         if is_taken {
             drop(self.submit(state, 0, |open| open.witnessed.extend_from_slice(frames)));
         }
@@ -406,7 +384,7 @@ impl Committer {
     pub(crate) fn adopt(self: &Arc<Self>, requests: &PendingIntents) -> bool {
         let frames = requests.frames();
         let mut state = self.state.lock();
-        if !self.intents_enabled() || state.rejection().is_some() {
+        if state.rejection().is_some() {
             return false;
         }
         // Do both under one lock, so that no summary is written between the two steps.

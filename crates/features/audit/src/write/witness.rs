@@ -154,7 +154,7 @@ impl Witness {
     pub(crate) fn hold(&self, node: NodeId, note: &[u8], cluster: &Barrier, log: &Committer) -> bool {
         let Some((mark, sealed)) = BatchMark::of(note) else { return false };
         let can_open = record_term(sealed).is_some_and(|term| term <= cluster.active_term());
-        let can_record = can_open && log.intents_enabled() && log.ready().is_ok();
+        let can_record = can_open && log.ready().is_ok();
         let mut notes = self.notes();
         notes.retain(|held| {
             held.node != node || held.mark.series != mark.series || held.mark.open >= mark.durable_before

@@ -10,15 +10,7 @@ use crate::facts::{AlarmFacts, ClusterFacts};
 use crate::finding::{Check, Finding};
 
 pub(super) fn undelivered(facts: &ClusterFacts) -> Vec<Finding> {
-    let Some(AlarmFacts { own, tenants }) = &facts.alarms else {
-        let message = "this cluster version does not record whether alarm notifications are delivered";
-        let finding = Finding::unknown(
-            Check::Alarms,
-            message,
-            "Upgrade all nodes and, when you no longer need to downgrade, finalize the upgrade",
-        );
-        return vec![finding.run("conclave cluster upgrade finalize")];
-    };
+    let AlarmFacts { own, tenants } = &facts.alarms;
     let own = own.iter().map(|(region, alarms)| {
         let message = format!("the latest notification of {} in {region} was not delivered", counted(*alarms, "alarm"));
         let command = format!("conclave alarm history --region {}", quoted(region));
@@ -40,9 +32,9 @@ mod tests {
 
     #[test]
     fn tenants_cannot_make_the_cluster_unhealthy() {
-        let mut facts = ClusterFacts { alarms: Some(AlarmFacts { tenants: 9, ..AlarmFacts::default() }), ..cluster(3) };
+        let mut facts = ClusterFacts { alarms: AlarmFacts { tenants: 9, ..AlarmFacts::default() }, ..cluster(3) };
         assert_eq!(found(&facts), ["warning alarms"]);
-        facts.alarms = Some(AlarmFacts { own: [("eu-west-1".to_owned(), 1)].into(), tenants: 0 });
+        facts.alarms = AlarmFacts { own: [("eu-west-1".to_owned(), 1)].into(), tenants: 0 };
         assert_eq!(found(&facts), ["problem alarms"]);
         assert!(command(&facts).ends_with("--region eu-west-1"));
     }

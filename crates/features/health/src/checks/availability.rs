@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{JOIN_LEVEL, replace_command, sealed, standbys};
+use super::{replace_command, sealed, standbys};
 use crate::facts::{ClusterFacts, Member, NodeState};
 use crate::finding::{Check, Finding, Severity};
 use crate::format::{host, list};
@@ -70,12 +70,7 @@ fn member(facts: &ClusterFacts, member: &Member) -> Option<Finding> {
             Some(Finding::new(Check::NodeDown, severity, message, action).run(START))
         }
         NodeState::Sealed => Some(sealed::unexplained(&name, severity)),
-        NodeState::Running(_) if facts.joins.iter().any(|join| join.node == *id) => None,
-        NodeState::Running(_) if !is_required => {
-            let message = format!("node {id} is a learner and does not vote");
-            let action = "If it is being added, wait or add it again. Otherwise remove it";
-            Some(Finding::warning(Check::Learner, message, action).run(format!("conclave cluster remove-node {id}")))
-        }
+        NodeState::Running(_) if !is_required || facts.joins.iter().any(|join| join.node == *id) => None,
         // The peers' reports lag behind a restart, so they count only if some node is unable to serve.
         NodeState::Running(_) if is_unreachable(facts, member) && facts.running().any(|(_, it)| !it.has_quorum) => {
             let message = format!("most voters cannot connect to node {id} at {address}");
@@ -114,7 +109,7 @@ fn if_lost(facts: &ClusterFacts, member: &Member) -> String {
         return "To bring it back,".to_owned();
     }
     let replace = match member.is_voter || facts.is_standby(member.id) {
-        true => replace_command(facts, member),
+        true => replace_command(member),
         false => format!("conclave cluster remove-node {}", member.id),
     };
     format!("If it is lost, run `{replace}`. Otherwise")
@@ -135,10 +130,7 @@ pub(super) fn network(facts: &ClusterFacts) -> Vec<Finding> {
 }
 
 pub(super) fn voters(facts: &ClusterFacts) -> Vec<Finding> {
-    let add = match facts.level >= Some(JOIN_LEVEL) {
-        true => "conclave cluster join-token create --host HOST",
-        false => "conclave cluster add-node ID --peer-addr HOST:7401 --client-addr HOST:7400",
-    };
+    let add = "conclave cluster join-token create --host HOST";
     let mut findings = Vec::new();
     let voters = facts.voters().count();
     if voters == 1 {
@@ -197,7 +189,7 @@ mod tests {
     fn learner_counts_toward_no_quorum_and_causes_no_problem() {
         let mut facts = cluster(4);
         facts.members[3].is_voter = false;
-        assert_eq!(found(&facts), ["warning learner 4"]);
+        assert_eq!(evaluate(&facts), []);
         let mut stopped = facts.clone();
         stopped.members[3].state = NodeState::Down(None);
         assert_eq!(found(&stopped), ["warning node-down 4"]);

@@ -19,9 +19,9 @@ pub(super) fn credentials(facts: &ClusterFacts) -> Vec<Finding> {
 }
 
 /// Returns a node's findings for the production checklist, apart from those of [`credentials`].
-pub(super) fn checklist(facts: &ClusterFacts, member: &Member, keys: &KeySetup) -> Vec<Finding> {
+pub(super) fn checklist(member: &Member, keys: &KeySetup) -> Vec<Finding> {
     let id = member.id;
-    let mut findings = Vec::from_iter(location(facts, member, keys));
+    let mut findings = Vec::from_iter(location(member, keys));
     match &keys.copies {
         Some(copies) => findings.extend(copies.iter().map(|it| copy(id, it))),
         None if findings.is_empty() && (keys.credential.is_some() || !is_encrypted_by_installer(keys)) => {
@@ -78,11 +78,11 @@ fn unknown_protection(id: NodeId, reason: &str) -> String {
 }
 
 fn unreported(id: NodeId) -> Finding {
-    let message = unknown_protection(id, "it runs a release before 0.7, or could not inspect its files");
-    Finding::unknown(Check::Keyfile, message, "Upgrade the node, or check that it can read its directories")
+    let message = unknown_protection(id, "it could not inspect its files");
+    Finding::unknown(Check::Keyfile, message, "Check that the node can read its directories")
 }
 
-fn location(facts: &ClusterFacts, member: &Member, keys: &KeySetup) -> Option<Finding> {
+fn location(member: &Member, keys: &KeySetup) -> Option<Finding> {
     let id = member.id;
     let has_unused_tpm = keys.credential == Some(Credential::HostKey { has_tpm: true });
     let (severity, message) = if keys.has_keyfile_with_data {
@@ -96,7 +96,7 @@ fn location(facts: &ClusterFacts, member: &Member, keys: &KeySetup) -> Option<Fi
         "{EXPOSURE}. Once there are three voters, stop this node, and join its machine again with --protect-keyfile and \
          the token from"
     );
-    Some(Finding::new(Check::Keyfile, severity, message, action).run(replace_command(facts, member)))
+    Some(Finding::new(Check::Keyfile, severity, message, action).run(replace_command(member)))
 }
 
 fn copy(id: NodeId, copy: &KeyfileCopy) -> Finding {
@@ -136,7 +136,7 @@ mod tests {
     fn check(keys: &KeySetup) -> (Vec<Finding>, Vec<Finding>) {
         let mut facts = cluster(3);
         report(&mut facts, 1).keys = Some(keys.clone());
-        (evaluate(&facts), checklist(&facts, &facts.members[0], keys))
+        (evaluate(&facts), checklist(&facts.members[0], keys))
     }
 
     #[test]

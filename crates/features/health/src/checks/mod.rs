@@ -110,9 +110,6 @@ const CHECKS: &[fn(&ClusterFacts) -> Vec<Finding>] = &[
     alarms::undelivered,
 ];
 
-/// The first cluster version with join tokens.
-const JOIN_LEVEL: u32 = 3;
-
 /// Runs every check, and returns the findings with the most urgent first.
 pub fn evaluate(facts: &ClusterFacts) -> Vec<Finding> {
     let mut findings: Vec<Finding> = CHECKS.iter().flat_map(|check| check(facts)).collect();
@@ -123,14 +120,9 @@ pub fn evaluate(facts: &ClusterFacts) -> Vec<Finding> {
     findings
 }
 
-/// Returns the command that replaces a member or, before the cluster supports that, starts by removing it.
-fn replace_command(facts: &ClusterFacts, member: &Member) -> String {
-    let Member { id, address, .. } = member;
-    if facts.level >= Some(JOIN_LEVEL) {
-        format!("conclave cluster replace-node {id} --host {}", quoted(host(address)))
-    } else {
-        format!("conclave cluster remove-node {id}")
-    }
+/// Returns the command that replaces a member.
+fn replace_command(member: &Member) -> String {
+    format!("conclave cluster replace-node {} --host {}", member.id, quoted(host(&member.address)))
 }
 
 #[cfg(test)]
@@ -146,16 +138,14 @@ mod tests {
 
     #[test]
     fn problems_come_first() {
-        let facts = ClusterFacts { awaits_resume: true, alarms: None, ..cluster(1) };
-        assert_eq!(found(&facts), ["problem resume", "warning voters", "unknown alarms"]);
+        let facts = ClusterFacts { awaits_resume: true, ..cluster(1) };
+        assert_eq!(found(&facts), ["problem resume", "warning voters"]);
     }
 
     #[test]
-    fn replacement_command_is_quoted_and_supported() {
+    fn replacement_command_is_quoted() {
         let mut facts = cluster(1);
         facts.members[0].address = "a b;c:7401".to_owned();
-        assert_eq!(replace_command(&facts, &facts.members[0]), "conclave cluster replace-node 1 --host 'a b;c'");
-        facts.level = Some(2);
-        assert_eq!(replace_command(&facts, &facts.members[0]), "conclave cluster remove-node 1");
+        assert_eq!(replace_command(&facts.members[0]), "conclave cluster replace-node 1 --host 'a b;c'");
     }
 }

@@ -21,7 +21,6 @@ enum Scraping {
     Regular,
     Irregular,
     Absent,
-    Unreported,
 }
 
 pub(super) fn checklist(facts: &ClusterFacts) -> Vec<Finding> {
@@ -39,16 +38,12 @@ pub(super) fn checklist(facts: &ClusterFacts) -> Vec<Finding> {
         let action = format!("{SET_UP}. If it is already running, wait for its next {REGULAR_SCRAPES} scrapes");
         findings.push(Finding::unknown(Check::Monitoring, message, action));
     }
-    if let Some(nodes) = nodes(Scraping::Unreported) {
-        let message = format!("the release of {nodes} cannot tell monitoring from a single request");
-        findings.push(Finding::unknown(Check::Monitoring, message, "Finish the upgrade"));
-    }
     findings
 }
 
 fn scraping(report: &NodeReport) -> Scraping {
-    let Some(latest) = report.scrape_age_s.filter(|age| *age <= MAX_INTERVAL_S) else { return Scraping::Absent };
-    let Some(ages) = &report.scrape_ages_s else { return Scraping::Unreported };
+    let ages = &report.scrape_ages_s;
+    let Some(&latest) = ages.first().filter(|age| **age <= MAX_INTERVAL_S) else { return Scraping::Absent };
     let intervals = ages.iter().zip(ages.iter().skip(1)).map(|(newer, older)| older.saturating_sub(*newer));
     let longest = intervals.max().unwrap_or_default();
     let is_regular = ages.len() >= REGULAR_SCRAPES && longest <= MAX_INTERVAL_S && latest <= MISSED_INTERVALS * longest;
@@ -73,8 +68,7 @@ mod tests {
             (&[29, 44, 59], Scraping::Regular),
             (&[119, 239, 359], Scraping::Regular),
         ] {
-            let scrape_age_s = ages.first().copied();
-            let report = NodeReport { scrape_age_s, scrape_ages_s: Some(ages.to_vec()), ..NodeReport::default() };
+            let report = NodeReport { scrape_ages_s: ages.to_vec(), ..NodeReport::default() };
             assert_eq!(scraping(&report), expected, "{ages:?}");
         }
     }

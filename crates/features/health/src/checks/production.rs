@@ -155,7 +155,7 @@ fn unused_tokens(facts: &ClusterFacts) -> Vec<Finding> {
 
 fn keyfiles(facts: &ClusterFacts) -> Vec<Finding> {
     let setups = facts.running().filter_map(|(member, node)| Some((member, node.report.as_ref()?.keys.as_ref()?)));
-    setups.flat_map(|(member, keys)| keyfile::checklist(facts, member, keys)).collect()
+    setups.flat_map(|(member, keys)| keyfile::checklist(member, keys)).collect()
 }
 
 fn operator_login(facts: &ClusterFacts) -> Vec<Finding> {
@@ -213,7 +213,7 @@ mod tests {
         (Check::BackupDestination, |facts| {
             report(facts, 2).backup_destination = Some(DestinationFault::Missing("latest".to_owned()));
         }),
-        (Check::Monitoring, |facts| report(facts, 2).scrape_age_s = Some(301)),
+        (Check::Monitoring, |facts| report(facts, 2).scrape_ages_s = vec![301]),
         (Check::AuditRetention, |facts| {
             report(facts, 2).audit.forecast = Some(AuditForecast { days: 90, max_bytes: 1, needed_bytes: 2 });
         }),
@@ -230,8 +230,7 @@ mod tests {
         (Check::Backup, |facts| facts.backups = Some(BackupFacts::default())),
         (Check::BackupDestination, |facts| report(facts, 2).destination_probe = None),
         (Check::BackupDestination, |facts| probe(facts).is_recent = false),
-        (Check::Monitoring, |facts| report(facts, 2).scrape_ages_s = Some(vec![1])),
-        (Check::Monitoring, |facts| report(facts, 2).scrape_ages_s = None),
+        (Check::Monitoring, |facts| report(facts, 2).scrape_ages_s = vec![1]),
         (Check::AuditRetention, |facts| report(facts, 2).audit.traffic = None),
         (Check::AuditRetention, |facts| {
             report(facts, 2).audit.traffic = Some(AuditTraffic { seconds: 19, records: 0, ..TRAFFIC })
@@ -253,8 +252,7 @@ mod tests {
             report.keys = Some(KeySetup { copies: Some(Vec::new()), ..KeySetup::default() });
             report.next_start = Some(NextStart::default());
             report.destination_probe = Some(DestinationProbe { is_recent: true, write_failure: None });
-            report.scrape_age_s = Some(1);
-            report.scrape_ages_s = Some(vec![1, 16, 31]);
+            report.scrape_ages_s = vec![1, 16, 31];
             report.audit.traffic = Some(TRAFFIC);
         }
         facts

@@ -3,13 +3,10 @@
 use crate::facts::{ClusterFacts, ReadOnlyFacts};
 use crate::finding::{Check, Finding};
 
-/// The first cluster version at which the policy can have AWS's meaning.
-const SWITCH_LEVEL: u32 = 6;
 /// The maximum number of identities, and of other accounts, that a finding names.
 const MAX_NAMED: usize = 8;
 
 pub(super) fn legacy(facts: &ClusterFacts) -> Vec<Finding> {
-    let can_switch = facts.level >= Some(SWITCH_LEVEL);
     let detail = match &facts.legacy_read_only {
         None => return Vec::new(),
         Some(ReadOnlyFacts::SessionPolicies) => "but only as a session policy of a role that may read them".to_owned(),
@@ -17,18 +14,15 @@ pub(super) fn legacy(facts: &ClusterFacts) -> Vec<Finding> {
             let others =
                 other_accounts.iter().map(|(account, count)| format!("{count} of the identities in account {account}"));
             let users = [shortened(identities.iter().cloned()), shortened(others)].concat();
-            match (users.is_empty(), can_switch) {
-                (true, false) => return Vec::new(),
-                (true, true) => "although no user, group or role has it".to_owned(),
-                (false, _) => format!("and is used by {}", users.join(", ")),
+            if users.is_empty() {
+                "although no user, group or role has it".to_owned()
+            } else {
+                format!("and is used by {}", users.join(", "))
             }
         }
     };
     let message = format!("unlike on AWS, ReadOnlyAccess allows reading secret values, {detail}");
-    let start = if can_switch { "Add" } else { "Finalize the upgrade, and add" };
-    let action = format!(
-        "{start} AWSSecretsManagerClientReadOnlyAccess wherever values are needed. Then switch to AWS's meaning"
-    );
+    let action = "Add AWSSecretsManagerClientReadOnlyAccess wherever values are needed. Then switch to AWS's meaning";
     vec![
         Finding::warning(Check::ReadOnlyAccess, message, action)
             .run("conclave cluster config unset iam.legacy_read_only_access"),
@@ -47,22 +41,20 @@ mod tests {
     use super::*;
     use crate::checks::testing::{cluster, found};
 
-    fn used_by(users: usize, level: u32) -> ClusterFacts {
+    fn used_by(users: usize) -> ClusterFacts {
         let identities = (0..users).map(|n| format!("user/u{n}")).collect();
         let legacy_read_only = Some(ReadOnlyFacts::Everywhere { identities, other_accounts: BTreeMap::new() });
-        ClusterFacts { legacy_read_only, level: Some(level), ..cluster(3) }
+        ClusterFacts { legacy_read_only, ..cluster(3) }
     }
 
     #[test]
     fn warning_names_the_first_users() {
-        assert_eq!(found(&used_by(10, 6)), ["warning read-only-access"]);
-        assert!(legacy(&used_by(10, 6))[0].message.ends_with("user/u7, 2 more"));
-        assert!(legacy(&used_by(1, 5))[0].action.starts_with("Finalize"));
+        assert_eq!(found(&used_by(10)), ["warning read-only-access"]);
+        assert!(legacy(&used_by(10))[0].message.ends_with("user/u7, 2 more"));
     }
 
     #[test]
-    fn unused_policy_is_reported_once_it_can_be_switched() {
-        assert_eq!(legacy(&used_by(0, 5)), []);
-        assert_eq!(legacy(&used_by(0, 6)).len(), 1);
+    fn unused_policy_is_reported() {
+        assert_eq!(legacy(&used_by(0)).len(), 1);
     }
 }

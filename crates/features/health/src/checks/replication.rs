@@ -25,7 +25,7 @@ pub(super) fn lag(facts: &ClusterFacts) -> Vec<Finding> {
             format!("reads time out on node {id}: {}", node.report.as_ref()?.stall.as_ref()?)
         };
         let action = "If it does not catch up, check its disk and network, or replace it";
-        Some(Finding::problem(Check::Lag, message, action).on(id).run(replace_command(facts, member)))
+        Some(Finding::problem(Check::Lag, message, action).on(id).run(replace_command(member)))
     });
     lagging.collect()
 }
@@ -38,9 +38,7 @@ pub(super) fn digests(facts: &ClusterFacts) -> Vec<Finding> {
     if let Some(member) = outlier {
         let message = format!("the state of node {} differs from that of the other nodes", member.id);
         let action = "Keep a copy of its data directory for a bug report, and replace it";
-        return vec![
-            Finding::problem(Check::Digest, message, action).on(member.id).run(replace_command(facts, member)),
-        ];
+        return vec![Finding::problem(Check::Digest, message, action).on(member.id).run(replace_command(member))];
     }
     if !conflicts.is_empty() {
         let message = format!("the states of nodes {} differ", list(conflicts.keys()));
@@ -81,7 +79,10 @@ fn uncompared(facts: &ClusterFacts) -> Option<Finding> {
 pub(super) fn versions(facts: &ClusterFacts) -> Vec<Finding> {
     let releases: BTreeSet<&str> = facts.running().map(|(_, node)| node.version.as_str()).collect();
     let supported = facts.members.iter().map(|member| member.running()?.newest_level).min().flatten();
-    let finding = if releases.len() > 1 {
+    let finding = if let Some(id) = facts.outdated_member {
+        let message = format!("the upgraded nodes serve no requests while node {id} runs a release before 0.7.0");
+        Finding::problem(Check::Version, message, "Upgrade or stop that node").on(id)
+    } else if releases.len() > 1 {
         let each = facts.running().map(|(member, node)| format!("node {} runs {}", member.id, node.version));
         let message = format!("an upgrade is in progress: {}", list(each));
         Finding::warning(Check::Version, message, "Install the same release on all nodes")
@@ -159,6 +160,12 @@ mod tests {
             node(&mut facts, 2).digest = digest;
             assert_eq!(found(&facts), ["unknown digest"]);
         }
+    }
+
+    #[test]
+    fn outdated_member_is_a_problem() {
+        let facts = ClusterFacts { outdated_member: Some(types::NodeId(3)), ..cluster(3) };
+        assert_eq!(found(&facts), ["problem version 3"]);
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use types::{NodeId, Timestamp};
 
 use super::evaluate;
-use crate::facts::{AlarmFacts, BackupFacts, ClockOffset, ClusterFacts, Disk, Member, NodeReport, NodeState, Running};
+use crate::facts::{BackupFacts, ClockOffset, ClusterFacts, Disk, Member, NodeReport, NodeState, Running};
 use crate::finding::Finding;
 
 pub(super) const NOW: Timestamp = Timestamp::from_millis(1_700_000_000_000);
@@ -32,7 +32,6 @@ pub(super) fn cluster(voters: u64) -> ClusterFacts {
         members: (1..=voters).map(member).collect(),
         level: Some(3),
         backups: Some(BackupFacts { last: Some(NOW), ..BackupFacts::default() }),
-        alarms: Some(AlarmFacts::default()),
         ..ClusterFacts::default()
     }
 }

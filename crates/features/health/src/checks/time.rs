@@ -9,9 +9,6 @@ use super::resources;
 use crate::facts::ClusterFacts;
 use crate::finding::{Check, Finding, Severity};
 
-/// The first cluster version whose time can be repaired.
-const REPAIR_LEVEL: u32 = 4;
-
 pub(super) fn log_time(facts: &ClusterFacts) -> Vec<Finding> {
     let lead = facts.log_time.since(facts.now);
     if lead <= limits::LOG_TIME_LEAD {
@@ -22,11 +19,7 @@ pub(super) fn log_time(facts: &ClusterFacts) -> Vec<Finding> {
             expire",
         rounded_duration(lead)
     );
-    let action = if facts.level >= Some(REPAIR_LEVEL) {
-        "Check that the nodes' clocks are right, and then repair the time"
-    } else {
-        "Check that the nodes' clocks are right, finalize the upgrade, and then repair the time"
-    };
+    let action = "Check that the nodes' clocks are right, and then repair the time";
     vec![Finding::problem(Check::Clock, message, action).run("conclave cluster repair-time")]
 }
 

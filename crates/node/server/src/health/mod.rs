@@ -97,6 +97,8 @@ impl Readiness {
             "not a member"
         } else if replica.history_conflict().is_some_and(|conflict| conflict.must_wait) {
             "history conflict"
+        } else if let Some(member) = replica.outdated_member() {
+            return Some(member.to_string().into());
         } else if !replica.has_quorum() {
             "no quorum"
         } else if !replica.was_reached_by_leader() {
@@ -104,6 +106,8 @@ impl Readiness {
             "not reached by the leader"
         } else if !replica.has_caught_up() {
             "catching up"
+        } else if replica.local_state().state.is_below_floor() {
+            "raising the cluster version"
         } else {
             return self.trail.ready().err().map(|reason| format!("cannot record requests: {reason}").into());
         };

@@ -76,7 +76,7 @@ fn api_handler(service: &Service, unjoined: Arc<Unjoined>, overload: Arc<Overloa
         }
         // Sealing is local to the node, so it works before the node has joined.
         let advice = unjoined.advice().filter(|_| !request.uri().path().starts_with(SEAL_SERVICE));
-        let advice = advice.or_else(|| conflict_advice(&replica, &request));
+        let advice = advice.or_else(|| refusal_advice(&replica, &request));
         match replica.eviction_reason().map(|reason| reason.to_string()).or(advice) {
             Some(reason) => {
                 Box::pin(ready(error_response(&request, ApiError::new(ErrorCode::ServiceUnavailable, reason))))
@@ -87,16 +87,19 @@ fn api_handler(service: &Service, unjoined: Arc<Unjoined>, overload: Arc<Overloa
     })
 }
 
-/// Explains a history conflict, which would otherwise look like a lost quorum. Most cluster operations pass, because an
-/// operator needs them for the diagnosis.
-fn conflict_advice(replica: &consensus::Replica, request: &Request) -> Option<String> {
+/// Explains a history conflict or an outdated member, either of which would otherwise look like a lost quorum. Most
+/// cluster operations pass, because an operator needs them for the diagnosis.
+fn refusal_advice(replica: &consensus::Replica, request: &Request) -> Option<String> {
     let path = request.uri().path();
-    let may_pass = path.starts_with(CLUSTER_SERVICES) && !path.ends_with("/DescribeHold");
-    replica.history_conflict().filter(|conflict| conflict.must_wait && !may_pass).map(|_| {
-        "Another history of this cluster is running after a restore or recovery, so this node refuses requests. See \
-         `conclave cluster health`."
-            .to_owned()
-    })
+    if path.starts_with(CLUSTER_SERVICES) && !path.ends_with("/DescribeHold") {
+        return None;
+    }
+    if replica.history_conflict().is_some_and(|conflict| conflict.must_wait) {
+        let advice = "Another history of this cluster is running after a restore or recovery, so this node refuses \
+                      requests. See `conclave cluster health`.";
+        return Some(advice.to_owned());
+    }
+    replica.outdated_member().map(|member| member.to_string())
 }
 
 /// Returns whether a request looks like an API call. Such requests skip the router, which would only forward them to

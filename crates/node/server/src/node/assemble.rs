@@ -72,7 +72,6 @@ async fn start_audit(node: &OpenedNode, sinks: Sinks) -> anyhow::Result<(Arc<Nod
     // Checking before the first new record avoids reusing a sequence number. Anchoring repeats the check.
     let _repeated_later = trail::anchoring::confirm(&trail, &replica.local_state().state).await;
     trail.record_evictions(&node.evictions);
-    trail::enable_intent_records(replica, &trail);
     trail::follow_anchors(replica, &trail);
     custody.set_trail(trail.clone());
     replica.register_trail(Arc::new(PeerTrailSource { trail: trail.clone(), durable: config.audit.durable }));

@@ -132,7 +132,7 @@ impl Reporter {
             memory_bytes: replica.memory_bytes(),
             keys: Some(self.keys.latest()),
             scrape_age_s: scrape_ages.first().copied(),
-            scrape_ages_s: Some(scrape_ages),
+            scrape_ages_s: scrape_ages,
             ..sampled
         }
     }

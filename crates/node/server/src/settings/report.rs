@@ -35,7 +35,7 @@ pub(super) fn of_node(state: &State, config: &Config) -> SettingsReport {
         let hosts = Value::from(state.shared_hosts().iter().map(|host| &**host).collect::<Vec<&str>>()).to_string();
         settings.push(reported(SettingKey::HOSTS.name, hosts.clone(), SettingSource::Cluster, &hosts));
     }
-    if let Some(scope) = state.legacy_read_only().filter(|_| state.level() >= SettingKey::LEGACY_READ_ONLY.level) {
+    if let Some(scope) = state.legacy_read_only() {
         let scope = Value::from(scope.name()).to_string();
         settings.push(reported(SettingKey::LEGACY_READ_ONLY.name, scope.clone(), SettingSource::Cluster, &scope));
     }

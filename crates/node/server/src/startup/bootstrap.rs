@@ -5,11 +5,9 @@
 //! proposal is applied, so a node that loses its disk cannot bootstrap a second cluster. A crash before that is
 //! harmless: Raft is initialized only once, and the proposal has a fixed ID, so it is applied only once.
 //!
-//! The cluster starts at the newest cluster version that this node supports. The file itself specifies the first
-//! version, to match the files written by releases that predate cluster versions.
+//! The cluster starts at the newest cluster version that this node supports.
 //!
-//! A second file holds the CAs that nodes use to renew their certificates. Storing them requires the second cluster
-//! version, so the node may have to wait until the cluster reaches it.
+//! A second file holds the CAs that nodes use to renew their certificates.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -76,7 +74,7 @@ async fn install_authorities(replica: &Replica, barrier: &Barrier, file: &Path) 
         if state.authority(AuthorityRole::Node).is_some() {
             break;
         }
-        if state.cluster().is_some() && state.check_level(&command).is_ok() {
+        if state.cluster().is_some() {
             // The next iteration checks the state for the outcome.
             let _seen_there = replica.propose_as_system(command.clone(), ATTEMPT_TIMEOUT).await;
         }

@@ -62,9 +62,6 @@ async fn try_trust(replica: &Replica, ca: &str) -> anyhow::Result<bool> {
     if Keys::of(client_cas::listed(state)).contains(ca) || Keys::excluded(state).contains(ca) {
         return Ok(true);
     }
-    if state.check_level(&command).is_err() {
-        return Ok(false);
-    }
     match replica.propose_as_system(command, limits::REQUEST_DEADLINE).await.map(|receipt| receipt.outcome) {
         Ok(Err(Refusal::Api(error))) => Err(error.into()),
         outcome => Ok(matches!(outcome, Ok(Ok(_)))),

@@ -335,7 +335,7 @@ impl CertificateRenewer {
     async fn report(&mut self, replica: &Replica, now: SystemTime) -> anyhow::Result<()> {
         let state = replica.local_state().state.clone();
         let mut report = NoteCertificates::new(self.build_report(&state, replica, now)?);
-        if state.cluster().is_none() || state.check_level(&Command::NoteCertificates(report.clone())).is_err() {
+        if state.cluster().is_none() {
             return Ok(());
         }
         if state.certificates_of(replica.id()).is_none_or(|known| **known != report.certificates) {
@@ -364,10 +364,7 @@ impl CertificateRenewer {
         let mut authorities = self.files.node_ca().iter().cloned().chain(known);
         let own_cas = Keys::of_cluster(state);
         let expiring = self.certificates.expiring_clients(now).into_iter().take(limits::EXPIRING_CLIENT_CERTIFICATES);
-        let hosts = match state.level() >= NodeCertificates::HOSTS_SINCE {
-            true => pki::hosts(&self.files.key_pair_in_use(AuthorityRole::Server).pair().certificate)?,
-            false => Vec::new(),
-        };
+        let hosts = pki::hosts(&self.files.key_pair_in_use(AuthorityRole::Server).pair().certificate)?;
         Ok(NodeCertificates {
             node: replica.id(),
             hosts: hosts.into_iter().take(limits::REPORTED_HOSTS).map(Into::into).collect(),

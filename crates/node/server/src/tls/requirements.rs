@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use net::pki;
-use state::{AuthorityRole, ClientAuthorities, State};
+use state::{AuthorityRole, State};
 
 use crate::config::Client;
 
@@ -14,7 +14,7 @@ pub(super) struct Requirements {
     removed_hosts: Vec<Arc<str>>,
     /// The number of a rotated server CA, and whether its predecessor is still trusted.
     rotation: Option<(u32, bool)>,
-    /// True from finalizing the upgrade until a check has filled the list of client CAs.
+    /// True until a check has filled the list of client CAs.
     pub(super) awaits_client_cas: bool,
 }
 
@@ -25,7 +25,7 @@ impl Requirements {
             shared_hosts: state.shared_hosts().to_vec(),
             removed_hosts: state.removed_hosts().to_vec(),
             rotation: rotated.map(|authority| (authority.number, authority.former.is_some())),
-            awaits_client_cas: state.level() >= ClientAuthorities::FILLED_SINCE && !state.client_authorities().filled,
+            awaits_client_cas: state.cluster().is_some() && !state.client_authorities().filled,
         }
     }
 

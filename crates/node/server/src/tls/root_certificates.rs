@@ -22,7 +22,7 @@ use sha2::{Digest, Sha256};
 use state::{Binding, CertificateName, Holder, State};
 use types::ClusterId;
 
-use crate::tls::client_trust::{ClientTrust, SAVED_CLIENT_CAS_SINCE};
+use crate::tls::client_trust::ClientTrust;
 
 /// The minimum interval between scans of the bindings, which can be numerous.
 const MIN_SCAN_INTERVAL: Duration = Duration::from_millis(100);
@@ -44,7 +44,7 @@ struct RootCertificateFile {
     salt: String,
     /// The sorted digests of the URIs.
     certificates: Vec<String>,
-    /// Absent below [`SAVED_CLIENT_CAS_SINCE`], because an older release would let it become stale.
+    /// Absent until a running node has saved its state.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     client_cas: Option<ClientTrust>,
 }
@@ -131,7 +131,7 @@ pub(crate) fn write_if_changed(keyring: &Path, cluster: ClusterId, published: &P
     }
     let path = path(keyring);
     let revision = state.keyring().map_or(0, |keyring| keyring.revision);
-    let client_cas = (state.level() >= SAVED_CLIENT_CAS_SINCE).then(|| ClientTrust::of(state));
+    let client_cas = Some(ClientTrust::of(state));
     // An unreadable file is replaced.
     let noted = RootCertificateFile::read_if_usable(&path, cluster);
     // Log replay at startup passes through older states, which must not overwrite the file.

@@ -13,9 +13,7 @@ use api::responses;
 use consensus::OpenedAuthority;
 use key_service::SealedKind;
 use net::pki::{self, CertificateAuthority, PrivateKeyPem};
-use state::{
-    Applied, Authority, AuthorityRole, CertificateNote, ClientAuthorities, Command, NewAuthority, SetAuthorities, State,
-};
+use state::{Applied, Authority, AuthorityRole, CertificateNote, Command, NewAuthority, SetAuthorities, State};
 use types::{ApiError, ErrorCode, Namespace, NodeId, Timestamp, limits};
 
 use super::client_cas::{self, Keys, TrustedCa};
@@ -110,7 +108,7 @@ const ROLES: [AuthorityRole; 2] = [AuthorityRole::Node, AuthorityRole::Server];
 pub(crate) struct ListCertificatesRequest;
 
 use_case! {
-    /// Lists the certificates of all members. Fails if the cluster version predates certificate reporting.
+    /// Lists the certificates of all members.
     ListCertificates(ListCertificatesInput => ListCertificatesRequest) -> ListCertificatesOutput
         = |_, _| Ok(ListCertificatesRequest), action = DescribeCluster;
 }
@@ -118,10 +116,6 @@ use_case! {
 impl Read for ListCertificates {
     async fn act(_: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         let state = ctx.state();
-        let change = Command::SetAuthorities(SetAuthorities { authorities: Vec::new() });
-        if let Err(state::Refusal::Api(error)) = state.check_level(&change) {
-            return Err(error);
-        }
         let of_node = |node: &Arc<state::NodeCertificates>| {
             [("node", &node.peer), ("server", &node.server)].map(|(kind, note)| certificate(node.node, kind, note))
         };
@@ -376,9 +370,6 @@ fn check_addition(state: &State, certificate: &str) -> Result<(), ApiError> {
 /// Rejects the removal of the last client CA that a member trusts, or that a new member would.
 fn check_removal(state: &State, certificate: &str) -> Result<(), ApiError> {
     let list = state.client_authorities();
-    if list.refused.iter().filter(|ca| ***ca != *certificate).count() >= limits::CLIENT_CAS {
-        state.require_level(ClientAuthorities::FILLED_SINCE)?;
-    }
     let excluded = Keys::excluded(state);
     let has_other =
         |cas: &[Arc<str>]| cas.iter().any(|ca| !excluded.contains(ca) && !pki::have_same_key(ca, certificate));

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use consensus::trusted_authorities;
 use net::pki;
 use net::tls::KeyDigest;
-use state::{AuthorityRole, ChangeClientAuthority, ClientAuthorities, State};
+use state::{AuthorityRole, ChangeClientAuthority, State};
 use types::{NodeId, limits};
 
 /// A CA that at least one member trusts.
@@ -75,8 +75,8 @@ pub fn listed(state: &State) -> Vec<Arc<str>> {
     inherited(state, |_| false)
 }
 
-/// Returns the CAs for a new node or operator directory. Until the list has been filled, as in a cluster or a backup
-/// below level 6, these include the CAs in most voters' files.
+/// Returns the CAs for a new node or operator directory. Until the list has been filled, as in a backup from below
+/// level 6, these include the CAs in most voters' files.
 pub fn inherited(state: &State, is_voter: impl Fn(NodeId) -> bool) -> Vec<Arc<str>> {
     let list = state.client_authorities();
     let reports = state.node_certificates().filter(|report| !list.filled && is_voter(report.node));
@@ -115,9 +115,6 @@ pub fn trusted(state: &State) -> Vec<TrustedCa> {
 /// A removal is remembered while a member's file contains the CA. Of the other removals, the oldest make room for it.
 pub fn change(state: &State, certificate: &str, trusted: bool) -> ChangeClientAuthority {
     let mut command = ChangeClientAuthority { certificate: certificate.into(), trusted, forgotten: Vec::new() };
-    if state.level() < ClientAuthorities::FILLED_SINCE {
-        return command;
-    }
     let list = state.client_authorities();
     let key = Keys::of([certificate]);
     command.forgotten.extend(list.refused.iter().filter(|ca| key.contains(ca)).cloned());

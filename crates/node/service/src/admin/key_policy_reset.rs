@@ -1,8 +1,7 @@
 //! Recovery of a key whose policy locks everyone out.
 //!
 //! A key policy also binds root, so root must present an unseal provider to reset one. That grants nothing new: anyone
-//! who holds a provider and a backup can already decrypt every key. The reset is an ordinary policy change in the log, so
-//! it works at every cluster version.
+//! who holds a provider and a backup can already decrypt every key. The reset is an ordinary policy change in the log.
 
 use std::sync::Arc;
 use std::time::Instant;

@@ -17,7 +17,7 @@ use api::{Entries, Value, responses};
 use consensus::{Proposal, ProposeError, Receipt, Replica};
 use key_service::{ProviderKind, ProviderName};
 use policy::Scope;
-use state::{Applied, BackupProgress, Command, Keyring, Refusal, RetainedBackups, SetKeyring, TokenRevocation};
+use state::{Applied, BackupProgress, Command, Keyring, Refusal, RetainedBackups, SetKeyring};
 use tokio::sync::Mutex;
 use types::{ApiError, ErrorCode, Namespace, NodeId, Plaintext, Principal, ProposalId, Timestamp, limits};
 use zeroize::Zeroizing;
@@ -474,9 +474,6 @@ impl Administration for ChangeKeyring {
         let deadline = Instant::now() + KEYRING_CHANGE_TIMEOUT;
         let published = replica.read_barrier(deadline).await.map_err(crate::pipeline::no_quorum)?;
         let sessions_revoked = matches!(request.params.0, KeyringChange::RotateBarrier { revoke_sessions: true });
-        if sessions_revoked {
-            published.state.require_level(TokenRevocation::SINCE)?;
-        }
         let current = published.state.keyring().cloned();
         let revision = current.as_ref().map_or(0, |keyring| keyring.revision) + 1;
         let params = request.params.clone();

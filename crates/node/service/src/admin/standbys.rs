@@ -9,7 +9,7 @@ use std::time::Duration;
 use consensus::{LocalStatus, NextWrite, Replica};
 use futures_util::future::join_all;
 use parking_lot::Mutex;
-use state::{JoinStage, SUPPORTS_STANDBYS, State};
+use state::{JoinStage, State};
 use tasks::Ticker;
 use types::{NodeId, Timestamp};
 
@@ -40,7 +40,7 @@ impl Service {
 pub fn is_standby(state: &State, learner: NodeId) -> bool {
     let is_joining = state.join(learner).is_some_and(|join| join.stage.is_in_progress());
     let is_leaving = state.joins().any(|join| join.replaces == Some(learner) && join.stage == JoinStage::Promoting);
-    state.level() >= SUPPORTS_STANDBYS && !is_joining && !is_leaving
+    !is_joining && !is_leaving
 }
 
 /// Runs until the service is dropped.

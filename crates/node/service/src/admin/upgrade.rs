@@ -39,7 +39,7 @@ pub struct NodeLevels {
 pub struct KnownLevels {
     /// The release that the node runs.
     pub version: String,
-    /// The oldest cluster version that the release supports, which is always the first.
+    /// The oldest cluster version whose data the release opens, which is always the first.
     pub oldest: u32,
     /// The newest cluster version that the release supports.
     pub newest: u32,
@@ -153,8 +153,8 @@ use_case! {
     /// Reverts the upgrade to a cluster version. Idempotent: a retry waits for members that have not finished the
     /// downgrade.
     ///
-    /// Fails with InvalidRequest if the cluster is at a different version, if state records require this version, or if
-    /// a member does not respond.
+    /// Fails with InvalidRequest if the cluster is at a different version, if that is the lowest one, if state records
+    /// require it, or if a member does not respond.
     RevertUpgrade(RevertUpgradeInput => RevertUpgradeRequest) -> UpgradeOutput = parse_revert_upgrade;
 }
 
@@ -180,9 +180,10 @@ impl Administration for RevertUpgrade {
 
 fn to_output(result: Result<UpgradeStatus, UpgradeError>) -> Result<UpgradeOutput, ApiError> {
     result.map(UpgradeOutput::from).map_err(|error| match error {
-        // This is a definitive rejection, so use a code that clients do not retry.
-        UpgradeError::NotAllowed(why) => ApiError::new(ErrorCode::InvalidRequest, why),
-        UpgradeError::Refused(error) => error,
+        // These are definitive rejections, so use a code that clients do not retry.
+        UpgradeError::NotAllowed(_) | UpgradeError::WouldLose { .. } => {
+            ApiError::new(ErrorCode::InvalidRequest, error.to_string())
+        }
         UpgradeError::Unfinished(error) => not_proposed(error),
     })
 }

@@ -44,7 +44,7 @@ pub(crate) async fn count(pipeline: &Pipeline<impl Replicated>, node: NodeId, en
     loop {
         let published = pipeline.replicated.local_state();
         let after = published.state.monitoring().counted_through(node).max(reported);
-        if !published.state.is_monitored() || after >= end {
+        if published.state.cluster().is_none() || after >= end {
             return;
         }
         let trail = pipeline.recording.trail.clone();

@@ -150,7 +150,7 @@ impl Dispatcher {
     /// Records the reports in the state and in metrics. On failure, the reports are kept for the next call.
     async fn record(&mut self, pipeline: &Pipeline<Replica>) {
         let deliveries = self.unrecorded.iter().map(|report| report.delivery.clone()).collect();
-        let command = NoteDeliveries { deliveries }.for_level(pipeline.replicated.local_state().state.level());
+        let command = NoteDeliveries { deliveries };
         if !command.deliveries.is_empty() && !propose(pipeline, Command::NoteDeliveries(command)).await {
             return;
         }

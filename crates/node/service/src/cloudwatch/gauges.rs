@@ -29,7 +29,7 @@ pub(super) async fn run(ticker: Ticker<Pipeline<Replica>>, sink_lag: impl Fn() -
     while let Some(pipeline) = ticker.after(SAMPLE_INTERVAL).await {
         let published = pipeline.replicated.local_state();
         let now = pipeline.clock.settled();
-        let cluster = published.state.cluster().filter(|_| published.state.is_monitored());
+        let cluster = published.state.cluster();
         // Cluster-wide metrics belong to the first account, in the default region.
         let Some((cluster, region)) = cluster.zip(pipeline.regions().first().cloned()) else { continue };
         let home = Namespace { account: cluster.account, region };

@@ -26,8 +26,6 @@ use crate::pipeline::{Pipeline, Plan, Read, RequestContext, UseCase, Write};
 
 const PAGE: usize = 100;
 const FILTER_POLICY_BYTES: usize = 8 << 10;
-const NOT_FINAL: &str = "Invalid parameter: Endpoint Reason: credentials in the URL are not supported until the upgrade is finalized. \
-     Run `conclave cluster upgrade finalize`.";
 const NOT_ALLOWED: &str = "Invalid parameter: Endpoint Reason: the nodes are not allowed to send to this receiver.";
 const ALLOW_DOMAIN: &str = "An operator can allow its domain with `conclave cluster config set \
      notify.smtp.allow_domains='[\"DOMAIN\"]'`, which replaces the list. Email also needs notify.smtp.address and \
@@ -149,9 +147,6 @@ impl<const IS_ALLOWED: bool> Write for Subscribe<IS_ALLOWED> {
         if !IS_ALLOWED {
             let remedy = if new.protocol.starts_with("email") { ALLOW_DOMAIN } else { ALLOW_HOST };
             return Err(invalid(format!("{NOT_ALLOWED} {remedy}")));
-        }
-        if ctx.state().level() < new.level() {
-            return Err(invalid(NOT_FINAL));
         }
         let all = &topic.settings.subscriptions;
         match all.iter().find(|known| known.endpoint == new.endpoint) {

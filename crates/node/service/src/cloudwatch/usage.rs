@@ -64,10 +64,6 @@ impl Read for GetUsageReport {
         let state = ctx.state().clone();
         let now = ctx.now;
         let account = ctx.namespace.account;
-        if !state.is_monitored() {
-            let text = "Usage is not counted until the upgrade is finalized. Run `conclave cluster upgrade finalize`.";
-            return Err(ApiError::new(ErrorCode::InvalidRequest, text));
-        }
         let kept = Month::of(now).minus(limits::USAGE_MONTHS)..=Month::of(now);
         let month = query.month.unwrap_or(*kept.end());
         let by = query.by.clone();

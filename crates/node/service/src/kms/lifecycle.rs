@@ -48,7 +48,6 @@ impl Write for CreateKey {
             }
             None => policies::default_policy(ctx.namespace.account).into(),
         };
-        ctx.state().require_level(KeyKind::level_of(request.spec))?;
         let identity = KeyIdentity { account: ctx.namespace.account, key };
         let (kind, material) = match (request.spec, generated) {
             (KeySpec::Symmetric, _) => {

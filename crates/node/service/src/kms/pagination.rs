@@ -5,7 +5,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use key_service::SealedKind;
-use state::{GrantId, Level};
+use state::GrantId;
 use types::{AccountId, ApiError, ErrorCode, KeyId};
 use zeroize::Zeroizing;
 
@@ -25,8 +25,6 @@ pub(super) enum Listing {
 }
 
 const GRANT_TOKEN: u8 = 32;
-/// From this level on, a grant token starts with the key's account and a period. Earlier releases reject that form.
-const OWNER_IN_GRANT_TOKEN: Level = Level(4);
 
 /// Encrypts `position` into a marker. `of` contains the parameters that scope the listing, one per element.
 pub(super) fn seal(ctx: &RequestContext<'_>, listing: Listing, of: &[&[u8]], position: &[u8]) -> String {
@@ -61,10 +59,11 @@ pub(super) fn invalid() -> ApiError {
     ApiError::new(ErrorCode::InvalidMarker, "The marker is not valid for this request.")
 }
 
+/// Returns a grant token, which starts with the key's account and a period.
 pub(super) fn grant_token(ctx: &RequestContext<'_>, key: KeyId, grant: GrantId) -> String {
     let names = [&key.0[..], &grant.0].concat();
     let token = sealed(ctx, &grant_token_binding(ctx), &names);
-    if ctx.state().level() < OWNER_IN_GRANT_TOKEN { token } else { format!("{}.{token}", ctx.namespace.account) }
+    format!("{}.{token}", ctx.namespace.account)
 }
 
 /// Returns the account that a grant token claims to come from. Only [`grant_of_token`] verifies that claim.

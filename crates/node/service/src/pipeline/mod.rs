@@ -192,9 +192,6 @@ impl<R: Replicated> Pipeline<R> {
 
     /// Writes an audit intent record before authentication, if this node recognizes the credential.
     fn record_intent(&self, caller: &Caller, call: &mut dyn DynUseCase, record: &mut OpenRecord<'_>) {
-        if !self.recording.trail.intents_enabled() {
-            return;
-        }
         let published = self.replicated.local_state();
         if self.authenticator.recognizes(&caller.credential, &published.state) {
             call.show(record);

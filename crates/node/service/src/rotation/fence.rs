@@ -13,7 +13,7 @@ use std::time::Duration;
 use consensus::Cutoff;
 use rotation::Step;
 use rotators::FENCE;
-use state::{Level, RotationJob, RotationResult, RotationTask, State};
+use state::{RotationJob, RotationResult, RotationTask, State};
 use tokio::time::Instant;
 use types::{Timestamp, limits};
 
@@ -50,8 +50,8 @@ impl Fence {
                     && matches!(earlier.ended, Some((_, RotationResult::Succeeded | RotationResult::RolledBack))),
             })
             .collect();
-        // The history is bounded, and level 1 has none.
-        if state.level() == Level::FIRST || past.len() >= limits::PAST_ROTATIONS {
+        // The history is bounded.
+        if past.len() >= limits::PAST_ROTATIONS {
             let ended = past.first().unwrap_or(job).began;
             jobs.push(EarlierJob { ended, is_clean: job.task != RotationTask::RollBack });
         }

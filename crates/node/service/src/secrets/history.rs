@@ -57,7 +57,6 @@ impl Read for DescribeSecretHistory {
             versions: versions.collect(),
             rotations: jobs.rev().filter(|_| may_see).map(progress).collect(),
             timeline: secret.timeline().into_iter().map(Period::from).collect(),
-            records_timeline: state.records_timelines(),
         })
     }
 }
@@ -84,7 +83,6 @@ pub(crate) struct History {
     pub(crate) versions: Vec<NumberedVersion>,
     pub(crate) rotations: Vec<RotationProgress>,
     timeline: Vec<Period>,
-    records_timeline: bool,
 }
 
 struct Period {
@@ -123,7 +121,7 @@ responses! {
         "Versions": history.versions,
         "Rotations": history.rotations,
         "Timeline": history.timeline,
-        "RecordsTimeline": history.records_timeline,
+        "RecordsTimeline": true,
     }
     Period: |period| {
         "StartDate": period.start,

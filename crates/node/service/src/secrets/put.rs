@@ -1,7 +1,7 @@
 //! The PutSecretValue operation.
 
 use jiff::Timestamp;
-use state::{Applied, Command, Level, Quota, Secret};
+use state::{Applied, Command, Quota, Secret};
 use types::{ApiError, StagingLabel, VersionId};
 
 use super::default_key::{SecretKmsKey, sealing_keys};
@@ -51,10 +51,9 @@ pub(super) fn with_quota_hint(rejection: ApiError, target: &SecretTarget, ctx: &
     // Round up to the next whole second.
     let from = Timestamp::from_second(from.as_second().saturating_add(1)).unwrap_or(from);
     let quota = Quota::VersionsPerSecret;
-    let age = if ctx.state().level() >= Level(7) { " Its age counts from when it lost its last label." } else { "" };
     let message = format!(
-        "{}{age} A new version can be added starting at {from}. To keep more versions, an operator can raise the quota: \
-         conclave cluster set-quota {} NUMBER (up to {}).",
+        "{} Its age counts from when it lost its last label. A new version can be added starting at {from}. To keep more \
+         versions, an operator can raise the quota: conclave cluster set-quota {} NUMBER (up to {}).",
         rejection.message,
         quota.name(),
         quota.bounds().end()

@@ -8,7 +8,6 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use api::sessions::SignInInput;
-use state::Level;
 use types::{ApiError, ErrorCode, Plaintext, limits};
 
 use super::session::{ConsoleEndpoint, admit, note_mfa_prompt};
@@ -21,10 +20,6 @@ use crate::pipeline::caller::{Caller, ServiceResponse};
 use crate::pipeline::replicated::Replicated;
 use crate::sts::messages::{Credentials, GetSessionTokenOutput};
 
-/// The first cluster version in which every node accepts these sessions.
-const SINCE: Level = Level(3);
-const NOT_FINAL: &str =
-    "Password login is unavailable until the upgrade is finalized. Run `conclave cluster upgrade finalize`.";
 const NO_CONSOLE: &str = "Password login is disabled on this node because its configuration has no [console] section. \
                           Connect to a node that serves the console, or use an access key or a certificate.";
 
@@ -59,9 +54,6 @@ impl<R: Replicated> Pipeline<R> {
             .and_then(|console| lifetime(input.duration_seconds, console))
             .map_err(|error| self.reject_anonymous(caller.peer, error))?;
         let system_context = self.system_view_in_first_account(caller, self.state_for_sign_in(caller).await?)?;
-        if system_context.state().level() < SINCE {
-            return Err(self.reject_anonymous(caller.peer, ApiError::new(ErrorCode::InvalidRequest, NOT_FINAL)));
-        }
         let account = input.account.unwrap_or_default();
         let user = input.user_name.unwrap_or_default();
         let secrets = [input.password, input.token_code, input.new_password]

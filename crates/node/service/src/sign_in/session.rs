@@ -38,8 +38,6 @@ const USED_LINK: &str =
     "A sign-in link is valid once and expires after 60 seconds. Run `conclave console` to get a new one.";
 const NEEDS_CODE: &str = "Enter the six-digit code from your MFA device.";
 const NEEDS_NEW: &str = "You must choose a new password.";
-const NOT_FINAL: &str =
-    "The console is unavailable until the upgrade is finalized. Run `conclave cluster upgrade finalize`.";
 const NO_CONSOLE: &str =
     "The console is not enabled on this node. Add a [console] section to its configuration and restart it.";
 
@@ -215,10 +213,7 @@ impl<R: Replicated> Pipeline<R> {
                 // Both were authenticated at this index, so all their parents were valid until then.
                 let origin =
                     of_role.parents.into_iter().fold(Origin { since: system_context.index(), ..origin }, Origin::with);
-                let ancestors = before
-                    .ancestors
-                    .clone()
-                    .with(before.identities().chain(claims.ancestors.iter()), system_context.state())?;
+                let ancestors = before.ancestors.clone().with(before.identities().chain(claims.ancestors.iter()))?;
                 (Claims { expires: claims.expires.min(before.expires), ancestors, ..claims }, origin)
             }
             SignIn::Password { account, user, password, code, new_password } => {
@@ -241,7 +236,6 @@ impl<R: Replicated> Pipeline<R> {
         let unavailable = |_| ApiError::from(ErrorCode::ServiceUnavailable);
         let published = self.replicated.read_barrier(deadline(caller)).await.map_err(unavailable)?;
         let system_context = self.system_view_in_first_account(caller, published.clone())?;
-        must_be_final(system_context.state())?;
         if system_context.state().sign_out_list().is_some() {
             return Ok(published);
         }
@@ -447,10 +441,6 @@ fn unauthenticated_error(text: &'static str) -> ApiError {
     ApiError::new(ErrorCode::UnrecognizedClient, text)
 }
 
-fn must_be_final(state: &State) -> Result<(), ApiError> {
-    if state.level() > state::Level::FIRST { Ok(()) } else { Err(ApiError::new(ErrorCode::InvalidRequest, NOT_FINAL)) }
-}
-
 /// Resolves an account ID, or an unambiguous account name, to an open account. Empty means the first account.
 pub(super) fn account_of(given: &str, state: &State) -> Option<AccountId> {
     let mut named = state.accounts_after(None).filter(|account| *account.name == *given && state.is_open(account.id));
@@ -504,7 +494,6 @@ use_case! {
 
 impl Write for CreateConsoleLink {
     fn plan(_: &Authorized<'_, ConsoleAccess>, ctx: &RequestContext<'_>) -> Result<Plan<Link>, ApiError> {
-        must_be_final(ctx.state())?;
         let console = ctx
             .extension::<OnceLock<ConsoleEndpoint>>()
             .get()

@@ -5,7 +5,7 @@
 
 use api::sessions::SignOutInput;
 use aws_lc_rs::digest::{SHA256, digest};
-use state::{ChangeIdentity, Command, EndSession, IdentityChange, Refusal, RevokeSubject, TRACKS_ANCESTORS};
+use state::{ChangeIdentity, Command, EndSession, IdentityChange, Refusal, RevokeSubject};
 use types::{ApiError, ErrorCode, IdentityKind, Timestamp, UniqueId, limits};
 
 use crate::pipeline::audit::OpenRecord;
@@ -106,7 +106,7 @@ impl<R: Replicated> Pipeline<R> {
             until,
             not_after: system_context.clock.cutoff().for_deletion(),
             holder: person.or(subject).or_else(|| session.identities().next().map(|(_, id)| id)),
-            role: role.map(|(_, id)| id).filter(|_| system_context.state().level() >= TRACKS_ANCESTORS),
+            role: role.map(|(_, id)| id),
         };
         self.try_apply(system_context, Command::EndSession(command)).await
     }
@@ -138,8 +138,7 @@ fn subject_revocation(system_context: &RequestContext<'_>, session: &Session) ->
         account,
         change: IdentityChange::RevokeSubject(RevokeSubject { provider, subject, not_after }),
     };
-    (fits && state.check_level(&Command::ChangeIdentity(command.clone())).is_ok())
-        .then(|| (command, "subject".to_owned()))
+    fits.then(|| (command, "subject".to_owned()))
 }
 
 /// Returns the revocation of the first identity in the session's chain, which needs no space, and its scope.

@@ -72,7 +72,7 @@ impl Inherited {
         let origin = Origin { since: ctx.index(), ..origin }.with(Parent::Role(*role));
         Ok(Self {
             source: claims.subject().cloned(),
-            ancestors: Ancestors::default().with(claims.identities(), ctx.state())?,
+            ancestors: Ancestors::default().with(claims.identities())?,
             login: is_login.then_some((origin, claims.expires)),
             certificate: claims.certificate,
         })

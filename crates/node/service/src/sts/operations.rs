@@ -212,7 +212,7 @@ pub(super) fn seconds(limits: &SessionLimits, role: &Role) -> Result<u32, ApiErr
 /// Resolves the managed session policies, which must be built in or belong to the role's account.
 ///
 /// # Errors
-/// MalformedPolicyDocument if one does not exist, or InvalidRequest if it needs a higher cluster version.
+/// MalformedPolicyDocument if one does not exist.
 pub(super) fn policies(limits: &SessionLimits, role: &Role, state: &state::State) -> Result<Vec<PolicyRef>, ApiError> {
     let known = |arn: &String| {
         let policy = state.policy_ref(arn).filter(|policy| match policy {
@@ -220,9 +220,7 @@ pub(super) fn policies(limits: &SessionLimits, role: &Role, state: &state::State
             PolicyRef::Customer(id) => state.managed_policy(id).is_some_and(|policy| policy.account == role.account),
         });
         let text = || format!("Policy {arn} does not exist or is not attachable.");
-        let policy = policy.ok_or_else(|| ApiError::new(ErrorCode::MalformedPolicyDocument, text()))?;
-        state.require_level(policy.level())?;
-        Ok(policy)
+        policy.ok_or_else(|| ApiError::new(ErrorCode::MalformedPolicyDocument, text()))
     };
     limits.policy_arns.iter().map(known).collect()
 }

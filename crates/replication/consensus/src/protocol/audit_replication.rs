@@ -128,7 +128,7 @@ impl AuditTrail {
             return Ok(pb::ReadTrailResponse { parcels: Vec::new(), status: Some(copy_to(source.copy_status())) });
         }
         let known = request.known.iter().map(|end| (NodeId(end.node), end.sequence)).collect();
-        let read = tasks::blocking(move || source.parcels_after(&known, request.packed));
+        let read = tasks::blocking(move || source.parcels_after(&known));
         let read = tokio::time::timeout(READ_TIMEOUT, read).await;
         let read = read.map_err(|_| Status::deadline_exceeded("reading the audit trail timed out"))?;
         let read = read.map_err(io::Error::other).flatten().map_err(|error| Status::aborted(error.to_string()))?;

@@ -47,11 +47,10 @@ impl Replica {
         &self,
         peer: &TrailPeer,
         known: &BTreeMap<NodeId, u64>,
-        packed: bool,
     ) -> Result<Vec<TrailParcel>, PeerError> {
         let handles = &self.inner.handles;
         let known = known.iter().map(|(node, sequence)| pb::TrailEnd { node: node.0, sequence: *sequence }).collect();
-        let request = pb::ReadTrailRequest { known, packed, status_only: false };
+        let request = pb::ReadTrailRequest { known, packed: true, status_only: false };
         let client = handles.peers.client(peer.id, &peer.node, Traffic::Audit);
         let mut client = client.map_err(|error| PeerError::Failed { id: peer.id, why: error.to_string() })?;
         let response = handles.calls.await_response(peer.id, TRAIL_TIMEOUT, client.read_trail(request)).await?;

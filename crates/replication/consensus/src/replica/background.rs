@@ -6,7 +6,7 @@ use crate::base::clock::probation_file::{self, ProbationFile};
 use crate::base::data_dir::loss::Loss;
 use crate::base::raft::type_config::Membership;
 use crate::protocol::local_store::{checkpoint, log_end, scrub};
-use crate::protocol::maintenance::{gc, purge, state_digests, upgrade};
+use crate::protocol::maintenance::{floor, gc, purge, state_digests, upgrade};
 use crate::protocol::membership::{eviction, join, trail_failure};
 use crate::protocol::read::{quorum, read_index};
 use crate::protocol::restore::fencing;
@@ -62,6 +62,7 @@ pub(super) fn spawn_loops(
     isolated.until(is_evicted).spawn_loop("garbage collection", &core.cleanup, gc::run);
     running.spawn_loop("rollback detection", &core.boot_tracker, rollback_detection::run);
     running.spawn_loop("latency monitor", &core.latency, latency::run);
+    member.spawn_loop("cluster version floor", &core.upgrades, floor::run);
     member.spawn_loop("cluster upgrade", &core.upgrades, upgrade::run);
     let digests = handles.publisher.digests.clone();
     isolated.spawn_loop("state digest", &core.upgrades, |ticker| state_digests::run(ticker, digests));

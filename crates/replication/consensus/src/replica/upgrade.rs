@@ -8,6 +8,7 @@ use state::{Level, Levels, SetLevel};
 use tokio::time::Instant;
 use types::NodeId;
 
+use crate::protocol::maintenance::floor::OutdatedMember;
 use crate::protocol::maintenance::upgrade::{UpgradeError, UpgradeStatus, downgrade_files};
 use crate::replica::Replica;
 
@@ -18,6 +19,11 @@ impl Replica {
     /// Returns the levels that this binary supports.
     pub fn known_levels(&self) -> Levels {
         self.inner.handles.level.known()
+    }
+
+    /// Returns the member whose release keeps the cluster below [`Level::FLOOR`], and this node from serving.
+    pub fn outdated_member(&self) -> Option<OutdatedMember> {
+        self.inner.upgrades.outdated_member()
     }
 
     pub async fn upgrade_status(&self) -> UpgradeStatus {
@@ -48,9 +54,6 @@ impl Replica {
     }
 
     /// Pins the current level until [`Self::finalize_upgrade`] is called.
-    ///
-    /// # Errors
-    /// Returns [`UpgradeError::NotAllowed`] at the first level.
     pub async fn hold_upgrade(&self) -> Result<UpgradeStatus, UpgradeError> {
         let deadline = Instant::now() + CHANGE_TIMEOUT;
         loop {
@@ -58,13 +61,6 @@ impl Replica {
             let level = status.level;
             if status.held {
                 return Ok(status);
-            }
-            if level == Level::FIRST {
-                return Err(UpgradeError::NotAllowed(
-                    "cluster version 1 does not support holds. To stay at this version, keep one node on the \
-                     previous release. Nothing was changed"
-                        .to_owned(),
-                ));
             }
             self.inner.upgrades.set_level(SetLevel { from: level, to: level, held: true }, deadline).await?;
         }
@@ -75,15 +71,16 @@ impl Replica {
     /// done. Call this method again to wait for that member.
     ///
     /// # Errors
-    /// [`UpgradeError::Refused`] lists the state records that require the higher level. [`UpgradeError::NotAllowed`]
-    /// identifies an unreachable member.
+    /// [`UpgradeError::WouldLose`] lists the state records that require the higher level. [`UpgradeError::NotAllowed`]
+    /// identifies an unreachable member, or says that `from` is the floor.
     pub async fn revert_upgrade(&self, from: Level) -> Result<UpgradeStatus, UpgradeError> {
         let deadline = Instant::now() + CHANGE_TIMEOUT;
         let status = self.inner.upgrades.current_levels(deadline).await?;
-        let Some(lower) = from.previous() else {
-            return Err(UpgradeError::NotAllowed(
-                "cluster version 1 is the lowest version and cannot be reverted. Nothing was changed".to_owned(),
-            ));
+        let Some(lower) = from.previous().filter(|lower| *lower >= Level::FLOOR) else {
+            return Err(UpgradeError::NotAllowed(format!(
+                "the cluster version cannot be lowered below {}, which is that of release 0.7.0. Nothing was changed",
+                Level::FLOOR
+            )));
         };
         if ![from, lower].contains(&status.level) {
             let reason = format!(
@@ -94,14 +91,16 @@ impl Replica {
             return Err(UpgradeError::NotAllowed(reason));
         }
         status.ensure_all_support(lower)?;
-        if status.level == from {
-            let now = self.inner.handles.clock.settled();
-            self.inner.handles.publisher.current().state.check_downgrade(lower, now).map_err(UpgradeError::Refused)?;
+        loop {
+            let published = self.inner.upgrades.current_state(deadline).await?;
+            if published.state.level() != from {
+                break;
+            }
+            let records = published.state.records_above(lower);
+            if !records.is_empty() {
+                return Err(UpgradeError::WouldLose { level: from, records });
+            }
             self.inner.upgrades.set_level(SetLevel { from, to: lower, held: true }, deadline).await?;
-        }
-        let fallen = self.inner.upgrades.current_levels(deadline).await?;
-        if fallen.level != lower {
-            return Ok(fallen);
         }
         self.inner.upgrades.drain_in_flight_proposals(deadline).await?;
         let members = status.nodes.into_keys().map(|id| self.downgrade_files(id, lower, deadline));

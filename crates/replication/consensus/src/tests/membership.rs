@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all};
 use proto::raft::v1 as pb;
-use state::{Level, State};
+use state::State;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tonic::Code;
@@ -444,11 +444,7 @@ impl TrailSource for FullTrail {
 
     fn flush_soon(&self) {}
 
-    fn downgrade_to(&self, _: Level) -> BoxFuture<'_, io::Result<()>> {
-        Box::pin(async { Err(io::ErrorKind::StorageFull.into()) })
-    }
-
-    fn parcels_after(&self, _: &BTreeMap<NodeId, u64>, _: bool) -> io::Result<Vec<TrailParcel>> {
+    fn parcels_after(&self, _: &BTreeMap<NodeId, u64>) -> io::Result<Vec<TrailParcel>> {
         Err(io::ErrorKind::StorageFull.into())
     }
 

@@ -201,17 +201,6 @@ async fn unreachable_site_holds_nothing_back() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn downgrade_keeps_standbys_but_refuses_a_switch() {
-    let mut cluster = Cluster::start().await;
-    join_standby(&mut cluster, 4, None).await;
-    for level in (5..=Level::NEWEST.0).rev() {
-        Box::pin(cluster.node(1).revert_upgrade(Level(level))).await.unwrap();
-    }
-    assert_serves(&cluster, 4, REQUEST_DEADLINE).await;
-    assert_refused(&cluster, &[4], "upgrade finalize").await;
-}
-
-#[tokio::test(start_paused = true)]
 async fn fenced_sole_voter_acknowledges_nothing() {
     let cluster = Cluster::start().await;
     set_voters(&cluster, 1, &[1]).await.unwrap();

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use state::{Level, State};
+use state::State;
 use types::{NodeId, Reason, TrailCopy, VerifyProgress, VerifyStep};
 
 use super::harness::Cluster;
@@ -28,11 +28,7 @@ impl TrailSource for FakeTrail {
 
     fn flush_soon(&self) {}
 
-    fn downgrade_to(&self, _: Level) -> BoxFuture<'_, io::Result<()>> {
-        unreachable!()
-    }
-
-    fn parcels_after(&self, _: &BTreeMap<NodeId, u64>, _: bool) -> io::Result<Vec<TrailParcel>> {
+    fn parcels_after(&self, _: &BTreeMap<NodeId, u64>) -> io::Result<Vec<TrailParcel>> {
         unreachable!()
     }
 

@@ -67,7 +67,7 @@ impl State {
     }
 
     /// Returns `true` if the cluster's level supports monitoring.
-    pub fn is_monitored(&self) -> bool {
+    pub(crate) fn is_monitored(&self) -> bool {
         self.level() >= SINCE
     }
 

@@ -76,16 +76,6 @@ pub struct Delivery {
 }
 
 impl NoteDeliveries {
-    /// Removes the failure details that a cluster at `level` cannot store.
-    #[must_use]
-    pub fn for_level(mut self, level: Level) -> Self {
-        if level < OUTCOMES_SINCE {
-            self.deliveries.retain(|delivery| !delivery.will_retry);
-            self.deliveries.iter_mut().for_each(|delivery| delivery.failure = None);
-        }
-        self
-    }
-
     pub(crate) fn level(&self) -> Level {
         let has_failure = self.deliveries.iter().any(|delivery| delivery.failure.is_some() || delivery.will_retry);
         if has_failure { OUTCOMES_SINCE } else { SINCE }

@@ -25,7 +25,7 @@ use crate::state::State;
 use crate::store::table::{Check, Stored, Table, ensure};
 
 /// The level that introduced standby joins and changing the set of voters.
-pub const SUPPORTS_STANDBYS: Level = Level(5);
+const SUPPORTS_STANDBYS: Level = Level(5);
 /// The level that introduced joins.
 const SINCE: Level = Level(3);
 /// How long a finished join or an expired token is listed.

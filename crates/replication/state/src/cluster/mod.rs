@@ -9,6 +9,7 @@ pub(crate) mod joins;
 pub(crate) mod key_scope;
 pub(crate) mod keyring;
 pub(crate) mod level;
+mod old_reverts;
 pub(crate) mod quotas;
 pub(crate) mod regions;
 pub(crate) mod setting_keys;

@@ -14,7 +14,7 @@ use crate::store::table::Table;
 
 /// The first cluster version that tracks deleted identities and the creators of join tokens, and in which every node
 /// checks the ancestors of a session.
-pub const TRACKS_ANCESTORS: Level = Level(4);
+pub(crate) const TRACKS_ANCESTORS: Level = Level(4);
 
 listed_enum! {
     /// A kind of credential.

@@ -12,8 +12,8 @@ use crate::state::State;
 pub enum Parent {
     /// An access key. Reactivating it does not restore its sessions.
     AccessKey(AccessKeyId),
-    /// An unspecified access key of a user. Tickets issued by release 0.2.0 do not record which key was used, so any
-    /// change to the user counts as a revocation.
+    /// An unspecified access key of a user. Any change to the user counts as a revocation. It occurs only in the
+    /// stored creators of old join tokens.
     UnknownAccessKey(UniqueId),
     /// The password of a user.
     Password(UniqueId),

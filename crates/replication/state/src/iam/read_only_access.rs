@@ -2,8 +2,7 @@
 //!
 //! Unlike AWS's policy, the first version of `ReadOnlyAccess` allows reading secret values. An upgrade must not take
 //! that away from a running service, so it stores [`SettingKey::LEGACY_READ_ONLY`] wherever the policy may be in use. An
-//! operator then switches by unsetting it. A downgrade must not give values to anyone, so it is blocked while an identity
-//! uses the second version.
+//! operator then switches by unsetting it. Old reverts were blocked while an identity used the second version.
 
 use std::collections::BTreeSet;
 
@@ -67,8 +66,7 @@ impl State {
         if policy == PolicyRef::BuiltIn(POLICY) && self.legacy_read_only().is_some() {
             return Some(LoadedPolicy { name: POLICY.arn(), policy: POLICY.first_version().policy.clone() });
         }
-        // A session can outlive a downgrade, after which older nodes reject it.
-        self.load_managed_policy(policy).filter(|_| policy.level() <= self.level())
+        self.load_managed_policy(policy)
     }
 
     /// Returns the identities that have `ReadOnlyAccess` attached or as their permissions boundary. This includes closed

@@ -37,7 +37,7 @@ impl KeyKind {
     }
 
     /// Returns the level that a key of `spec` requires.
-    pub const fn level_of(spec: KeySpec) -> Level {
+    pub(crate) const fn level_of(spec: KeySpec) -> Level {
         if matches!(spec, KeySpec::Symmetric) { Level::FIRST } else { SIGNING_SINCE }
     }
 

@@ -122,7 +122,7 @@ pub struct RestoreParams {
     pub last_epoch: u64,
     /// The highest known log index.
     pub last_index: u64,
-    /// The highest known level.
+    /// The highest known level. The new epoch starts at it, but not below [`Level::FLOOR`].
     pub level: Level,
     /// The members of the previous epoch. Empty if the new cluster must not contact them.
     pub former: Vec<FormerMember>,
@@ -185,7 +185,6 @@ impl State {
         if let Some(restore) = &mut self.last_restore {
             Arc::make_mut(restore).known_backups = newest_first.iter().copied().take(MAX_ANCESTORS).collect();
         }
-        self.downgrade_last_restore(self.level());
         self
     }
 
@@ -219,7 +218,7 @@ impl State {
         // A token may have been revoked or used after the state was saved.
         self.joins = Table::default();
         self.changes = ChangeHistory::default();
-        self.store_level(level.max(self.level()).max(SINCE), false);
+        self.store_level(level.max(self.level()).max(Level::FLOOR), false);
         self.keyring = keyring.map(|(sealed, terms)| {
             let (revision, retired_at) =
                 self.keyring.as_ref().map_or((0, 0), |before| (before.revision, before.retired_at));
@@ -246,18 +245,15 @@ impl State {
             known_backups: Vec::new(),
         };
         self.last_restore = Some(Arc::new(restore));
-        self.downgrade_last_restore(self.level());
         // They may have been cancelled after the backup, and may be due by now.
         self.cancel_reductions();
         Some(self)
     }
 
-    /// Like [`Self::start_epoch`], for a drill. Raises the level if necessary, so that no release that would take the
-    /// drill for a real cluster can open its data.
+    /// Like [`Self::start_epoch`], for a drill.
     #[must_use]
     pub fn start_drill(self, params: RestoreParams) -> Option<Self> {
-        let level = params.level.max(DRILLS_SINCE);
-        let mut state = self.start_epoch(RestoreParams { level, former: Vec::new(), ..params })?;
+        let mut state = self.start_epoch(RestoreParams { former: Vec::new(), ..params })?;
         Arc::make_mut(state.last_restore.as_mut()?).drill = true;
         // Production's clients trust the drill's CA, so only the name keeps them from accepting its nodes.
         state.forget_shared_hosts();
@@ -268,7 +264,7 @@ impl State {
     /// Like [`Self::start_epoch`], for a recovery from a surviving node.
     #[must_use]
     pub fn start_recovered_epoch(self, params: RestoreParams) -> Option<Self> {
-        let recovered = self.allows(Effect::ScheduledBackup) && self.level() >= DRILLS_SINCE;
+        let recovered = self.allows(Effect::ScheduledBackup);
         let mut state = self.start_epoch(params)?;
         Arc::make_mut(state.last_restore.as_mut()?).recovered = recovered;
         Some(state)

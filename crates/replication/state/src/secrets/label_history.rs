@@ -1,7 +1,7 @@
 //! When a secret's versions were current, and when they lost their last label.
 //!
 //! A version's creation date says neither, because labels can move to any version. The history starts with the first
-//! change at level 7. It does not block a downgrade, which drops it.
+//! change at level 7. Reverts to level 6 dropped it, and the time before such a revert stays unknown.
 
 use std::sync::Arc;
 

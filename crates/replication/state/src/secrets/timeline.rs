@@ -6,9 +6,8 @@
 
 use types::Timestamp;
 
-use crate::secrets::label_history::{self, LabelEvent, LabelHistory};
+use crate::secrets::label_history::{LabelEvent, LabelHistory};
 use crate::secrets::secret::Secret;
-use crate::state::State;
 
 /// What a read of a secret's current value returned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,12 +79,5 @@ impl Secret {
             None => periods.push(period(first, Current::Unknown)),
         }
         periods
-    }
-}
-
-impl State {
-    /// Returns whether a change made now leaves the earlier part of a [timeline](Secret::timeline) known.
-    pub fn records_timelines(&self) -> bool {
-        self.level() >= label_history::SINCE
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! A state record is the unit that is written when the state changes. `storage` encodes and encrypts it.
 
+use std::fmt;
 use std::iter;
 use std::sync::Arc;
 
@@ -283,6 +284,19 @@ pub struct RecordKey {
     pub id: u64,
     /// The part number for a secret version, and 0 otherwise.
     pub part: u64,
+}
+
+/// Writes the kind in lower case, followed by the record's number unless it is a singleton: `rotation job 7`.
+impl fmt::Display for RecordKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (position, letter) in format!("{:?}", self.kind).char_indices() {
+            if letter.is_ascii_uppercase() && position > 0 {
+                f.write_str(" ")?;
+            }
+            write!(f, "{}", letter.to_ascii_lowercase())?;
+        }
+        if self.id == 0 { Ok(()) } else { write!(f, " {}", self.id) }
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

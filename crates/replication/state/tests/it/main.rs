@@ -11,4 +11,5 @@ mod records;
 mod restore;
 mod rotation;
 mod secrets;
+mod sentences;
 mod support;

@@ -74,7 +74,7 @@ fn new_epoch_continues_and_drops_proposal_results() {
     let mut restored = restored_node(node.state.clone().start_epoch(found(1)).unwrap(), node.now);
     let restore = restored.state.last_restore().unwrap().clone();
     assert_eq!((restore.epoch, restore.lineage, restore.index / EPOCH_SPAN), (2, Lineage([1; 16]), 1));
-    assert_eq!(restored.state.level(), Level(2));
+    assert_eq!(restored.state.level(), Level::FLOOR);
     assert!(restored.state.proposals().is_empty() && restored.state.history().is_none());
     assert_eq!(restored.state.node_boot(NodeId(1)), None);
     let keyring = restored.state.keyring().unwrap();
@@ -264,12 +264,21 @@ fn rotation_history_is_restored_with_secrets() {
     assert_eq!(counts(&node.state.with_secrets_of(&saved).unwrap()), [1, 1, 0]);
 }
 
-/// Restores three times at `level`, each time from the fifth entry of the previous epoch.
-fn restored_three_times(level: Level) -> State {
+/// Restores three times, each time from the fifth entry of the previous epoch.
+fn restored_three_times() -> State {
     (1..=3).fold(Node::new().state, |state, lineage| {
         let from_index = u64::from(lineage - 1) * EPOCH_SPAN + 5;
-        state.start_epoch(RestoreParams { from_index, level, ..found(lineage) }).unwrap()
+        state.start_epoch(RestoreParams { from_index, ..found(lineage) }).unwrap()
     })
+}
+
+/// Replays the reverts of an old log, down to `level`. Stops at the first one that is rejected.
+fn revert_to(node: &mut Node, level: Level) -> Result<(), Refusal> {
+    while node.state.level() > level {
+        let from = node.state.level();
+        node.run(Command::SetLevel(SetLevel { from, to: from.previous().unwrap(), held: true }))?;
+    }
+    Ok(())
 }
 
 #[test]
@@ -277,7 +286,7 @@ fn ancestry_spans_all_restores() {
     let lineage = |id| Some(Lineage([id; 16]));
     let first = Node::new().state;
     assert_eq!((first.descends_from(None, 9), first.descends_from(lineage(1), 0)), (Some(true), Some(false)));
-    let state = restored_three_times(Level(3));
+    let state = restored_three_times();
     for (lineage, last) in [(None, 5), (lineage(1), EPOCH_SPAN + 5), (lineage(2), 2 * EPOCH_SPAN + 5)] {
         assert_eq!(state.descends_from(lineage, last), Some(true));
         assert_eq!(state.descends_from(lineage, last + 1), Some(false));
@@ -288,13 +297,11 @@ fn ancestry_spans_all_restores() {
 
 #[test]
 fn level_2_knows_only_the_parent_epoch() {
-    let mut downgraded = restored_node(restored_three_times(Level(3)), START);
-    downgraded.run(Command::SetLevel(SetLevel { from: Level(3), to: Level(2), held: true })).unwrap();
-    for state in [restored_three_times(Level(2)), downgraded.state] {
-        assert!(state.last_restore().unwrap().ancestors.is_empty());
-        assert_eq!(state.descends_from(Some(Lineage([2; 16])), 2 * EPOCH_SPAN), Some(true));
-        assert_eq!(state.descends_from(None, 5), None);
-    }
+    let mut node = restored_node(restored_three_times(), START);
+    revert_to(&mut node, Level(2)).unwrap();
+    assert!(node.state.last_restore().unwrap().ancestors.is_empty());
+    assert_eq!(node.state.descends_from(Some(Lineage([2; 16])), 2 * EPOCH_SPAN), Some(true));
+    assert_eq!(node.state.descends_from(None, 5), None);
 }
 
 /// Returns the effects that `state` blocks, and checks that it gives `reason` for each.
@@ -305,22 +312,15 @@ fn blocked_effects(state: &State, reason: EffectBlocked) -> Vec<Effect> {
 
 #[test]
 fn drill_never_becomes_a_real_cluster() {
-    for level in 1..=4 {
-        let mut node = Node::new();
-        while node.state.level() > Level(level) {
-            let from = node.state.level();
-            node.run(Command::SetLevel(SetLevel { from, to: from.previous().unwrap(), held: true })).unwrap();
-        }
-        let mut drill = restored_node(node.state.start_drill(found(1)).unwrap(), node.now);
-        drill.run(Command::Resume(Resume { epoch: 2 })).unwrap();
-        let downgrade = drill.run(Command::SetLevel(SetLevel { from: Level(4), to: Level(3), held: true }));
-        assert!(matches!(downgrade, Err(Refusal::Api(_))));
-        let restored = drill.state.clone().start_epoch(found(2)).unwrap();
-        let recovered = drill.state.clone().start_recovered_epoch(found(2)).unwrap();
-        for state in [drill.state, restored, recovered] {
-            assert!(state.is_drill() && state.last_restore().unwrap().former.is_empty());
-            assert_eq!(blocked_effects(&state, EffectBlocked::Drill), EFFECTS);
-        }
+    let node = Node::new();
+    let mut drill = restored_node(node.state.start_drill(found(1)).unwrap(), node.now);
+    drill.run(Command::Resume(Resume { epoch: 2 })).unwrap();
+    assert!(matches!(revert_to(&mut drill, Level(3)), Err(Refusal::Api(_))));
+    let restored = drill.state.clone().start_epoch(found(2)).unwrap();
+    let recovered = drill.state.clone().start_recovered_epoch(found(2)).unwrap();
+    for state in [drill.state, restored, recovered] {
+        assert!(state.is_drill() && state.last_restore().unwrap().former.is_empty());
+        assert_eq!(blocked_effects(&state, EffectBlocked::Drill), EFFECTS);
     }
 }
 
@@ -328,8 +328,7 @@ fn drill_never_becomes_a_real_cluster() {
 fn restore_defers_backups_and_deliveries() {
     let paused = |state: &State| blocked_effects(state, EffectBlocked::Paused);
     let deferred = [Effect::ScheduledBackup, Effect::AuditDelivery, Effect::Notification, Effect::Rotation];
-    let params = RestoreParams { level: Level(4), ..found(1) };
-    let mut node = restored_node(Node::new().state.start_epoch(params).unwrap(), START);
+    let mut node = restored_node(Node::new().state.start_epoch(found(1)).unwrap(), START);
     assert_eq!(paused(&node.state), deferred);
     assert_eq!(paused(&node.state.clone().start_recovered_epoch(found(2)).unwrap()), deferred);
     node.run(Command::Resume(Resume { epoch: 2 })).unwrap();
@@ -338,7 +337,7 @@ fn restore_defers_backups_and_deliveries() {
     let mut node = restored_node(node.state.start_recovered_epoch(found(2)).unwrap(), node.now);
     assert_eq!(paused(&node.state), [Effect::Notification, Effect::Rotation]);
     assert_eq!(paused(&node.state.clone().start_epoch(found(3)).unwrap()), deferred);
-    node.run(Command::SetLevel(SetLevel { from: Level(4), to: Level(3), held: true })).unwrap();
+    revert_to(&mut node, Level(3)).unwrap();
     assert!(!node.state.last_restore().unwrap().recovered);
 }
 
@@ -390,10 +389,8 @@ fn two_restores_of_one_backup_use_different_indexes() {
 #[test]
 fn known_backups_are_stored_only_from_level_4() {
     let known = [state::Ancestor { lineage: None, index: 9 }];
-    let mut node = restored_node(restored_three_times(Level(4)).with_known_backups(&known), START);
+    let mut node = restored_node(restored_three_times().with_known_backups(&known), START);
     assert_eq!(node.state.last_restore().unwrap().known_backups, known);
-    node.run(Command::SetLevel(SetLevel { from: Level(4), to: Level(3), held: true })).unwrap();
-    for state in [node.state, restored_three_times(Level(3)).with_known_backups(&known)] {
-        assert_eq!(state.last_restore().unwrap().known_backups, []);
-    }
+    revert_to(&mut node, Level(3)).unwrap();
+    assert_eq!(node.state.last_restore().unwrap().known_backups, []);
 }

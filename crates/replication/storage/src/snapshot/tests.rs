@@ -188,8 +188,9 @@ fn unsupported_level_is_reported_first() {
     assert!(matches!(rejected, SnapshotError::Level(_)), "{rejected}");
 
     let directory = tempfile::tempdir().unwrap();
-    let mut old =
-        SnapshotReceiver::new(directory.path(), barrier.clone()).unwrap().with_supported_levels(Levels::LEGACY);
+    let mut old = SnapshotReceiver::new(directory.path(), barrier.clone())
+        .unwrap()
+        .with_supported_levels(Levels { newest: Level::FIRST });
     let mut frames = unseal(&barrier, &send(&barrier, &history(50)));
     let Kind::Header(header) = &mut frames[0] else { panic!("no header") };
     header.level = 2;

@@ -25,7 +25,7 @@ use proto::raft::v1 as pb;
 use serde_json::json;
 use server::{InheritedConfig, PROTECTED_KEYFILE, is_on_data_disk};
 use service::JoinToken;
-use state::{JoinStage, Level, Levels};
+use state::{JoinStage, Level};
 use types::Reason;
 use types::format::size;
 use types::shell::quoted;
@@ -215,7 +215,7 @@ impl Joiner<'_> {
             );
         }
         anyhow::ensure!(
-            Levels::SUPPORTED.contains(Level(offer.level)),
+            (Level::FLOOR..=Level::NEWEST).contains(&Level(offer.level)),
             "this binary does not support cluster version {}. Install the release that the other nodes run",
             offer.level
         );

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use audit::NodeTrail;
 use consensus::Replica;
-use state::{AnchorTrail, Command, SinkCursor, State, TrailAnchors};
+use state::{AnchorTrail, Command, State, TrailAnchors};
 use types::limits::REQUEST_DEADLINE;
 
 use super::{WARN_AFTER_FAILURES, anchors};
@@ -22,8 +22,7 @@ pub(crate) async fn run(replica: Replica, trail: Arc<NodeTrail>, sinks: SinksHan
     loop {
         tokio::time::sleep(ANCHOR_INTERVAL).await;
         take_over_removed_nodes(&replica, &trail, &sinks).await;
-        let stores_cursors = replica.local_state().state.level() >= SinkCursor::SINCE;
-        let cursors = if stores_cursors { sinks.cursors(replica.id()) } else { Vec::new() };
+        let cursors = sinks.cursors(replica.id());
         // On a slow disk, a repeated anchor shows whether the Raft log has recovered, and how fast the peers' logs are.
         let is_due = trail.head() != anchored || cursors != reported || slow_sync().is_some();
         if !is_due || replica.local_state().state.cluster().is_none() {

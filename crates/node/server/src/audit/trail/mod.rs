@@ -15,7 +15,7 @@ use bytes::Bytes;
 use consensus::{Clock, Replica, TrailNote, TrailParcel, TrailSource};
 use futures_util::future::BoxFuture;
 use key_service::Barrier;
-use state::{Level, State, TrailAnchor, TrailAnchors};
+use state::{State, TrailAnchor, TrailAnchors};
 use storage::space::Reserve;
 use tasks::Supervisor;
 use types::{NodeId, TrailCopy, VerifyProgress, VerifyStep};
@@ -31,10 +31,6 @@ pub const AUDIT_DIR: &str = "audit";
 const WARN_AFTER_FAILURES: u64 = 60;
 /// Time to wait for a few heartbeats during shutdown.
 const RELEASE_TIME: Duration = Duration::from_millis(500);
-/// The first cluster version whose audit trail contains intent records.
-const INTENT_RECORDS_LEVEL: Level = Level(2);
-/// The first cluster version at which a node keeps a summary of its audit log.
-const SUMMARY_LEVEL: Level = Level(3);
 
 /// Opens the audit trail. If the disk is full, the node still starts and reports why it rejects requests.
 ///
@@ -61,15 +57,6 @@ pub(crate) async fn open(
     let node = config.node.id;
     let opened = tasks::blocking(move || NodeTrail::open_without_deleting(dir, node, barrier, options)).await??;
     Ok(Arc::new(opened))
-}
-
-/// Enables intent records and summaries whenever the cluster version guarantees that every member can read them.
-pub(crate) fn enable_intent_records(replica: &Replica, trail: &NodeTrail) {
-    // This handle does not keep the replica alive.
-    let changes = replica.access_changes();
-    trail.enable_intents(move || changes.current().state.level() >= INTENT_RECORDS_LEVEL);
-    let changes = replica.access_changes();
-    trail.enable_summaries(move || changes.current().state.level() >= SUMMARY_LEVEL);
 }
 
 /// Settles witness notes during shutdown, while peers are still reachable. Heartbeats release both the node's own notes
@@ -139,18 +126,8 @@ impl TrailSource for PeerTrailSource {
         self.trail.witness(node, note)
     }
 
-    fn downgrade_to(&self, level: Level) -> BoxFuture<'_, io::Result<()>> {
-        Box::pin(async move {
-            if level < SUMMARY_LEVEL {
-                let trail = Arc::clone(&self.trail);
-                tasks::blocking(move || trail.remove_summary()).await.map_err(io::Error::other)??;
-            }
-            if level < INTENT_RECORDS_LEVEL { self.trail.purge_intents().await } else { Ok(()) }
-        })
-    }
-
-    fn parcels_after(&self, known: &BTreeMap<NodeId, u64>, packed: bool) -> io::Result<Vec<TrailParcel>> {
-        let parcels = self.trail.parcels_after(known, packed).map_err(io::Error::other)?;
+    fn parcels_after(&self, known: &BTreeMap<NodeId, u64>) -> io::Result<Vec<TrailParcel>> {
+        let parcels = self.trail.parcels_after(known).map_err(io::Error::other)?;
         let parcel = |Parcel { node, first, sealed }| TrailParcel { node, first, sealed };
         Ok(parcels.into_iter().map(parcel).collect())
     }

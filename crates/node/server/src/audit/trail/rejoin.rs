@@ -151,7 +151,7 @@ async fn import_records(
         let former = former.clone();
         let trail = trail.clone();
         let take = move || -> anyhow::Result<_> {
-            let parcels = former.parcels_after(&known, trail.accepts_packed())?;
+            let parcels = former.parcels_after(&known)?;
             Ok(if parcels.is_empty() { None } else { Some(trail.import_parcels(&parcels)?) })
         };
         let Some(ticket) = tasks::blocking(take).await?? else { return Ok(()) };

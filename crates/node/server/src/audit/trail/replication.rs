@@ -389,7 +389,7 @@ impl Copier {
     }
 
     async fn fetch(&self, peer: &TrailPeer, known: &BTreeMap<NodeId, u64>) -> anyhow::Result<Vec<Parcel>> {
-        let parcels = self.replica.peer_trail(peer, known, self.trail.accepts_packed()).await?;
+        let parcels = self.replica.peer_trail(peer, known).await?;
         if let Some(term) = parcels.iter().filter_map(|parcel| record_term(&parcel.sealed)).max() {
             anyhow::ensure!(term <= self.replica.newest_key_term(), MissingTerm(term));
         }

@@ -5,11 +5,9 @@ use std::time::Duration;
 
 use ::health::AlarmFacts;
 use serde::Deserialize;
-use state::{AlarmEventKind, Level, State};
+use state::{AlarmEventKind, State};
 use types::{Namespace, Timestamp};
 
-/// The level from which the history records failed deliveries.
-const OUTCOMES_SINCE: Level = Level(3);
 /// How long a failed notification is reported.
 const WINDOW: Duration = Duration::from_hours(24);
 /// The number of history entries examined per region of a tenant. It bounds the work that tenants can cause.
@@ -23,12 +21,9 @@ struct ActionData {
     notification_resource: String,
 }
 
-/// Counts the alarms whose latest notification failed. Returns `None` if the history does not record that.
-pub(super) fn undelivered(state: &State, now: Timestamp) -> Option<AlarmFacts> {
+/// Counts the alarms whose latest notification failed.
+pub(super) fn undelivered(state: &State, now: Timestamp) -> AlarmFacts {
     let homes: BTreeSet<&Namespace> = state.monitoring().all_alarms().map(|alarm| &alarm.home).collect();
-    if state.level() < OUTCOMES_SINCE && !homes.is_empty() {
-        return None;
-    }
     let mut facts = AlarmFacts::default();
     // Delivery is paused until the cluster is resumed, which has its own check.
     for home in homes.into_iter().filter(|_| !state.is_paused_after_restore()) {
@@ -38,7 +33,7 @@ pub(super) fn undelivered(state: &State, now: Timestamp) -> Option<AlarmFacts> {
             facts.own.insert(home.region.to_string(), failed);
         }
     }
-    Some(facts)
+    facts
 }
 
 /// Counts the alarms whose latest action on some topic failed, and that have not been reconfigured since.

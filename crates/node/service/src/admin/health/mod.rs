@@ -162,6 +162,7 @@ impl Service {
             standbys: self.standby_lags(),
             joins: published.state.joins().filter_map(|join| join_facts(join)).collect(),
             level: Some(published.state.level().0),
+            outdated_member: replica.outdated_member().map(|member| member.id),
             awaits_resume: published.state.is_paused_after_restore(),
             defers_backups: !published.state.allows(state::Effect::ScheduledBackup),
             is_drill: published.state.is_drill(),

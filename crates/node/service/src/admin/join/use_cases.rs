@@ -6,7 +6,7 @@ use api::join_tokens::{CreateJoinTokenInput, ListJoinTokensInput, RevokeJoinToke
 use api::{Value, responses};
 use consensus::{Roster, trusted_authorities};
 use net::pki;
-use state::{Applied, AuthorityRole, Command, CreateJoin, Join, Refusal, RevokeJoin, State, TRACKS_ANCESTORS};
+use state::{Applied, AuthorityRole, Command, CreateJoin, Join, RevokeJoin, State};
 use types::{ApiError, ClusterId, ErrorCode, Namespace, NodeId, Plaintext, Timestamp, limits};
 
 use super::token::{JoinToken, MAX_ADDRESSES, SECRET_BYTES, hash};
@@ -159,12 +159,9 @@ impl Write for CreateJoinToken {
             hosts: hosts.into_iter().map(Into::into).collect(),
             replaces: request.replaces,
             ttl_seconds: request.ttl_seconds,
-            creator: (state.level() >= TRACKS_ANCESTORS).then_some(Derived::from_caller(ctx)?.into_join_creator()),
+            creator: Some(Derived::from_caller(ctx)?.into_join_creator()),
             standby: request.standby || request.replaces.is_some_and(is_learner),
         });
-        if let Err(Refusal::Api(error)) = state.check_level(&command) {
-            return Err(error);
-        }
         ensure_authorities(state)?;
         request.replaces.map_or(Ok(()), |old| ensure_replaceable(state, &roster, old))?;
         Ok(Plan::Propose(command))

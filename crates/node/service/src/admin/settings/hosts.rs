@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use consensus::{Member, Replica};
 use net::pki;
-use state::{Command, SetSettings, Settings, State};
+use state::{Command, SetSettings, State};
 use tasks::Ticker;
 use types::limits::{REQUEST_DEADLINE, SHARED_HOSTS};
 
@@ -53,8 +53,7 @@ pub(super) async fn seed(mut ticker: Ticker<Pipeline<Replica>>) {
 fn seed_command(pipeline: &Pipeline<Replica>) -> Option<Command> {
     let replica = &pipeline.replicated;
     let state = &replica.local_state().state;
-    if state.were_hosts_set() || state.level() < Settings::HOSTS_SINCE || replica.status().leader != Some(replica.id())
-    {
+    if state.were_hosts_set() || replica.status().leader != Some(replica.id()) {
         return None;
     }
     let members = replica.members();

@@ -10,7 +10,7 @@ use consensus::Replica;
 use key_service::Barrier;
 use state::{Command, PendingReduction, SettingKey, State};
 use tasks::Ticker;
-use types::{ApiError, ErrorCode, Timestamp, limits};
+use types::{ApiError, Timestamp, limits};
 
 use super::SettingValues;
 use super::update::invalid;
@@ -40,9 +40,6 @@ pub(super) fn defer(
         }
         if value.unwrap_or(default) >= in_effect.unwrap_or(default) {
             continue;
-        }
-        if ctx.state().level() < PendingReduction::SINCE {
-            return Err(needs_upgrade(key));
         }
         store(next, key, in_effect);
         if !is_repeated {
@@ -121,14 +118,4 @@ fn store(values: &mut SettingValues, key: SettingKey, limit: Option<u64>) {
         Some(limit) => values.insert(key, &limit.to_string()),
         None => values.remove(key),
     }
-}
-
-fn needs_upgrade(key: SettingKey) -> ApiError {
-    let message = format!(
-        "Lowering {} has a waiting period, which requires cluster version {}. Nothing was changed. Run `conclave cluster \
-         upgrade finalize`, or set the limit in each node's configuration file.",
-        key.name,
-        PendingReduction::SINCE.0
-    );
-    ApiError::new(ErrorCode::InvalidRequest, message)
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use consensus::Replica;
-use state::{Command, RecordRegions, Settings};
+use state::{Command, RecordRegions};
 use tasks::Ticker;
 use types::{Region, limits};
 
@@ -28,7 +28,7 @@ async fn record_once(pipeline: &Pipeline<Replica>) -> bool {
     let configured = pipeline.configured_regions.as_slice();
     let (is_stored, is_outdated) = {
         let state = &replica.local_state().state;
-        let may_record = state.level() >= Settings::SINCE && replica.status().leader == Some(replica.id());
+        let may_record = replica.status().leader == Some(replica.id());
         (state.stored_regions().is_some(), may_record && state.regions_to_record(configured).is_some())
     };
     // One node with an outdated file must not change the list by becoming the leader.

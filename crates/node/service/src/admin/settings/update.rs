@@ -83,7 +83,7 @@ fn parse(input: UpdateSettingsInput, _: &Namespace) -> Result<UpdateSettingsRequ
     Ok(request)
 }
 
-/// Converts a size with a unit to a TOML integer, which older nodes can read too.
+/// Converts a size with a unit to a TOML integer, which is how it is stored.
 fn in_bytes(value: &str) -> Result<String, InvalidSize> {
     let size = value.trim().trim_matches(['"', '\'']);
     let has_unit = size.ends_with(char::is_alphabetic) && !size.starts_with("0x");
@@ -169,10 +169,6 @@ impl Write for UpdateSettings {
             sections.into_iter().try_for_each(|section| validate(&next, section, ctx.caller.peer)).map_err(invalid)?;
         }
         let named = [request.set.as_slice(), request.unset.as_slice()].concat();
-        if named.contains(&SettingKey::LEGACY_READ_ONLY) {
-            // Below this level, unsetting the key would succeed without taking any access away.
-            ctx.state().require_level(LegacyReadOnly::SINCE)?;
-        }
         reductions::defer(&current, &mut next, &named, ctx)?;
         if request.changed_keys(&current, &next).is_empty() && next.reductions == current.reductions {
             return Ok(Plan::Respond(UpdateSettingsOutput { revision }));

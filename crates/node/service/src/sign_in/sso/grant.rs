@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use key_service::Barrier;
 use serde::{Deserialize, Serialize};
-use state::{Command, EndSession, OidcProvider, Parent, Refusal, Role, State, TRACKS_ANCESTORS};
+use state::{Command, EndSession, OidcProvider, Parent, Refusal, Role, State};
 use types::{AccessKeyId, ApiError, ErrorCode, Plaintext, SessionName, Tag, Timestamp, limits};
 
 use super::callback::note_provider;
@@ -220,7 +220,7 @@ impl<R: Replicated> Pipeline<R> {
             not_after: system_context.clock.cutoff().for_deletion(),
             // Counted apart from sign-outs, so that a stolen session cannot keep its owner from signing in.
             holder: Some(quota_holder("sign-in", &federation)),
-            role: (system_context.state().level() >= TRACKS_ANCESTORS).then_some(role.id),
+            role: Some(role.id),
         };
         match self.propose(system_context, Command::EndSession(command)).await?.0 {
             Ok(_) => Ok(()),

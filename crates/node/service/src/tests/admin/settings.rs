@@ -3,7 +3,7 @@
 use std::sync::OnceLock;
 
 use api::settings::{SettingContentInput, SettingValueInput, UpdateSettingsInput};
-use state::{Command, Level, SetSettings, Setting, SettingKey};
+use state::{Command, SetSettings, Setting, SettingKey};
 use types::{ApiError, ErrorCode};
 
 use crate::admin::settings::{SettingValues, SettingsValidator, UpdateSettings, reductions};
@@ -180,7 +180,7 @@ async fn lower_retention_waits_seven_days() {
 }
 
 #[tokio::test]
-async fn reduction_is_cancelled_by_request_downgrade_and_restore() {
+async fn reduction_is_cancelled_by_request_and_restore() {
     let world = World::new();
     for days in ["2555", "25", "2555"] {
         set(&world, &[(DAYS, days)]).await.unwrap();
@@ -188,18 +188,12 @@ async fn reduction_is_cancelled_by_request_downgrade_and_restore() {
     assert_eq!(retention_after(&world, 8), text("2555"));
 
     set(&world, &[(DAYS, "25")]).await.unwrap();
-    world.set_level(Level(4)).unwrap();
-    assert!(set(&world, &[(DAYS, "25")]).await.unwrap_err().message.contains("waiting period"));
-    assert_eq!(retention_after(&world, 8), text("2555"));
-
-    world.set_level(Level::NEWEST).unwrap();
-    set(&world, &[(DAYS, "25")]).await.unwrap();
     world.cluster.lock().start_epoch();
     assert_eq!(world.state().settings().unwrap().reductions, []);
 }
 
 #[tokio::test]
-async fn keys_of_level_6_survive_a_restore_and_block_a_downgrade() {
+async fn node_limits_survive_a_restore() {
     for (key, value) in [
         ("client.trusted_proxies", "['10.0.0.9']"),
         ("keys.retire_barrier_terms", "true"),
@@ -207,11 +201,7 @@ async fn keys_of_level_6_survive_a_restore_and_block_a_downgrade() {
         ("reads.lease", "true"),
     ] {
         let world = World::new();
-        world.set_level(Level(5)).unwrap();
-        assert!(set(&world, &[(key, value)]).await.is_err(), "{key}");
-        world.set_level(Level(6)).unwrap();
         set(&world, &[(key, value)]).await.unwrap();
-        assert!(world.set_level(Level(5)).is_err(), "{key}");
         world.cluster.lock().start_epoch();
         assert_eq!(stored(&world, key), text(value));
     }

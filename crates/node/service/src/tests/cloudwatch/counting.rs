@@ -7,7 +7,7 @@ use ::cloudwatch::{FilterBudgets, Tally, float};
 use api::logs::{MetricTransformationInput, PutMetricFilterInput};
 use api::monitoring::{MetricDatumInput, PutMetricDataInput};
 use audit::{Kind, LocatedRecord, Record, RecordPosition, Trail};
-use state::{Command, Level};
+use state::Command;
 use types::{Month, NodeId, Timestamp, limits};
 
 use crate::cloudwatch::{PutMetricData, PutMetricFilter, count};
@@ -92,17 +92,6 @@ async fn put_metric_data_leaves_series_for_filters() {
     world.describe("x").await.unwrap_err();
     count_trail(&world).await;
     assert_eq!((sum(&world, "describes"), sum(&world, "DroppedFilterPoints")), (1.0, 0.0));
-}
-
-#[tokio::test]
-async fn level_2_has_no_reserve_and_reports_dropped_points() {
-    let world = World::new();
-    world.set_level(Level(2)).unwrap();
-    exhaust_series(&world).await;
-    put_filter(&world, "describes", DESCRIBES, None).await;
-    world.describe("x").await.unwrap_err();
-    count_trail(&world).await;
-    assert_eq!((sum(&world, "describes"), sum(&world, "DroppedFilterPoints")), (0.0, 1.0));
 }
 
 #[tokio::test]

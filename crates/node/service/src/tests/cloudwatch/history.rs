@@ -2,7 +2,7 @@
 
 use api::monitoring::{PutCompositeAlarmInput, SetAlarmStateInput};
 use state::{
-    AlarmEventKind, Command, Delivery, Level, NoteDeliveries, NoticeText, Publish, PutTopic, Subscription, Topic,
+    AlarmEventKind, Command, Delivery, NoteDeliveries, NoticeText, Publish, PutTopic, Subscription, Topic,
     TopicSettings,
 };
 use types::limits;
@@ -113,17 +113,4 @@ async fn evicted_message_is_a_failure_and_is_counted() {
     assert!(actions[0].contains("was dropped") && actions[1] == SUCCEEDED, "{actions:?}");
     let metric = ::cloudwatch::Gauge::UndeliveredMessages.metric();
     assert!(world.state().monitoring().all_series().any(|series| series.metric == metric));
-}
-
-#[tokio::test]
-async fn level_2_stores_no_failures() {
-    let world = World::new();
-    world.set_level(Level(2)).unwrap();
-    put_topic(&world, &["a"]);
-    fire(&world, "alarm").await;
-    assert!(report(&world, 0, "a", Some("down"), true).for_level(Level(2)).deliveries.is_empty());
-    let rejected = report(&world, 0, "a", Some("rejected"), false);
-    assert!(!commit(&world, rejected.clone()) && commit(&world, rejected.for_level(Level(2))));
-    assert_eq!((actions(&world), world.state().monitoring().notices().count()), (vec![SUCCEEDED.to_owned()], 0));
-    assert!(world.state().monitoring().alarm_events(&home()).all(|event| !event.data.contains("messageId")));
 }

@@ -6,7 +6,7 @@ use api::monitoring::{PutCompositeAlarmInput, SetAlarmStateInput};
 use api::topics::{CreateTopicInput, GetTopicAttributesInput, PublishInput, SetTopicAttributesInput};
 use api::{Output, Value, Writer};
 use serde_json::{Value as Json, json};
-use state::{AlarmEventKind, Command, Level, Subscription, TopicSettings};
+use state::{AlarmEventKind, Command, Subscription, TopicSettings};
 use types::{ApiError, ErrorCode};
 
 use crate::cloudwatch::{
@@ -248,21 +248,6 @@ async fn unenforceable_policies_are_rejected_with_the_cause() {
         assert!(error.code == ErrorCode::InvalidParameter && error.message.contains(cause), "{cause}: {error}");
     }
     assert_eq!(policy(&world).await, before);
-}
-
-#[tokio::test]
-async fn policy_needs_level_3() {
-    let world = people_with_topic().await.world;
-    let downgrade = || world.set_level(Level(2));
-    let default = policy(&world).await;
-    let custom = document(&[alarms_may_publish()]);
-    set_policy(&world, &custom).await.unwrap();
-    downgrade().unwrap_err();
-    set_policy(&world, &default).await.unwrap();
-    downgrade().unwrap();
-    assert!(set_policy(&world, &custom).await.unwrap_err().message.contains("upgrade finalize"));
-    set_policy(&world, &default).await.unwrap();
-    assert!(alarm_publishes(&world, "db").await);
 }
 
 #[tokio::test]

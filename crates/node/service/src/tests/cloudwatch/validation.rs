@@ -91,7 +91,7 @@ async fn nested_filter_policy_needs_the_body_scope() {
 }
 
 #[test]
-fn webhook_password_blocks_a_downgrade() {
+fn webhook_password_blocked_an_old_revert() {
     for (endpoint, is_allowed) in [("https://ann:password@example.com/", false), ("https://example.com/a@b", true)] {
         let world = World::new();
         put_topic(&world, &[endpoint]);

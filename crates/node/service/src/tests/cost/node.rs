@@ -120,7 +120,7 @@ impl Node {
     }
 
     pub(super) async fn archive_audit_log(&self) {
-        self.backend.trail.purge_intents().await.unwrap();
+        self.backend.trail.archive_all().await.unwrap();
         assert!(self.backend.trail.archived() >= self.requests);
     }
 
@@ -193,7 +193,6 @@ impl Backend {
             reserve: Reserve::default(),
         };
         let trail = NodeTrail::open_without_deleting(dir.join("audit"), ID, barrier.clone(), options).unwrap();
-        trail.enable_intents(|| true);
         Self {
             codec: LogCodec::new(barrier.clone()),
             log,

@@ -4,7 +4,7 @@ use std::sync::{Arc, mpsc};
 
 use futures_util::FutureExt;
 use key_service::Barrier;
-use state::{Command, Level, State, StoredBytes};
+use state::{Command, State, StoredBytes};
 use types::{ClusterId, ErrorCode};
 
 use super::signing::{create, create_input, mac, public_key_input, sign, sign_input, verify_input};
@@ -112,11 +112,7 @@ async fn replanned_request_does_not_generate_again() {
 async fn rejected_and_dry_requests_take_no_thread() {
     let people = People::new();
     let world = &people.world;
-    world.set_level(Level(3)).unwrap();
     let occupied = occupy(&signer(world).generation);
-    let early = world.write::<CreateKey>(create_input("RSA_4096")).await.unwrap_err();
-    assert!(early.code == ErrorCode::InvalidRequest && early.message.contains("needs cluster version 4"), "{early}");
-    world.set_level(Level(4)).unwrap();
     assert_eq!(code(people.write::<CreateKey>(create_input("RSA_4096")).await), Some(ErrorCode::AccessDenied));
     people.allow("kms:CreateKey", "*");
     let tags = Some(vec![TagInput { key: text("team"), value: text("red") }]);

@@ -145,10 +145,6 @@ impl Trail for CrashingTrail {
         Ticket::completed(Ok(()))
     }
 
-    fn intents_enabled(&self) -> bool {
-        self.0.intents_enabled()
-    }
-
     fn begin(&self, intent: &Record) -> Option<Ticket> {
         self.0.begin(intent)
     }
@@ -179,9 +175,7 @@ fn on_disk(dir: &Path, world: &World) -> NodeTrail {
         supervisor: tasks::Supervisor::default(),
         reserve: Reserve::default(),
     };
-    let trail = NodeTrail::open(dir.join("audit"), NodeId(1), world.barrier.clone(), options).unwrap();
-    trail.enable_intents(|| true);
-    trail
+    NodeTrail::open(dir.join("audit"), NodeId(1), world.barrier.clone(), options).unwrap()
 }
 
 #[tokio::test]

@@ -7,9 +7,6 @@ use std::sync::Arc;
 use api::console::SearchSecretsInput;
 use api::login_profiles::{GetLoginProfileInput, UpdateLoginProfileInput};
 use api::sessions::{SignInInput, SignOutInput};
-use base64::Engine as _;
-use key_service::SealedKind;
-use state::Level;
 use types::{ApiError, ErrorCode};
 
 use super::session::{PASSWORD, TIMES, code, is_served, link, password, people, set_password, sign_in};
@@ -125,19 +122,6 @@ async fn audit_events_are_those_of_the_console_and_hold_no_secret() {
 }
 
 #[tokio::test]
-async fn release_0_2_never_accepts_a_session() {
-    let people = with_password().await;
-    let token = credentials(&people, input("ann", PASSWORD)).await.unwrap().session_token;
-    let encoded = token.expose_secret().strip_prefix(b"v1.").unwrap();
-    let sealed = base64::engine::general_purpose::URL_SAFE_NO_PAD.decode(encoded).unwrap();
-    assert!(people.world.barrier.open(SealedKind::SessionToken, b"", &sealed).is_err());
-
-    people.world.set_level(Level(2)).unwrap();
-    let refused = log_in(&people, input("ann", PASSWORD)).await.unwrap_err();
-    assert!(refused.message.contains("upgrade finalize"), "{refused}");
-}
-
-#[tokio::test]
 async fn node_without_console_refuses_passwords() {
     let people = People::new();
     set_password(&people, "ann", PASSWORD).await.unwrap();
@@ -225,16 +209,12 @@ async fn suspended_session_can_sign_out() {
 
 #[tokio::test]
 async fn sign_out_succeeds_after_a_copy_has_filled_the_list() {
-    for level in [Level(3), Level(4)] {
-        let people = with_password().await;
-        people.world.set_level(level).unwrap();
-        let session = log_in(&people, input("ann", PASSWORD)).await.unwrap();
-        for _ in 0..types::limits::REVOKED_SESSIONS_PER_PRINCIPAL {
-            sign_in(&people, (link(&people, &session).await)(), TIMES).await.unwrap();
-        }
-        people.world.pipeline.end_password_session(&session, SignOutInput {}).await.unwrap();
-        assert!(!is_served(&people, &session).await);
-        let has_space = sign_in(&people, (link(&people, &people.ann).await)(), TIMES).await.is_ok();
-        assert_eq!(has_space, level == Level(4));
+    let people = with_password().await;
+    let session = log_in(&people, input("ann", PASSWORD)).await.unwrap();
+    for _ in 0..types::limits::REVOKED_SESSIONS_PER_PRINCIPAL {
+        sign_in(&people, (link(&people, &session).await)(), TIMES).await.unwrap();
     }
+    people.world.pipeline.end_password_session(&session, SignOutInput {}).await.unwrap();
+    assert!(!is_served(&people, &session).await);
+    sign_in(&people, (link(&people, &people.ann).await)(), TIMES).await.unwrap();
 }

@@ -1,30 +1,20 @@
-//! Console tickets: sign-in policies, the audit trail, downgrades and compatibility with release 0.2.0.
+//! Console tickets: sign-in policies and the audit trail.
 //!
 //! The integration tests cover the full matrix of credential kinds and revocations.
 
 use api::console::CreateConsoleLinkInput;
-use base64::Engine as _;
-use key_service::SealedKind;
-use state::{Holder, IdentityChange, Level};
+use state::{Holder, IdentityChange};
 use types::{AccessKeyId, ErrorCode};
 
 use super::session::{PASSWORD, TIMES, access_key, code, is_served, link, password, people, set_password, sign_in};
 use crate::iam::BindCertificate;
 use crate::iam::messages::BindCertificateInput;
-use crate::pipeline::authenticate::session::{Claims, ConsoleAttributes, Purpose, SignedInUser};
-use crate::pipeline::caller::{Caller, Credential};
+use crate::pipeline::caller::Caller;
 use crate::sign_in::CreateConsoleLink;
 use crate::tests::support::principals::{People, USER_KEY, USER_SECRET};
-use crate::tests::support::world::{ROOT_URI, START, account, caller, text};
+use crate::tests::support::world::{ROOT_URI, account, text};
 
 const ALLOW_ALL: &str = r#"{"Effect":"Allow","Action":"*","Resource":"*"}"#;
-
-/// Steps the cluster through these cluster versions.
-fn set_levels(people: &People, levels: &[u32]) {
-    for to in levels {
-        people.world.set_level(Level(*to)).unwrap();
-    }
-}
 
 fn user_key() -> AccessKeyId {
     AccessKeyId::parse(USER_KEY).unwrap()
@@ -82,51 +72,6 @@ async fn audit_records_link_a_session_to_its_key() {
         assert_eq!(record.actor.source_access_key.as_deref(), Some(USER_KEY));
         assert!(logins.contains(record.actor.access_key.as_ref().unwrap()), "{logins}");
     }
-}
-
-#[tokio::test]
-async fn downgrade_revives_no_session_or_link() {
-    let people = people();
-    let used_link = link(&people, &people.ann).await;
-    let signed_out = sign_in(&people, used_link(), TIMES).await.unwrap();
-    people.world.pipeline.sign_out(&signed_out).await.unwrap();
-    let open = sign_in_by_key(&people).await;
-
-    for (levels, is_open_valid) in [(&[2][..], true), (&[3], true), (&[2, 1, 2], false), (&[3], false)] {
-        set_levels(&people, levels);
-        // A new sign-in creates the sign-out list if it is missing.
-        assert!(is_served(&people, &sign_in_by_key(&people).await).await);
-        assert!(!is_served(&people, &signed_out).await, "{levels:?}");
-        assert_eq!(code(sign_in(&people, used_link(), TIMES).await), Some(ErrorCode::UnrecognizedClient));
-        assert_eq!(is_served(&people, &open).await, is_open_valid, "{levels:?}");
-    }
-}
-
-#[tokio::test]
-async fn release_0_2_reads_only_level_2_tickets() {
-    let people = people();
-    for (level, is_readable) in [(3, false), (2, true)] {
-        set_levels(&people, &[level]);
-        let Credential::Console(cookie) = sign_in_by_key(&people).await.credential else { panic!("not a cookie") };
-        let sealed = base64::engine::general_purpose::URL_SAFE_NO_PAD.decode(cookie.expose_secret()).unwrap();
-        assert_eq!(people.world.barrier.open(SealedKind::ConsoleTicket, &[1], &sealed).is_ok(), is_readable);
-    }
-}
-
-#[tokio::test]
-async fn legacy_ticket_is_revoked_with_any_user_key() {
-    let people = people();
-    set_levels(&people, &[2]);
-    let state = people.world.state();
-    let begun_on = people.world.cluster.lock().next_index() - 1;
-    let principal = state.user(&people.user).unwrap().principal();
-    let claims = Claims::new(&principal, begun_on, START).unwrap();
-    let attributes = ConsoleAttributes { idle_expires: START.plus_days(1), person: SignedInUser::of(&claims, false) };
-    let cookie = claims.ticket(&people.world.barrier, &state, Purpose::Cookie, attributes).unwrap();
-    let session = caller(Credential::Console(cookie), "us-east-1");
-    assert!(is_served(&people, &session).await);
-    people.change(IdentityChange::DeleteAccessKey(user_key())).unwrap();
-    assert!(!is_served(&people, &session).await);
 }
 
 #[tokio::test]

@@ -1,6 +1,6 @@
 //! Revoking the sessions of a user or role reaches all descendants, before and after its deletion.
 
-use state::{IdentityChange, Level, NewRole};
+use state::{IdentityChange, NewRole};
 use types::{AccessKeyId, ApiError, ErrorCode, IamPath, IdentityKind, PolicyName, RoleName, UniqueId, limits};
 
 use super::sessions::in_session;
@@ -111,18 +111,6 @@ async fn chains_are_bounded_but_can_renew_indefinitely() {
     assert_eq!(code(try_assume(&people, &session, "r1").await), Some(ErrorCode::LimitExceeded));
     revoke_user(&people, "ann").await.unwrap();
     assert!(!is_valid(&people, &session).await);
-}
-
-#[tokio::test]
-async fn downgrade_does_not_revive_descendants() {
-    let people = people();
-    let session = assume(&people, &people.ann, "app").await;
-    delete_ann(&people);
-    revoke_user(&people, "ann").await.unwrap();
-    for level in [Level(3), Level(4)] {
-        people.world.set_level(level).unwrap();
-        assert!(!is_valid(&people, &session).await);
-    }
 }
 
 #[tokio::test]

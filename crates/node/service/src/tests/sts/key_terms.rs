@@ -65,6 +65,7 @@ impl Site {
         let expires = self.now().plus(LONGEST_SESSION);
         let claims = Claims { expires, ..Claims::new(&Principal::Root(account()), index, self.now()).unwrap() };
         let attributes = ConsoleAttributes { idle_expires: expires, person: None };
+        let claims = Claims { secret: Plaintext::new(Origin::new(index, Vec::new()).to_bytes()), ..claims };
         let cookie = claims.ticket(barrier, &self.world.state(), Purpose::Cookie, attributes).unwrap();
         let claims = Claims { secret: Plaintext::copy_from(SECRET), ..claims };
         let signed = |(token, _)| {
@@ -181,11 +182,9 @@ async fn revocation_stops_writes_in_flight_only_from_sessions() {
 }
 
 #[test]
-fn revocation_blocks_a_downgrade_until_its_sessions_expire() {
+fn revocation_blocked_an_old_revert_until_its_sessions_expired() {
     let mut site = Site::new();
     site.rotate(true);
-    let error = site.world.state().check_downgrade(Level(4), site.now()).unwrap_err();
-    assert!(error.message.contains("--revoke-sessions"), "{error}");
     site.world.pass_hours(36);
     assert!(site.world.set_level(Level(4)).is_err());
     site.world.pass_hours(2);

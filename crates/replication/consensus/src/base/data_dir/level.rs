@@ -143,6 +143,9 @@ mod tests {
         report.write(&mut message);
         assert_eq!(LevelReport::read(&message), report);
         let silent = LevelReport::read(&pb::LocalStatusResponse::default());
-        assert_eq!((silent.known, silent.state, silent.steady), (Levels::LEGACY, Level::FIRST, Duration::ZERO));
+        assert_eq!(
+            (silent.known, silent.state, silent.steady),
+            (Levels { newest: Level::FIRST }, Level::FIRST, Duration::ZERO)
+        );
     }
 }

@@ -14,6 +14,7 @@ use openraft::storage::{EntryResponder, RaftStateMachine};
 use state::{Command, Level, State};
 use storage::{Head, LogCodec, StateStore};
 use tokio::sync::watch;
+use tokio::time::Instant;
 use types::{NodeId, Principal};
 
 use crate::base::config::Custody;
@@ -98,6 +99,19 @@ impl Publisher {
         let mut applied = self.applied.subscribe();
         applied.wait_for(|applied| *applied >= index).await.ok()?;
         Some(self.current())
+    }
+
+    /// Waits until the state is not [below the floor](State::is_below_floor). Returns `None` if the deadline passes or
+    /// the state machine has stopped.
+    pub(crate) async fn at_floor(&self, deadline: Instant) -> Option<Arc<Published>> {
+        let mut applied = self.applied.subscribe();
+        loop {
+            let current = self.current();
+            if !current.state.is_below_floor() {
+                return Some(current);
+            }
+            tokio::time::timeout_at(deadline, applied.changed()).await.ok()?.ok()?;
+        }
     }
 
     pub(crate) fn access_changes(&self) -> AccessChanges {

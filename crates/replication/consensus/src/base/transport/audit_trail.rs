@@ -5,7 +5,7 @@ use std::io;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use state::{Level, State};
+use state::State;
 use types::{NodeId, TrailCopy, VerifyProgress, VerifyStep};
 
 /// A batch of consecutive audit records from one node.
@@ -84,12 +84,9 @@ pub trait TrailSource: Send + Sync {
         false
     }
 
-    /// Rewrites the trail's files so that a binary that supports only up to `level` can read them.
-    fn downgrade_to(&self, level: Level) -> BoxFuture<'_, io::Result<()>>;
-
     /// Returns the records that follow `known`, which maps each node to its last known sequence number. If there are
     /// many records, only some of them may be returned.
-    fn parcels_after(&self, known: &BTreeMap<NodeId, u64>, packed: bool) -> io::Result<Vec<TrailParcel>>;
+    fn parcels_after(&self, known: &BTreeMap<NodeId, u64>) -> io::Result<Vec<TrailParcel>>;
 
     /// Returns the status of this node's copy.
     fn copy_status(&self) -> TrailCopy;

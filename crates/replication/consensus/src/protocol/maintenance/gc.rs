@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use state::{Command, Forget, Level};
+use state::{Command, Forget};
 use tasks::Ticker;
 use types::limits;
 
@@ -17,9 +17,6 @@ const POLL_INTERVAL: Duration = Duration::from_mins(1);
 const _: () = assert!(POLL_INTERVAL.as_secs() > limits::REQUEST_DEADLINE.as_secs());
 /// Delay between commands while more remains to be collected.
 const PAUSE: Duration = Duration::from_millis(100);
-
-/// The first level that supports the garbage collection command.
-const MIN_GC_LEVEL: Level = Level(2);
 
 /// Collects garbage periodically until the replica is dropped.
 pub(crate) async fn run(ticker: Ticker<Cleanup>) {
@@ -37,8 +34,7 @@ impl Cleanup {
     pub(crate) async fn collect_garbage(&self, results_through: u64) {
         while self.view.leader() == Some(self.id) {
             let published = self.publisher.current();
-            let can_forget = published.state.level() >= MIN_GC_LEVEL;
-            if !can_forget || !published.state.needs_gc(results_through, self.clock.settled()) {
+            if !published.state.needs_gc(results_through, self.clock.settled()) {
                 return;
             }
             let command = Command::Forget(Forget { results_through });

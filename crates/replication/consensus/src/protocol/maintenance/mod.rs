@@ -2,6 +2,7 @@
 //! state digests, and upgrades.
 
 pub(crate) mod backup;
+pub(crate) mod floor;
 pub(crate) mod gc;
 pub(crate) mod purge;
 pub(crate) mod state_digests;

@@ -3,13 +3,11 @@
 //! While members run different releases, the cluster stays at the level of the older release, so that every member can
 //! be rolled back. The leader raises the level once all members support the next level and all have been running for a
 //! day. For an unreachable member, it uses that member's last report. `hold` pins the level, `finalize` raises it
-//! immediately, and `revert` lowers it by one. The level is not raised while the members' state digests differ.
+//! immediately, and `revert` lowers it by one, but never below the [floor](super::floor). The level is not raised
+//! while the members' state digests differ.
 //!
-//! # Waiting period and holds
-//! At the first level, the state has no field for a date or a hold. Each member therefore measures the one-day waiting
-//! period itself, from process start or the last downgrade, and a new leader asks each member for the elapsed time. A
-//! hold requires the second level. Before that, the only way to stay at a level is to keep one node on the previous
-//! release.
+//! Each member measures the one-day waiting period itself, from process start or the last downgrade, and a new leader
+//! asks each member for the elapsed time.
 //!
 //! # Correctness of downgrades
 //! An older binary must not find anything above its level in any log or file. After the level is lowered:
@@ -17,8 +15,8 @@
 //! 1. Every member applies the downgrade. From then on, no member proposes and no leader appends a command that needs
 //!    the higher level.
 //! 2. Every member applies a no-op entry. Everything that was in flight before step 1 precedes that entry in the log.
-//! 3. Every member deletes its log up to that entry, rewrites its checkpoint, and converts its audit trail to the old
-//!    format. Only then does its `node` file allow older binaries to start.
+//! 3. Every member deletes its log up to that entry and rewrites its checkpoint. Only then does its `node` file allow
+//!    older binaries to start.
 //!
 //! Each step is idempotent, and a member that has completed the last step is skipped.
 
@@ -28,20 +26,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use state::{Command, Level, Levels, Refusal, SetLevel, Touch};
+use parking_lot::Mutex;
+use state::{Command, Level, Levels, RecordKey, SetLevel, Touch};
 use tasks::Ticker;
 use tokio::time::Instant;
-use types::{ApiError, NodeId};
+use types::NodeId;
 
 use crate::base::clock::Clock;
 use crate::base::data_dir::level::{DataLevel, LevelReport};
-use crate::base::raft::state_machine::Publisher;
+use crate::base::raft::state_machine::{Published, Publisher};
 use crate::base::raft::view::RaftView;
 use crate::base::transport::calls::PeerCalls;
-use crate::protocol::audit_replication::AuditTrail;
 use crate::protocol::handles::Handles;
 use crate::protocol::local_store::LocalStore;
 use crate::protocol::local_store::compaction::CompactionError;
+use crate::protocol::maintenance::floor::OutdatedMember;
 use crate::protocol::read::Reads;
 use crate::protocol::status::Reporter;
 use crate::protocol::write::Writes;
@@ -55,6 +54,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(10);
 const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often to check whether all members have applied a change.
 const APPLY_POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The maximum number of records that [`UpgradeError::WouldLose`] names.
+const MAX_LISTED_RECORDS: usize = 10;
 
 /// Why a level change failed or did not complete.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -62,12 +63,20 @@ pub enum UpgradeError {
     /// The change is not allowed now. The message says why and what to do.
     #[error("{0}")]
     NotAllowed(String),
-    /// The state machine rejected the change.
-    #[error("{}", .0.message)]
-    Refused(ApiError),
+    /// A revert would lose these records, because the lower level cannot store them.
+    #[error("cluster version {level} cannot be reverted while these records need it: {}. Nothing was changed", list(.records))]
+    WouldLose { level: Level, records: Vec<RecordKey> },
     /// The change is incomplete or its outcome is unknown. A retry resumes it.
     #[error(transparent)]
     Unfinished(#[from] ProposeError),
+}
+
+fn list(records: &[RecordKey]) -> String {
+    let mut names: Vec<_> = records.iter().take(MAX_LISTED_RECORDS).map(ToString::to_string).collect();
+    if records.len() > MAX_LISTED_RECORDS {
+        names.push(format!("and {} more", records.len() - MAX_LISTED_RECORDS));
+    }
+    names.join(", ")
 }
 
 /// The levels of the cluster and its members.
@@ -145,9 +154,6 @@ impl UpgradeStatus {
 pub(crate) async fn downgrade_files(upgrades: Arc<Upgrades>, level: Level) -> Result<(), CompactionError> {
     let work = tokio::spawn(async move {
         if upgrades.reporter.level_report().in_files > level {
-            if let Some(trail) = upgrades.trail.get() {
-                trail.downgrade_to(level).await?;
-            }
             Box::pin(upgrades.store.compact()).await?;
             let noted = tasks::blocking(move || upgrades.level.mark_clean_above(level));
             noted.await.map_err(io::Error::other)??;
@@ -188,12 +194,13 @@ pub(crate) struct Upgrades {
     pub(super) publisher: Publisher,
     level: Arc<DataLevel>,
     pub(super) calls: PeerCalls,
-    trail: Arc<AuditTrail>,
     clock: Arc<dyn Clock>,
     reads: Arc<Reads>,
     writes: Arc<Writes>,
     store: Arc<LocalStore>,
     reporter: Arc<Reporter>,
+    /// The member that kept the cluster below the floor at the last attempt to raise it.
+    pub(super) outdated: Mutex<Option<OutdatedMember>>,
 }
 
 impl Upgrades {
@@ -211,12 +218,12 @@ impl Upgrades {
             publisher: handles.publisher.clone(),
             level: handles.level.clone(),
             calls: handles.calls.clone(),
-            trail: handles.trail.clone(),
             clock: handles.clock.clone(),
             reads: reads.clone(),
             writes: writes.clone(),
             store: store.clone(),
             reporter: reporter.clone(),
+            outdated: Mutex::default(),
         })
     }
 
@@ -226,7 +233,7 @@ impl Upgrades {
         let published = self.publisher.current();
         let state = &published.state;
         let level = published.state.level();
-        let can_rise = self.level.known().newest > level && state.cluster().is_some();
+        let can_rise = (Level::FLOOR..self.level.known().newest).contains(&level);
         if self.view.leader() != Some(self.id) || !can_rise {
             reports.clear();
             return;
@@ -256,29 +263,34 @@ impl Upgrades {
         let decided_at = self.publisher.current().applied_index;
         let timeout = deadline.saturating_duration_since(Instant::now());
         let receipt = self.writes.propose_as_system(Command::SetLevel(change), decided_at, timeout).await?;
-        match receipt.outcome {
-            Ok(_) => {
-                let SetLevel { from, to, held } = change;
-                tracing::info!(from = from.0, to = to.0, held, "cluster version changed");
-                Ok(())
-            }
-            Err(Refusal::Api(error)) => Err(UpgradeError::Refused(error)),
-            Err(_) => Ok(()),
+        if receipt.outcome.is_ok() {
+            let SetLevel { from, to, held } = change;
+            tracing::info!(from = from.0, to = to.0, held, "cluster version changed");
         }
+        Ok(())
+    }
+
+    /// Returns the state after passing the read barrier, even if it is below the floor.
+    pub(crate) async fn current_state(&self, deadline: Instant) -> Result<Arc<Published>, ProposeError> {
+        self.reads.read_barrier(deadline).await.map_err(|_| ProposeError::Unavailable)
     }
 
     /// Returns the upgrade status after passing the read barrier.
     pub(crate) async fn current_levels(&self, deadline: Instant) -> Result<UpgradeStatus, UpgradeError> {
-        self.reads.read_barrier(deadline).await.map_err(|_| ProposeError::Unavailable)?;
+        self.current_state(deadline).await?;
         Ok(self.upgrade_status().await)
     }
 
     pub(crate) async fn upgrade_status(&self) -> UpgradeStatus {
-        let nodes = self.view.members().into_keys().map(|id| async move { (id, self.levels_of(id).await) });
-        let (nodes, differing) = tokio::join!(join_all(nodes), self.compare_digests());
-        let nodes = nodes.into_iter().collect();
+        let (nodes, differing) = tokio::join!(self.member_levels(), self.compare_digests());
         let published = self.publisher.current();
         UpgradeStatus { level: published.state.level(), held: published.state.level_is_held(), nodes, differing }
+    }
+
+    /// Returns each member's levels, or the reason why they are unknown.
+    pub(super) async fn member_levels(&self) -> BTreeMap<NodeId, Result<NodeLevels, String>> {
+        let members = self.view.members().into_keys().map(|id| async move { (id, self.levels_of(id).await) });
+        join_all(members).await.into_iter().collect()
     }
 
     async fn levels_of(&self, id: NodeId) -> Result<NodeLevels, String> {
@@ -381,6 +393,17 @@ mod tests {
     }
 
     #[test]
+    fn refused_revert_names_and_counts_the_records() {
+        let grant = |id| RecordKey { kind: state::RecordKind::Grant, id, part: 0 };
+        let refusal = |count| UpgradeError::WouldLose { level: Level(8), records: (1..=count).map(grant).collect() };
+        assert_eq!(
+            refusal(2).to_string(),
+            "cluster version 8 cannot be reverted while these records need it: grant 1, grant 2. Nothing was changed"
+        );
+        assert!(refusal(12).to_string().contains("grant 10, and 2 more."), "{}", refusal(12));
+    }
+
+    #[test]
     fn level_rises_one_day_after_last_start() {
         let upgraded = status([node(3, 30), node(3, 20)]);
         assert_eq!(upgraded.rises_in(), Some(Duration::from_hours(4)));
@@ -394,6 +417,6 @@ mod tests {
         let new = Levels { newest: Level(3) };
         assert!(report(new, 24).is_ready_for(Level(3), MIN_UPTIME));
         assert!(!report(new, 23).is_ready_for(Level(3), MIN_UPTIME));
-        assert!(!report(Levels::LEGACY, 99).is_ready_for(Level(2), MIN_UPTIME));
+        assert!(!report(Levels { newest: Level::FIRST }, 99).is_ready_for(Level(2), MIN_UPTIME));
     }
 }

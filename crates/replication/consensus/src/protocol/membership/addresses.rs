@@ -12,7 +12,6 @@ use futures_util::stream::FuturesUnordered;
 use openraft::ChangeMembers;
 use proto::raft::v1 as pb;
 use proto::raft::v1::change_membership_request::Change;
-use state::Level;
 use tonic::metadata::AsciiMetadataValue;
 use types::NodeId;
 
@@ -21,8 +20,6 @@ use crate::base::raft::type_config::{Member, Node};
 use crate::base::transport::client::Traffic;
 use crate::protocol::membership::change::{MembershipChanges, MembershipError, PROBE_TIMEOUT, change_with_retry};
 
-/// The first level at which every leader redials a member whose address changes.
-const SINCE: Level = Level(4);
 /// Timeout for contacting the node and committing its addresses.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -36,7 +33,7 @@ impl MembershipChanges {
                 return decision.map(drop);
             }
         }
-        self.ensure_addresses_can_change().and(Err(MembershipError::NoLeader))
+        Err(MembershipError::NoLeader)
     }
 
     async fn request_addresses(&self, voter: NodeId, member: Member) -> Result<BTreeSet<NodeId>, MembershipError> {
@@ -75,18 +72,7 @@ impl MembershipChanges {
         self.view.node(id).ok_or_else(|| MembershipError::NotAllowed(format!("node {id} is not a member")))
     }
 
-    fn ensure_addresses_can_change(&self) -> Result<(), MembershipError> {
-        if self.publisher.current().state.level() >= SINCE {
-            return Ok(());
-        }
-        Err(MembershipError::NotAllowed(format!(
-            "changing an address requires cluster version {SINCE}. Upgrade all \
-            nodes, then run `conclave cluster upgrade finalize`"
-        )))
-    }
-
     async fn check_addresses(&self, id: NodeId, known: &Node, member: &Member) -> Result<(), MembershipError> {
-        self.ensure_addresses_can_change()?;
         if self.publisher.current().state.join(id).is_some_and(|join| join.stage.is_in_progress()) {
             return Err(MembershipError::NotAllowed(format!("node {id} has not finished joining")));
         }

@@ -15,7 +15,6 @@ use openraft::ChangeMembers;
 use openraft::async_runtime::watch::WatchReceiver;
 use proto::raft::v1 as pb;
 use proto::raft::v1::change_membership_request::Change;
-use state::SUPPORTS_STANDBYS;
 use tokio::time::{Instant, sleep, timeout};
 use types::{NodeId, limits};
 
@@ -31,8 +30,6 @@ const READY_TIMEOUT: Duration = Duration::from_secs(5);
 impl MembershipChanges {
     /// Makes `target` the set of voters, following the leadership as it moves.
     pub(crate) async fn set_voters(&self, target: &BTreeSet<NodeId>) -> Result<BTreeSet<NodeId>, MembershipError> {
-        let supported = self.publisher.current().state.require_level(SUPPORTS_STANDBYS);
-        supported.map_err(|error| MembershipError::NotAllowed(error.message.to_string()))?;
         let changed = async {
             loop {
                 match self.try_set_voters(target).await {

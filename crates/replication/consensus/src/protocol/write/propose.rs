@@ -13,7 +13,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use proto::raft::v1 as pb;
 use proto::raft::v1::propose_result::Result as WireResult;
-use state::{Command, Level, Outcome, Proposal, Refusal};
+use state::{Command, Outcome, Proposal, Refusal};
 use storage::{OpenError, codec};
 use tokio::time::Instant;
 use types::{NodeId, Principal, ProposalId, limits};
@@ -197,11 +197,11 @@ impl Writes {
         // The level may have been raised by an entry that this node has not applied yet.
         let current = self.reads.read_barrier(deadline).await.ok()?;
         let rejection = current.state.check_level(command).err()?;
-        Some(Receipt { index: current.applied_index, outcome: Err(rejection) })
+        Some(Receipt { index: current.applied_index, outcome: Err(rejection.into()) })
     }
 
     /// Returns whether the level of the local state allows `command`.
     pub(super) fn allows(&self, command: &Command) -> bool {
-        command.level() == Level::FIRST || self.publisher.current().state.check_level(command).is_ok()
+        self.publisher.current().state.check_level(command).is_ok()
     }
 }

@@ -126,7 +126,7 @@ impl Writes {
         let voters: Vec<_> = self.view.voters().iter().map(|id| meter.memory.lock().get(id).copied()).collect();
         let stored_bytes = meter.count.load().bytes.default_quota(current, &voters);
         meter.estimate.store(stored_bytes, Ordering::Relaxed);
-        let may_store = self.view.leader() == Some(self.id) && published.state.level() >= SetDefaultQuota::SINCE;
+        let may_store = self.view.leader() == Some(self.id);
         (may_store && stored != Some(stored_bytes)).then_some(SetDefaultQuota { stored_bytes })
     }
 

@@ -1,12 +1,11 @@
 //! Stands in for the server's disk monitor, which reports a hung disk through the audit trail's readiness.
 
 use std::collections::BTreeMap;
-use std::future::ready;
 use std::io;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-use state::{Level, State};
+use state::State;
 use types::{NodeId, TrailCopy, VerifyProgress, VerifyStep};
 
 use crate::tests::disk::Disk;
@@ -26,11 +25,7 @@ impl TrailSource for DiskMonitor {
 
     fn flush_soon(&self) {}
 
-    fn downgrade_to(&self, _: Level) -> BoxFuture<'_, io::Result<()>> {
-        Box::pin(ready(Ok(())))
-    }
-
-    fn parcels_after(&self, _: &BTreeMap<NodeId, u64>, _: bool) -> io::Result<Vec<TrailParcel>> {
+    fn parcels_after(&self, _: &BTreeMap<NodeId, u64>) -> io::Result<Vec<TrailParcel>> {
         Ok(Vec::new())
     }
 

@@ -118,8 +118,6 @@ fn downgrade_drops_only_initial_cas_and_reports() {
     set(&mut node, vec![new(1)]).unwrap();
     set(&mut node, vec![new(2)]).unwrap();
     assert!(refused(&downgrade(&mut node)).1.contains("while these are there: authority 1"));
-    let named = node.state.check_downgrade(Level::FIRST, Timestamp::ZERO).unwrap_err().message;
-    assert!(named.ends_with("while 1 object depends on it: the rotated node CA."), "{named}");
 }
 
 #[test]

@@ -139,13 +139,6 @@ fn only_a_join_in_progress_blocks_a_downgrade() {
     create(node, 2, None).unwrap();
     create(node, 3, None).unwrap();
     redeem(node, 2, 1, 10).unwrap();
-    assert!(
-        node.state
-            .check_downgrade(Level(2), types::Timestamp::ZERO)
-            .unwrap_err()
-            .message
-            .contains("join-token revoke 2")
-    );
     node.run(downgrade()).unwrap_err();
 
     revoke(node, 2).unwrap();

@@ -234,6 +234,6 @@ fn only_explicit_quota_blocks_downgrade() {
     for (value, effective) in [(5, 5), (0, 9)] {
         node.run(set(value)).unwrap();
         assert_eq!(node.state.storage_quotas(9), StorageQuotas { cluster: effective, per_account: effective });
-        assert_eq!(node.state.check_downgrade(Level(3), node.now).is_ok(), value == 0);
+        assert_eq!(node.state.records_above(Level(3)).is_empty(), value == 0);
     }
 }

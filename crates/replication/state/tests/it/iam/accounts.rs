@@ -196,18 +196,6 @@ fn deactivate_root_key() -> Command {
 }
 
 #[test]
-fn downgrade_error_says_when_a_closed_accounts_key_is_deleted() {
-    let mut node = Node::at_newest_level();
-    node.account(tenant(), AccountChange::Create(new("AKIATENANT"))).unwrap();
-    let kind = state::KeyKind::Hmac(types::HmacSpec::Sha256);
-    let create = CreateKey { namespace: tenant_namespace("us-east-1"), kind, ..create_key_command(2) };
-    node.run_as_tenant(Command::CreateKey(create)).unwrap();
-    node.account(tenant(), AccountChange::Close { window_days: 7 }).unwrap();
-    let message = node.state.check_downgrade(Level(3), node.now).unwrap_err().message;
-    assert!(message.contains("deleted with its closed account in 168 h") && !message.contains("schedule"), "{message}");
-}
-
-#[test]
 fn closed_account_is_frozen_until_reopened() {
     let mut node = Node::with_tenant();
     node.change_tenant_identity(IdentityChange::CreateUser(new_user(id(IdentityKind::User, 1), "anna")));

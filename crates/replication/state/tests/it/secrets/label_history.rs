@@ -93,7 +93,15 @@ fn history_is_bounded_and_still_protects_versions() {
 }
 
 #[test]
-fn downgrade_drops_the_history() {
+fn revert_to_the_floor_keeps_the_history() {
+    let mut node = node(Level::FLOOR.next());
+    let before = moves(&node);
+    node.run(Command::SetLevel(SetLevel { from: Level::FLOOR.next(), to: Level::FLOOR, held: true })).unwrap();
+    assert_eq!(moves(&node), before);
+}
+
+#[test]
+fn old_revert_drops_the_history() {
     let mut node = node(Level(7));
     node.run(Command::SetLevel(SetLevel { from: Level(7), to: Level(6), held: true })).unwrap();
     assert_eq!(node.secret("a").label_history, None);

@@ -3,19 +3,16 @@
 //! Revoking the sessions of an ancestor revokes the session. Deleting an ancestor does not, which is the difference
 //! from the parents in an [`Origin`](super::Origin).
 
-use state::{State, TRACKS_ANCESTORS};
+use state::State;
 use types::{AccountId, ApiError, ErrorCode, Tag, UniqueId, limits};
 
-/// The key of the tag in which ancestors are encoded, so that release 0.3.0 accepts the token during an upgrade. No
-/// real tag contains a NUL character.
+/// The key of the tag in which ancestors are encoded. No real tag contains a NUL character.
 const TAG_KEY: &str = "\0ancestors";
 
 #[derive(Clone, Default)]
 pub(crate) struct Ancestors {
     /// In order of first use and without duplicates, so that a session can renew itself without growing.
     identities: Vec<(AccountId, UniqueId)>,
-    /// True if release 0.3.0 must reject the token. It ignores ancestors, so a downgrade would undo their revocation.
-    pub(super) is_mandatory: bool,
 }
 
 impl Ancestors {
@@ -31,11 +28,7 @@ impl Ancestors {
     ///
     /// # Errors
     /// LimitExceeded if there are too many.
-    pub(crate) fn with(
-        mut self,
-        more: impl Iterator<Item = (AccountId, UniqueId)>,
-        state: &State,
-    ) -> Result<Self, ApiError> {
+    pub(crate) fn with(mut self, more: impl Iterator<Item = (AccountId, UniqueId)>) -> Result<Self, ApiError> {
         for identity in more {
             if !self.identities.contains(&identity) {
                 self.identities.push(identity);
@@ -45,7 +38,6 @@ impl Ancestors {
             let text = format!("A role chain can pass through at most {} users and roles.", limits::SESSION_ANCESTORS);
             return Err(ApiError::new(ErrorCode::LimitExceeded, text));
         }
-        self.is_mandatory = !self.is_empty() && state.level() >= TRACKS_ANCESTORS;
         Ok(self)
     }
 
@@ -65,13 +57,13 @@ impl Ancestors {
     }
 
     /// Removes the output of [`Self::to_tag`] from the end of `tags`. Returns `None` if it is malformed.
-    pub(super) fn take_from(tags: &mut Vec<Tag>, is_mandatory: bool) -> Option<Self> {
+    pub(super) fn take_from(tags: &mut Vec<Tag>) -> Option<Self> {
         let parse = |entry: &str| {
             let (account, id) = entry.split_once(':')?;
             Some((account.parse().ok()?, UniqueId::parse(id)?))
         };
         let tag = tags.pop_if(|tag| *tag.key == *TAG_KEY);
         let identities = tag.iter().flat_map(|tag| tag.value.split(' ')).map(parse).collect::<Option<_>>()?;
-        Some(Self { identities, is_mandatory })
+        Some(Self { identities })
     }
 }

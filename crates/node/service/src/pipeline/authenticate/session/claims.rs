@@ -9,12 +9,11 @@ use zeroize::Zeroizing;
 
 use super::Ancestors;
 
-/// The format version that every release accepts.
+/// The first byte of claims without ancestors.
 const VERSION: u8 = 1;
-/// The same format, for claims whose ancestors must be checked.
+/// The first byte of claims with ancestors. The format is the same.
 const VERSION_WITH_ANCESTORS: u8 = 2;
-/// The keys of the tags in which [`Claims::source`] is encoded. No real tag contains a NUL character. Release 0.2.0
-/// rejects unknown fields but accepts these tags, so the sessions survive a downgrade.
+/// The keys of the tags in which [`Claims::source`] is encoded. No real tag contains a NUL character.
 const SOURCE_KEYS: [&str; 4] = ["\0provider", "\0issuer", "\0subject", "\0audience"];
 
 /// The owner of a session's credentials.
@@ -103,9 +102,13 @@ impl Claims {
         self.ancestors.iter().chain(holder)
     }
 
+    const fn version(&self) -> u8 {
+        if self.ancestors.is_empty() { VERSION } else { VERSION_WITH_ANCESTORS }
+    }
+
     pub(crate) fn encode(&self) -> Zeroizing<Vec<u8>> {
         let mut out = Writer(Zeroizing::new(Vec::with_capacity(1_024)));
-        out.bytes(&[if self.ancestors.is_mandatory { VERSION_WITH_ANCESTORS } else { VERSION }]);
+        out.bytes(&[self.version()]);
         out.text(self.access_key.as_str());
         out.prefixed(self.secret.expose_secret());
         out.number(self.account.number());
@@ -150,7 +153,7 @@ impl Claims {
     /// Decodes the output of [`Self::encode`]. Returns `None` for anything else.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         let mut read = Reader(bytes);
-        let [version @ (VERSION | VERSION_WITH_ANCESTORS)] = read.array()? else { return None };
+        let [version] = read.array()?;
         let mut claims = Self {
             access_key: AccessKeyId::parse(read.text()?)?,
             secret: Plaintext::copy_from(read.prefixed()?),
@@ -190,8 +193,8 @@ impl Claims {
             ancestors: Ancestors::default(),
         };
         claims.source = Federation::take_from(&mut claims.tags);
-        claims.ancestors = Ancestors::take_from(&mut claims.tags, version == VERSION_WITH_ANCESTORS)?;
-        read.0.is_empty().then_some(claims)
+        claims.ancestors = Ancestors::take_from(&mut claims.tags)?;
+        (read.0.is_empty() && version == claims.version()).then_some(claims)
     }
 }
 
@@ -327,7 +330,7 @@ mod tests {
                 audience: "sts.amazonaws.com".into(),
             }),
             source: None,
-            ancestors: Ancestors::default().with([ancestor].into_iter(), &state::State::default()).unwrap(),
+            ancestors: Ancestors::default().with([ancestor].into_iter()).unwrap(),
         }
     }
 

@@ -2,8 +2,7 @@
 //! that were presented to obtain it.
 //!
 //! A ticket is never used to sign requests, so the `secret` field of its claims is otherwise unused. The origin is
-//! stored in that field, which release 0.2.0 ignores but preserves when it renews a cookie. Both releases can therefore
-//! read each other's tickets.
+//! stored in that field.
 
 use state::{Parent, State};
 use types::{AccessKeyId, ApiError, ErrorCode, Plaintext, Principal};
@@ -89,7 +88,7 @@ impl Origin {
         Ok(Plaintext::new(self.with_sign_out_list(state)?.to_bytes()))
     }
 
-    pub(super) fn to_bytes(&self) -> Vec<u8> {
+    pub(crate) fn to_bytes(&self) -> Vec<u8> {
         let mut lines = vec![self.since.to_string(), self.access_key.as_ref().map_or("", |id| id.as_str()).to_owned()];
         lines.extend(self.parents.iter().map(Parent::encode));
         lines.join("\n").into_bytes()

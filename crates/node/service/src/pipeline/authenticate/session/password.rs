@@ -1,8 +1,8 @@
 //! Tokens of password and single sign-on sessions, and of the role sessions that are derived from them.
 //!
 //! Such a token is used like an STS token, but also holds its [`Origin`], so that it is revoked together with the
-//! password or the MFA device. It is encrypted under a separate context, so release 0.2.0, which would not check the
-//! origin, rejects it.
+//! password or the MFA device. It is encrypted under a separate context, so it cannot be taken for a token
+//! without an origin.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;

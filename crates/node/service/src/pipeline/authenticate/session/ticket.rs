@@ -9,7 +9,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use key_service::{Barrier, SealedKind};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use state::{Level, Lineage, Parent, State};
+use state::{Lineage, State};
 use types::{ApiError, ErrorCode, Plaintext, Timestamp, UniqueId, limits};
 use zeroize::Zeroizing;
 
@@ -17,8 +17,8 @@ use super::{Claims, Holder, Origin, Session, decrypt, epoch_binding};
 
 /// The maximum ticket size. Browsers limit a cookie to 4,096 bytes, including its name and attributes.
 const TICKET_BYTES: usize = 3_800;
-/// The first cluster version in which every node checks a ticket's origin.
-const CHECKS_ORIGIN: Level = Level(3);
+/// Combined with the [`Purpose`], the first byte of a ticket's associated data.
+const CONTEXT: u8 = 0x10;
 const TOO_LARGE: &str = "The policies and tags of this session are too large for the console. Use a session with fewer \
                          session policies or tags.";
 
@@ -61,17 +61,6 @@ impl SignedInUser {
         let Holder::User(user) = claims.holder else { return None };
         Some(Self { user, signed_in_on: claims.begun_on, by_password })
     }
-
-    /// Derives the origin of a ticket from release 0.2.0, which records only the user and whether a password was used.
-    fn origin(self, has_certificate: bool) -> Origin {
-        let credential = match (self.by_password, has_certificate) {
-            (true, _) => Some(Parent::Password(self.user)),
-            (false, true) => None,
-            (false, false) => Some(Parent::UnknownAccessKey(self.user)),
-        };
-        let parents = credential.into_iter().chain([Parent::User(self.user)]).collect();
-        Origin::new(self.signed_in_on, parents)
-    }
 }
 
 impl ConsoleAttributes {
@@ -109,18 +98,12 @@ impl ConsoleAttributes {
 impl Session {
     /// Decrypts a ticket. Returns `None` if this cluster did not issue it for `purpose`.
     pub(crate) fn of_ticket(barrier: &Barrier, state: &State, purpose: Purpose, ticket: &Plaintext) -> Option<Self> {
-        let lineage = state.lineage();
         let sealed =
             URL_SAFE_NO_PAD.decode(Some(ticket.expose_secret()).filter(|text| text.len() <= TICKET_BYTES)?).ok()?;
-        let open = |level| decrypt(barrier, SealedKind::ConsoleTicket, &name(lineage, purpose, level), &sealed);
-        let (opened, term) = open(CHECKS_ORIGIN).or_else(|| open(Level::FIRST))?;
+        let (opened, term) = decrypt(barrier, SealedKind::ConsoleTicket, &name(state.lineage(), purpose), &sealed)?;
         let (attributes, claims) = ConsoleAttributes::decode(&opened)?;
         let claims = Claims::decode(claims)?;
-        let origin = match attributes.person.or_else(|| SignedInUser::of(&claims, false)) {
-            _ if !claims.secret.is_empty() => Origin::decode(claims.secret.expose_secret())?,
-            Some(person) => person.origin(claims.certificate.is_some()),
-            None => Origin::new(claims.begun_on, Vec::new()),
-        };
+        let origin = Origin::decode(claims.secret.expose_secret())?;
         Some(Self { origin: Some(origin), ..Self::of(claims, term, Some(attributes))? })
     }
 }
@@ -138,7 +121,7 @@ impl Claims {
         attributes: ConsoleAttributes,
     ) -> Result<Plaintext, ApiError> {
         let bytes = Zeroizing::new([&attributes.encode()[..], &self.encode()].concat());
-        let sealed = barrier.seal(SealedKind::ConsoleTicket, &name(state.lineage(), purpose, state.level()), &bytes);
+        let sealed = barrier.seal(SealedKind::ConsoleTicket, &name(state.lineage(), purpose), &bytes);
         let ticket = Plaintext::new(URL_SAFE_NO_PAD.encode(sealed).into_bytes());
         if ticket.len() <= TICKET_BYTES {
             Ok(ticket)
@@ -156,7 +139,7 @@ pub(crate) fn seal_payload(
     payload: &impl Serialize,
 ) -> Result<Plaintext, ApiError> {
     let bytes = Zeroizing::new(serde_json::to_vec(payload).map_err(|_| ErrorCode::InternalService)?);
-    let sealed = barrier.seal(SealedKind::ConsoleTicket, &name(state.lineage(), purpose, CHECKS_ORIGIN), &bytes);
+    let sealed = barrier.seal(SealedKind::ConsoleTicket, &name(state.lineage(), purpose), &bytes);
     Ok(Plaintext::new(URL_SAFE_NO_PAD.encode(sealed).into_bytes()))
 }
 
@@ -170,15 +153,13 @@ pub(crate) fn open_payload<T: DeserializeOwned>(
     now: Timestamp,
 ) -> Option<T> {
     let sealed = URL_SAFE_NO_PAD.decode(Some(ticket).filter(|text| text.len() <= limits::SSO_TICKET_BYTES)?).ok()?;
-    let context = name(state.lineage(), purpose, CHECKS_ORIGIN);
+    let context = name(state.lineage(), purpose);
     let (opened, term) = decrypt(barrier, SealedKind::ConsoleTicket, &context, &sealed)?;
     term.check(barrier, state, now).ok()?;
     serde_json::from_slice(&opened).ok()
 }
 
-/// Returns a ticket's associated data. From [`CHECKS_ORIGIN`] onwards, the data differs from what release 0.2.0 uses.
-/// Otherwise, after a downgrade, that release would accept tickets whose origin has been revoked.
-fn name(lineage: Option<Lineage>, purpose: Purpose, level: Level) -> Vec<u8> {
-    let format = if level >= CHECKS_ORIGIN { 0x10 } else { 0 };
-    [&[format | purpose as u8], epoch_binding(lineage.as_ref())].concat()
+/// Returns a ticket's associated data.
+fn name(lineage: Option<Lineage>, purpose: Purpose) -> Vec<u8> {
+    [&[CONTEXT | purpose as u8], epoch_binding(lineage.as_ref())].concat()
 }

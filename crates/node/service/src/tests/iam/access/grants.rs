@@ -6,7 +6,7 @@ use api::access::{GrantAccessInput, ListPathAccessInput};
 use futures_util::FutureExt;
 use futures_util::future::join_all;
 use serde_json::{Value, json};
-use state::{IdentityChange, Level, ManagedPolicy, PolicyRef};
+use state::{IdentityChange, ManagedPolicy, PolicyRef};
 use types::{ErrorCode, Steps};
 
 use super::{create_group, grant, grant_input, granted, revoke};
@@ -163,10 +163,9 @@ async fn manual_edits_survive() {
 }
 
 #[tokio::test]
-async fn grants_are_well_formed_and_allow_a_downgrade() {
+async fn grants_are_well_formed() {
     let people = People::new();
     grant(&people, "dev/", "ann", true).await.unwrap();
-    people.world.set_level(Level(5)).unwrap();
     grant(&people, "prod/shop", "ann", false).await.unwrap();
     grant(&people, "test/shop", "ann", true).await.unwrap();
     let document = first_policy(&people).default_version().unwrap().document.parsed();

@@ -28,8 +28,8 @@ const KEY: &str = SettingKey::LEGACY_READ_ONLY.name;
 
 async fn at_level(level: u32) -> People {
     let people = People::new();
-    people.world.set_level(Level(level)).unwrap();
     people.world.create("db", Some("v")).await.unwrap();
+    people.world.set_level(Level(level)).unwrap();
     people
 }
 
@@ -68,7 +68,7 @@ async fn session_limited_to(people: &People, policy: BuiltInPolicy) -> Result<Ca
 
 #[tokio::test]
 async fn only_the_client_policy_reads_values() {
-    let people = at_level(6).await;
+    let people = at_level(Level::FLOOR.0).await;
     people.secret_under("keyed", &people.key(None).await.0).await;
     attach(&people, READ_ONLY).unwrap();
     assert!(denied(people.get("db").await).is_some());
@@ -102,11 +102,7 @@ async fn upgrade_keeps_values_readable_until_the_switch() {
     for use_policy in uses {
         let people = at_level(5).await;
         use_policy(&people);
-        assert!(switch(&people).await.unwrap_err().message.contains("needs cluster version 6"));
-        for level in [5, 6, 1, 6] {
-            people.world.set_level(Level(level)).unwrap();
-            people.get("db").await.unwrap();
-        }
+        people.world.set_level(Level::FLOOR).unwrap();
         set(&people, "usage.currency", "EUR").await.unwrap();
         people.get("db").await.unwrap();
 
@@ -128,7 +124,7 @@ async fn upgrade_without_attachments_keeps_only_session_policies() {
         let input = GetSecretValueInput { secret_id: text("db"), ..Default::default() };
         people.world.pipeline.read::<GetSecretValue>(&session, input).await.map(drop)
     };
-    people.world.set_level(Level(6)).unwrap();
+    people.world.set_level(Level::FLOOR).unwrap();
     read().await.unwrap();
     attach(&people, READ_ONLY).unwrap();
     assert!(denied(people.get("db").await).is_some());
@@ -161,7 +157,7 @@ async fn upgrade_and_restore_look_at_every_account() {
         from_index: 0,
         last_epoch: 0,
         last_index: 0,
-        level: Level(6),
+        level: Level(5),
         former: Vec::new(),
         keyring: None,
     };
@@ -175,11 +171,9 @@ async fn upgrade_and_restore_look_at_every_account() {
 }
 
 #[tokio::test]
-async fn downgrade_exposes_values_only_with_consent() {
+async fn old_revert_exposed_values_only_with_consent() {
     let people = at_level(6).await;
     attach(&people, READ_ONLY).unwrap();
-    let state = people.world.state();
-    assert!(state.check_downgrade(Level(5), state.time()).unwrap_err().message.contains(KEY));
     people.world.set_level(Level(5)).unwrap_err();
     set(&people, KEY, "true").await.unwrap_err();
     set(&people, KEY, "everywhere").await.unwrap();
@@ -192,13 +186,9 @@ async fn client_policy_needs_level_6() {
     let people = at_level(5).await;
     attach(&people, CLIENT).unwrap_err();
     people.change(IdentityChange::SetBoundary { of: people.role, policy: PolicyRef::BuiltIn(CLIENT) }).unwrap_err();
-    assert!(
-        session_limited_to(&people, CLIENT).await.is_err_and(|error| error.message.contains("needs cluster version 6"))
-    );
     people.world.set_level(Level(6)).unwrap();
     attach(&people, CLIENT).unwrap();
-    let state = people.world.state();
-    assert!(state.check_downgrade(Level(5), state.time()).unwrap_err().message.contains("user ann"));
+    people.world.set_level(Level(5)).unwrap_err();
 }
 
 #[tokio::test]

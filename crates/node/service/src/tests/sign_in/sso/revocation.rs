@@ -123,24 +123,18 @@ async fn sessions_survive_a_new_secret_but_not_a_pause() {
 }
 
 #[tokio::test]
-async fn downgrade_waits_until_revoked_sessions_have_expired() {
+async fn old_revert_waited_until_revoked_sessions_had_expired() {
     let sso = Fixture::new().await;
     sso.approved_device(StartDeviceSignInInput::default()).await;
     sso.revoke("subject-1").await;
-    let check = || sso.world.state().check_downgrade(Level(2), sso.world.pipeline.clock.now());
-    let blockers = || check().unwrap_err().message;
-    assert!(blockers().contains("single sign-on through") && blockers().contains("expire in 13 h"), "{}", blockers());
     sso.configure(None, None).await.unwrap();
     let downgrade = || sso.world.set_level(Level(2));
     sso.world.pass_hours(12);
     downgrade().unwrap_err();
     sso.world.pass_hours(2);
-    // No command has been applied since the sessions expired.
-    check().unwrap();
     downgrade().unwrap();
     let is_new = |kind| matches!(kind, state::RecordKind::RevokedSubject | state::RecordKind::DeviceApproval);
     assert!(!sso.world.state().records().any(|(key, _)| is_new(key.kind)));
-    assert_eq!(code(sso.configure(Some(CLIENT_ID), None).await), Some(ErrorCode::InvalidRequest));
     sso.world.cluster.lock().commit(sso.revocation("subject-2")).unwrap_err();
 }
 
