@@ -183,7 +183,7 @@ pub(super) const GUIDE: &[Page] = &[
             r#"conclave iam create-role shop --assume-role-policy-document '{"Version": "2012-10-17",
                    "Statement": {"Effect": "Allow", "Action": "sts:AssumeRole", "Principal": {"AWS": "123456789012"}}}'"#,
         )],
-        ..Page::new("deploy/docs/reference/older-releases.md")
+        ..Page::new("deploy/docs/changelog.md")
     },
     Page {
         left: &[Skipped {
