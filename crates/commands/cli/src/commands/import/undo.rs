@@ -9,17 +9,9 @@ use futures_util::{StreamExt, stream};
 use import::{Action, Outcome, Report};
 use inject::listing::predict_denial;
 
-use crate::commands::secret::rollback::undo::{command_at, command_to};
+use crate::commands::secret::rollback::undo::command_at;
 
 const MAX_IN_FLIGHT: usize = 16;
-
-/// A secret before the import's first write to it.
-enum Before {
-    /// By the cluster's clock, which may differ from this host's.
-    Time(SystemTime),
-    /// The cluster keeps no timelines, but this version was current.
-    Version(u64),
-}
 
 /// Returns one command for each top-level folder with updated secrets. `started` is used for a secret whose history
 /// cannot be read or has no new version.
@@ -28,42 +20,33 @@ pub(super) async fn commands(client: &Client, report: &Report, started: SystemTi
     let lookups = stream::iter(updated).map(|secret| async move {
         // After an import that stopped, the cluster is unlikely to respond.
         let before = if report.error.is_some() { None } else { Box::pin(before(client, secret)).await };
-        (secret.name.as_str(), before.unwrap_or(Before::Time(started)))
+        (secret.name.as_str(), before.unwrap_or(started))
     });
     let found: Vec<_> = lookups.buffered(MAX_IN_FLIGHT).collect().await;
-    let mut commands = Vec::new();
     let mut groups: BTreeMap<&str, (&str, SystemTime)> = BTreeMap::new();
-    for (name, before) in found {
-        match before {
-            Before::Version(number) => commands.push(command_to(name, number)),
-            Before::Time(time) => {
-                let top = name.split_inclusive('/').next().unwrap_or(name);
-                let (target, earliest) = groups.entry(top).or_insert((name, time));
-                *target = common_target(target, name);
-                *earliest = time.min(*earliest);
-            }
-        }
+    for (name, time) in found {
+        let top = name.split_inclusive('/').next().unwrap_or(name);
+        let (target, earliest) = groups.entry(top).or_insert((name, time));
+        *target = common_target(target, name);
+        *earliest = time.min(*earliest);
     }
-    commands.extend(groups.into_values().map(|(target, time)| command_at(target, time)));
-    commands
+    groups.into_values().map(|(target, time)| command_at(target, time)).collect()
 }
 
-async fn before(client: &Client, secret: &Outcome) -> Option<Before> {
+/// Returns the moment before the import's first write to the secret. It is by the cluster's clock, which may differ from
+/// this host's.
+async fn before(client: &Client, secret: &Outcome) -> Option<SystemTime> {
     if predict_denial(client, "secretsmanager:ListSecretVersionIds", &secret.name).await.ok()?.is_some() {
         return None;
     }
     let request = DescribeSecretHistoryRequest { secret_id: secret.name.clone() };
     let history = client.console().describe_secret_history(request).await.ok()?;
-    if history.records_timeline != Some(true) {
-        let previous = history.versions.iter().find(|it| it.version_stages.iter().any(|label| label == "AWSPREVIOUS"));
-        return previous.filter(|_| secret.versions == 1).map(|version| Before::Version(version.number));
-    }
     // An import can also move AWSCURRENT to an existing version, or write a version that does not become current.
     let earlier_writes = secret.versions.checked_sub(1)?;
     let created = history.versions.get(earlier_writes).and_then(|version| version.created_date);
     let moved = history.timeline.iter().nth_back(earlier_writes).and_then(|period| period.start_date);
     let written = created.into_iter().chain(moved).filter_map(|time| SystemTime::try_from(time).ok()).max()?;
-    written.checked_sub(Duration::from_millis(1)).map(Before::Time)
+    written.checked_sub(Duration::from_millis(1))
 }
 
 /// Returns the name if both are the same, and otherwise the deepest folder that contains both.

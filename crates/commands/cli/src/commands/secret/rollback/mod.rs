@@ -81,9 +81,7 @@ async fn return_to(at: Moment, args: &RollbackArgs, client: &Client, output: Out
     let repeat = undo::command_at(&plan.target, at.time()) + if args.yes { " --yes" } else { "" };
     if output != Output::Json {
         note(&format!("if this is interrupted, finish it with `{repeat}`"));
-        if plan.records_timeline {
-            note(&format!("or undo its value changes with `{}`", undo::command_at(&plan.target, plan.last_change)));
-        }
+        note(&format!("or undo its value changes with `{}`", undo::command_at(&plan.target, plan.last_change)));
     }
     let applied = Box::pin(apply::apply(client, &mut plan.items)).await;
     // A closed stdout must not hide a failure.

@@ -25,8 +25,6 @@ pub(super) struct Plan {
     pub(super) denial: Option<String>,
     /// The last change to any of the secrets, by the cluster's clock. A rollback to it undoes this one.
     pub(super) last_change: SystemTime,
-    /// Whether the cluster will remember what was current before this rollback.
-    pub(super) records_timeline: bool,
 }
 
 /// The plan for one secret and, once it has been applied, the outcome.
@@ -43,7 +41,6 @@ pub(super) struct Item {
     pub(super) obstacle: Option<Obstacle>,
     /// Whether the secret has a rotation schedule that is turned off.
     pub(super) has_idle_rotation: bool,
-    records_timeline: bool,
 }
 
 /// A move of AWSCURRENT.
@@ -84,7 +81,6 @@ impl Plan {
             at,
             denial,
             last_change: items.iter().map(|item| item.last_changed).max().unwrap_or(at.time()),
-            records_timeline: items.iter().filter(|item| item.has_changes()).all(|item| item.records_timeline),
             items,
         })
     }
@@ -123,7 +119,6 @@ impl Item {
             absence: None,
             obstacle: None,
             has_idle_rotation: false,
-            records_timeline: false,
         };
         if last_changed.is_some_and(|changed| changed <= at.time()) {
             return Ok(item);
@@ -154,7 +149,6 @@ impl Item {
         }
         let request = DescribeSecretHistoryRequest { secret_id: secret.arn.clone() };
         let history = client.console().describe_secret_history(request).await?;
-        self.records_timeline = history.records_timeline.unwrap_or_default();
         match past(&history, at.time()) {
             Past::Deleted => self.absence = (!is_deleted).then_some("was scheduled for deletion at that time"),
             Past::NoValue if history.versions.is_empty() => self.restores = is_deleted,

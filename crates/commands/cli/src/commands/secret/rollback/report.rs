@@ -95,18 +95,13 @@ impl Report<'_> {
         if self.is_preview || !plan.has_changes() && !plan.items.iter().any(is_uncertain) {
             return Vec::new();
         }
-        let mut commands = Vec::new();
-        if plan.records_timeline {
-            commands.push(undo::command_at(&plan.target, plan.last_change));
-        }
-        for item in &plan.items {
-            // A rollback to a time neither deletes a secret nor changes one that was deleted then.
-            if let Some(change) = item.change.as_ref().filter(|_| item.restores || !plan.records_timeline) {
+        let mut commands = vec![undo::command_at(&plan.target, plan.last_change)];
+        // A rollback to a time neither deletes a secret nor changes one that was deleted then.
+        for item in plan.items.iter().filter(|item| item.restores) {
+            if let Some(change) = &item.change {
                 commands.push(undo::command_to(&item.name, change.from.number));
             }
-            if item.restores {
-                commands.push(undo::command(&format!("delete {}", quoted(&item.name))));
-            }
+            commands.push(undo::command(&format!("delete {}", quoted(&item.name))));
         }
         commands
     }
