@@ -119,8 +119,7 @@ pub static PRESETS: [Preset; 11] = [
 
 /// Returns the pattern of the filter behind an alarm on a secret's reads. An ARN contains no quotes or wildcards.
 ///
-/// In the namespace [`SECRET_READS`], the pattern stands for [`audit::Record::is_read_of`]. Nodes of release 0.3.0
-/// evaluate it literally, and so count only the direct reads in the filter's region.
+/// In the namespace [`SECRET_READS`], the pattern stands for [`audit::Record::is_read_of`].
 pub fn secret_read_pattern(secret_arn: &str) -> String {
     [READ_PATTERN.0, secret_arn, READ_PATTERN.1].concat()
 }

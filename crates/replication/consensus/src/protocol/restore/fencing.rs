@@ -20,8 +20,7 @@
 //! A drill neither sends nor obeys notifications.
 //!
 //! # Limitations
-//! A majority of former nodes that cannot reach the new epoch, and is not reached by it, serves its own clients. Release
-//! 0.4.0 does not tell a recovery from a restore, whether it sends or receives the notification.
+//! A majority of former nodes that cannot reach the new epoch, and is not reached by it, serves its own clients.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
