@@ -62,7 +62,7 @@ async fn release_0_7_data_loads_intact() {
 
 /// Release 0.7.0 reverted this cluster from version 7 to 6, which discarded the label histories. Nodes 1 and 2 have a
 /// checkpoint from after the revert. Node 3 was killed during it, and must replay the entry to the same result.
-#[ignore = "cluster"]
+#[ignore = "cluster, python"]
 #[tokio::test]
 async fn interrupted_revert_of_release_0_7_replays_unchanged() {
     /// The second of the secret's three values was current at this time.
