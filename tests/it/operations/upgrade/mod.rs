@@ -234,6 +234,11 @@ async fn previous_release_upgrades_and_rolls_back() {
     mixed_versions::check_state_converges(&cluster, "mixed").await.unwrap();
     let mixed = Health(cluster.program(provision.binary())).expect("version", "an upgrade is in progress");
     mixed.printed("replication", "conclave cluster upgrade status").run();
+    let old_node = cluster.node(ids[1]).unwrap().client_addr;
+    let revert = cluster.program(provision.binary()).args(["cluster", "upgrade", "revert", "--endpoints", &old_node]);
+    let refusal = revert.run().unwrap();
+    assert_eq!(refusal.code, Some(1), "{refusal:?}");
+    assert!(refusal.stderr.contains("cannot be lowered below 7"), "{refusal:?}");
     let clients = Clients::start(&cluster).await;
     for release in [new, old, new] {
         for id in &ids {

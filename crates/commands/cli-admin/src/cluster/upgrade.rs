@@ -9,6 +9,7 @@ use cli::connection::Connection;
 use cli::output::Output;
 use client::{Client, KnownLevels, NodeLevels, UpgradeStatus};
 use serde_json::{Value, json};
+use state::Level;
 
 use super::restart_check::{self, RestartCheckArgs};
 
@@ -65,6 +66,12 @@ async fn revert(client: &Client) -> anyhow::Result<UpgradeStatus> {
     let status = client.upgrade_status().await?;
     // A previous revert may be unfinished.
     let level = if with_files_above(&status).next().is_some() { status.level + 1 } else { status.level };
+    // A node of release 0.7.0 would accept this, and discard the secrets' label histories.
+    anyhow::ensure!(
+        level > Level::FLOOR.0,
+        "the cluster version cannot be lowered below {}, which is that of release 0.7.0. Nothing was changed",
+        Level::FLOOR
+    );
     let started = Instant::now();
     loop {
         let status = client.revert_upgrade(level).await?;

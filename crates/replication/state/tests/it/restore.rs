@@ -319,7 +319,8 @@ fn drill_never_becomes_a_real_cluster() {
     let restored = drill.state.clone().start_epoch(found(2)).unwrap();
     let recovered = drill.state.clone().start_recovered_epoch(found(2)).unwrap();
     for state in [drill.state, restored, recovered] {
-        assert!(state.is_drill() && state.last_restore().unwrap().former.is_empty());
+        assert!(state.is_drill());
+        assert!(state.last_restore().unwrap().former.is_empty());
         assert_eq!(blocked_effects(&state, EffectBlocked::Drill), EFFECTS);
     }
 }
