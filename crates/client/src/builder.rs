@@ -14,7 +14,7 @@ use crate::cache::Cache;
 use crate::caller::{Caller, Credential};
 use crate::client::Client;
 use crate::connect::NodeChannel;
-use crate::credential_source::{Source, WebIdentity};
+use crate::credential_source::{Source, TokenSource, WebIdentity};
 use crate::failover::{Cluster, DEFAULT_DEADLINE, Endpoint};
 use crate::link::Transport;
 use crate::provider::CredentialProvider;
@@ -329,7 +329,30 @@ impl Builder {
     ) -> Self {
         let role_arn = role_arn.into();
         let role_session_name = role_session_name.into();
-        self.identity = Some(Identity::Web(WebIdentity { role_arn, role_session_name, token_file: token_file.into() }));
+        let token = TokenSource::File(token_file.into());
+        self.identity = Some(Identity::Web(WebIdentity { role_arn, role_session_name, token }));
+        self
+    }
+
+    /// Like [`Self::web_identity`], but calls `fetch` for the token of each new session. Its errors appear in logs and
+    /// error messages, so they must not contain secrets.
+    pub fn web_identity_from<F, E>(
+        mut self,
+        role_arn: impl Into<String>,
+        role_session_name: impl Into<String>,
+        fetch: impl Fn() -> F + Send + Sync + 'static,
+    ) -> Self
+    where
+        F: Future<Output = Result<String, E>> + Send + 'static,
+        E: fmt::Display,
+    {
+        let role_arn = role_arn.into();
+        let role_session_name = role_session_name.into();
+        let token = TokenSource::Function(Box::new(move || {
+            let fetched = fetch();
+            Box::pin(async move { fetched.await.map_err(|error| format!("{error:#}")) })
+        }));
+        self.identity = Some(Identity::Web(WebIdentity { role_arn, role_session_name, token }));
         self
     }
 

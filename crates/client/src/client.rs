@@ -12,7 +12,7 @@ use crate::builder::{Builder, ConfigError};
 use crate::cache::Cache;
 use crate::cache_refresh::SecretCache;
 use crate::caller::{Caller, Credential};
-use crate::credential_source::{Source, WebIdentity};
+use crate::credential_source::{Source, TokenSource, WebIdentity};
 use crate::failover::Cluster;
 use crate::provider::CredentialProvider;
 use crate::renewal::Renewer;
@@ -108,7 +108,7 @@ impl Client {
     ) -> Self {
         let role_arn = role_arn.into();
         let role_session_name = role_session_name.into();
-        let identity = WebIdentity { role_arn, role_session_name, token_file: token_file.into() };
+        let identity = WebIdentity { role_arn, role_session_name, token: TokenSource::File(token_file.into()) };
         self.renewed_by(Renewer::new(Source::Web { base: self.cluster.linearizable(), identity }))
     }
 

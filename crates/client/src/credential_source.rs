@@ -1,6 +1,7 @@
 //! The sources of renewable credentials: role sessions, web identity and the application's provider.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -89,11 +90,7 @@ impl Source {
                 self.session(response.credentials, seconds.map_or(DEFAULT_SESSION_DURATION, Duration::from_secs))
             }
             Self::Web { base, identity } => {
-                let request = identity.request().await.map_err(|error| {
-                    let path = identity.token_file.to_string_lossy();
-                    let path = types::redact::setting(&path);
-                    RenewalError::Local(format!("cannot read the token file {path}: {error}"))
-                })?;
+                let request = identity.request().await.map_err(RenewalError::Local)?;
                 self.session(base.call(RetryPolicy::Read, request).await?.credentials, DEFAULT_SESSION_DURATION)
             }
             Self::Provider { provider, .. } => {
@@ -128,25 +125,43 @@ impl Source {
     }
 }
 
-/// A role, and the file with the OIDC token that may assume it.
+/// A role, and the OIDC token that may assume it.
 pub(crate) struct WebIdentity {
     pub(crate) role_arn: String,
     pub(crate) role_session_name: String,
-    pub(crate) token_file: PathBuf,
+    pub(crate) token: TokenSource,
+}
+
+type TokenFuture = Pin<Box<dyn Future<Output = Result<String, String>> + Send>>;
+
+pub(crate) enum TokenSource {
+    File(PathBuf),
+    Function(Box<dyn Fn() -> TokenFuture + Send + Sync>),
 }
 
 impl WebIdentity {
-    async fn request(&self) -> std::io::Result<AssumeRoleWithWebIdentityRequest> {
-        let mut token = Zeroizing::new(String::with_capacity(usize::from(MAX_TOKEN_FILE_BYTES) + 1));
-        let file = tokio::fs::File::open(&self.token_file).await?;
-        file.take(MAX_TOKEN_FILE_BYTES.into()).read_to_string(&mut token).await?;
+    async fn request(&self) -> Result<AssumeRoleWithWebIdentityRequest, String> {
         let mut request = AssumeRoleWithWebIdentityRequest::default();
-        strip_byte_order_mark(&token).trim().clone_into(&mut request.web_identity_token);
-        if request.web_identity_token.is_empty() {
-            return Err(std::io::Error::other("it is empty"));
-        }
+        request.web_identity_token = match &self.token {
+            TokenSource::File(path) => read_token(path).await.map_err(|error| {
+                format!("cannot read the token file {}: {error}", types::redact::setting(&path.to_string_lossy()))
+            })?,
+            TokenSource::Function(fetch) => {
+                timeout(PROVIDER_TIMEOUT, fetch()).await.map_err(|_| "the token function timed out")??
+            }
+        };
         request.role_arn.clone_from(&self.role_arn);
         request.role_session_name.clone_from(&self.role_session_name);
         Ok(request)
+    }
+}
+
+async fn read_token(path: &Path) -> std::io::Result<String> {
+    let mut text = Zeroizing::new(String::with_capacity(usize::from(MAX_TOKEN_FILE_BYTES) + 1));
+    let file = tokio::fs::File::open(path).await?;
+    file.take(MAX_TOKEN_FILE_BYTES.into()).read_to_string(&mut text).await?;
+    match strip_byte_order_mark(&text).trim() {
+        "" => Err(std::io::Error::other("it is empty")),
+        token => Ok(token.to_owned()),
     }
 }
