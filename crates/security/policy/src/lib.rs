@@ -34,6 +34,7 @@ mod pattern;
 mod principal;
 mod public_access;
 mod replica;
+mod retarget;
 mod scope;
 mod simulate;
 mod subject;
@@ -59,6 +60,7 @@ pub use lint::{Lint, Severity, has_resource, lint};
 pub use parser::{Malformed, replace_principals};
 pub use pattern::{ActionPattern, ResourcePattern};
 pub use principal::PrincipalPattern;
+pub use retarget::{Move, Untransferable, retarget};
 pub use scope::Scope;
 pub use simulate::{
     ContextEntry, EntryKind, EvaluationResult, MatchedStatement, Simulation, SimulationError, Source, simulate,

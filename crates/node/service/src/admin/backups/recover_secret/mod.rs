@@ -12,7 +12,6 @@
 mod differences;
 pub(crate) mod plan;
 mod protection;
-mod retarget;
 mod writes;
 
 use std::io::Read;

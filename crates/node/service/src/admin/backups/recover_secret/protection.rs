@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
+use policy::{Move, Untransferable, retarget};
 use serde_json::Value;
 use state::{Document, Secret, State};
 use types::{ApiError, ErrorCode, SecretArn, SecretName};
 
-use super::retarget::{Move, retarget};
+const DEPENDS_ON_NAME: &str = "The secret's resource policy depends on its name in a way that cannot be transferred \
+                               to another name. Recover the secret under its own name.";
 
 /// The parts of a secret that determine who can read it.
 pub(super) struct Protection {
@@ -37,7 +39,8 @@ impl Protection {
     /// Returns the policy, rewritten for a secret with this ARN and name.
     pub(super) fn policy_for(&self, arn: &SecretArn, name: &SecretName) -> Result<Option<String>, ApiError> {
         let arns = Move { from: self.of.arn.as_str(), to: arn.as_str(), renames: *name != self.of.name };
-        self.policy.as_deref().map(|text| retarget(text, arns)).transpose()
+        let policy = self.policy.as_deref().map(|text| retarget(text, arns)).transpose();
+        policy.map_err(|Untransferable| ApiError::new(ErrorCode::InvalidRequest, DEPENDS_ON_NAME))
     }
 
     /// Rejects a secret whose protection differs in any way. An extra tag or statement can grant access, just as a

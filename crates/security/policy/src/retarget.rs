@@ -3,29 +3,32 @@
 //! A recovered secret has a new ARN suffix, and a copy also has a new name. A `Deny` on the old ARN would silently stop
 //! applying, so each ARN pattern is rewritten to match the new ARN if and only if it matched the old one.
 
-use policy::{Context, Kind, Layers, Named, Policy, Subject, SubjectKind};
 use serde_json::Value;
-use types::{ApiError, ErrorCode};
+
+use crate::{Action, Context, Kind, Layers, Named, Policy, Subject, SubjectKind, evaluate};
 
 const SECRET_ID: &str = "secretsmanager:SecretId";
-const DEPENDS_ON_NAME: &str = "The secret's resource policy depends on its name in a way that cannot be transferred \
-                               to another name. Recover the secret under its own name.";
+
+/// The policy would not mean the same for a secret with another name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the resource policy depends on the secret's name in a way that cannot be transferred to another name")]
+pub struct Untransferable;
 
 /// The old and the new ARN.
-#[derive(Clone, Copy)]
-pub(super) struct Move<'a> {
-    pub(super) from: &'a str,
-    pub(super) to: &'a str,
+#[derive(Clone, Copy, Debug)]
+pub struct Move<'a> {
+    pub from: &'a str,
+    pub to: &'a str,
     /// False if only the suffix differs.
-    pub(super) renames: bool,
+    pub renames: bool,
 }
 
 /// Returns the policy for the new ARN. A policy that needs no change is returned byte for byte.
 ///
 /// # Errors
-/// InvalidRequest if the secret is renamed and a pattern contains a policy variable or is not an ARN.
-pub(super) fn retarget(text: &str, arns: Move<'_>) -> Result<String, ApiError> {
-    let before: Value = serde_json::from_str(text).map_err(|_| ErrorCode::InternalService)?;
+/// Fails if the secret is renamed and a pattern contains a policy variable or is not an ARN.
+pub fn retarget(text: &str, arns: Move<'_>) -> Result<String, Untransferable> {
+    let before: Value = serde_json::from_str(text).map_err(|_| Untransferable)?;
     let mut after = before.clone();
     for statement in after.get_mut("Statement").into_iter().flat_map(each).filter_map(Value::as_object_mut) {
         for (element, value) in statement {
@@ -54,12 +57,12 @@ fn secret_ids(condition: &mut Value) -> impl Iterator<Item = &mut Value> {
     compared.flatten().filter(|(key, _)| key.eq_ignore_ascii_case(SECRET_ID)).map(|(_, value)| value)
 }
 
-fn rewrite(patterns: &mut Value, arns: Move<'_>) -> Result<(), ApiError> {
+fn rewrite(patterns: &mut Value, arns: Move<'_>) -> Result<(), Untransferable> {
     for pattern in each(patterns) {
         match pattern.as_str().and_then(|pattern| matches(pattern, [arns.from, arns.to])) {
             Some([true, false]) => *pattern = arns.to.into(),
             Some([false, true]) => *pattern = arns.from.into(),
-            None if arns.renames => return Err(ApiError::new(ErrorCode::InvalidRequest, DEPENDS_ON_NAME)),
+            None if arns.renames => return Err(Untransferable),
             Some(_) | None => {}
         }
     }
@@ -76,8 +79,8 @@ fn matches(pattern: &str, arns: [&str; 2]) -> Option<[bool; 2]> {
     let layers = Layers { identity: &[Named { name: "pattern", policy: &policy }], ..Layers::default() };
     let arn = "arn:aws:iam::123456789012:user/anyone";
     let subject = Subject { account: "123456789012".parse().ok(), arn, kind: SubjectKind::User { id: None } };
-    let action = policy::Action::GetSecretValue.name();
-    Some(arns.map(|arn| policy::evaluate(&subject, action, Some(arn), &Context::new(), &layers).is_allowed()))
+    let action = Action::GetSecretValue.name();
+    Some(arns.map(|arn| evaluate(&subject, action, Some(arn), &Context::new(), &layers).is_allowed()))
 }
 
 #[cfg(test)]
@@ -115,7 +118,7 @@ mod tests {
     #[test]
     fn pattern_with_variable_cannot_be_renamed() {
         let text = policy("Resource", json!("arn:aws:secretsmanager:*:*:secret:${aws:username}/*"));
-        assert_eq!(retarget(&text, RENAME).unwrap_err().code, ErrorCode::InvalidRequest);
+        assert_eq!(retarget(&text, RENAME), Err(Untransferable));
         assert_eq!(retarget(&text, Move { renames: false, ..RENAME }).unwrap(), text);
     }
 }
