@@ -30,6 +30,7 @@ use crate::pipeline::{Pipeline, Plan, Read, RequestContext, Write};
 /// evicted from a full queue.
 const HASHES: PoolLimits = PoolLimits { capacity: 2, share_percent: 100, waiters: 32 };
 const WRONG_OLD: &str = "The old password is incorrect, or there were too many failed attempts.";
+const UNCHANGED: &str = "The new password must differ from the one-time password.";
 
 type PasswordRequest = IdentityRequest<PasswordParams>;
 
@@ -63,8 +64,17 @@ fn invalid_password() -> Plaintext {
     Plaintext::new(Vec::new())
 }
 
+/// Rejects a password that cannot complete a required change. `is_unchanged` says whether it is the one-time password,
+/// which its sender has seen.
+pub(crate) fn check_required_change(typed: &Plaintext, is_unchanged: bool) -> Result<(), ApiError> {
+    if is_unchanged {
+        return Err(ApiError::new(ErrorCode::PasswordPolicyViolation, UNCHANGED));
+    }
+    check_password_length(typed)
+}
+
 /// Rejects a password that is too short or too long.
-pub(crate) fn check_password_length(typed: &Plaintext) -> Result<(), ApiError> {
+fn check_password_length(typed: &Plaintext) -> Result<(), ApiError> {
     let chars = str::from_utf8(typed.expose_secret()).map_or(0, |text| text.chars().count());
     if limits::LOGIN_PASSWORD_CHARS.contains(&chars) { Ok(()) } else { Err(violation()) }
 }
@@ -276,11 +286,16 @@ impl<R: Replicated> Pipeline<R> {
         let request = parse_login_profile(None, None, None)?;
         authorize(&ctx, Action::ChangePassword, &request, &mut record.decision)?;
         let (user, known) = existing(&request, &ctx)?;
-        if !self.verify_password(&ctx, Some(known), input.old_password.unwrap_or_else(invalid_password)).await? {
+        let old = input.old_password.unwrap_or_else(invalid_password);
+        let new = input.new_password.unwrap_or_else(invalid_password);
+        let is_unchanged = old.expose_secret() == new.expose_secret();
+        if !self.verify_password(&ctx, Some(known), old).await? {
             return Err(ApiError::new(ErrorCode::AccessDenied, WRONG_OLD));
         }
-        let applied_index =
-            self.set_password(&ctx, user, known, input.new_password.unwrap_or_else(invalid_password)).await?;
+        if known.password.must_change {
+            check_required_change(&new, is_unchanged)?;
+        }
+        let applied_index = self.set_password(&ctx, user, known, new).await?;
         Ok(ServiceResponse { output: (), applied_index, age: None })
     }
 

@@ -339,6 +339,7 @@ impl<R: Replicated> Pipeline<R> {
         let known = user.and_then(|user| state.login_profile(&user.id));
         // Failed attempts are recorded in the user's own account too.
         record.principal = user.map(|user| user.principal());
+        let is_unchanged = password.expose_secret() == new_password.expose_secret();
         let (true, Some(user), Some(known)) =
             (self.verify_password(system_context, known, password).await?, user, known)
         else {
@@ -353,7 +354,7 @@ impl<R: Replicated> Pipeline<R> {
         }
         // Reject an invalid new password before consuming the MFA code.
         if known.password.must_change {
-            crate::iam::passwords::check_password_length(&new_password)?;
+            crate::iam::passwords::check_required_change(&new_password, is_unchanged)?;
         }
         let mut claims = Claims::new(&ctx.principal, system_context.index(), system_context.now)?;
         let mut parents = vec![Parent::User(user.id), Parent::Password(user.id)];

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use api::console::SearchSecretsInput;
-use api::login_profiles::{GetLoginProfileInput, UpdateLoginProfileInput};
+use api::login_profiles::{ChangePasswordInput, GetLoginProfileInput, UpdateLoginProfileInput};
 use api::sessions::{SignInInput, SignOutInput};
 use types::{ApiError, ErrorCode};
 
@@ -98,6 +98,13 @@ async fn required_password_change_comes_first() {
         UpdateLoginProfileInput { user_name: text("ann"), password_reset_required: Some(true), ..Default::default() };
     people.world.pipeline.update_login_profile(&people.world.caller, reset).await.unwrap();
     assert_eq!(code(log_in(&people, input("ann", PASSWORD)).await), Some(ErrorCode::PasswordPolicyViolation));
+    let unchanged = SignInInput { new_password: bytes(PASSWORD), ..input("ann", PASSWORD) };
+    assert_eq!(code(log_in(&people, unchanged).await), Some(ErrorCode::PasswordPolicyViolation));
+    people.allow("*", "*");
+    let unchanged = ChangePasswordInput { old_password: bytes(PASSWORD), new_password: bytes(PASSWORD) };
+    let refused = people.world.pipeline.change_password(&people.ann, unchanged).await;
+    assert_eq!(code(refused), Some(ErrorCode::PasswordPolicyViolation));
+
     let changing = SignInInput { new_password: bytes("second password"), ..input("ann", PASSWORD) };
     assert!(is_served(&people, &log_in(&people, changing).await.unwrap()).await);
     assert_eq!(code(log_in(&people, input("ann", PASSWORD)).await), Some(ErrorCode::UnrecognizedClient));
