@@ -32,7 +32,7 @@ impl State {
         match change {
             IdentityChange::CreateUser(new) => self.create_user(index, account, new)?,
             IdentityChange::UpdateUser { user, name, path } => self.update_user(index, &user, name, path)?,
-            IdentityChange::DeleteUser(user) => self.delete_user(&user)?,
+            IdentityChange::DeleteUser(user) => self.delete_user(index, &user)?,
             IdentityChange::CreateGroup(new) => self.create_group(index, account, new)?,
             IdentityChange::UpdateGroup { group, name, path } => self.update_group(index, &group, name, path)?,
             IdentityChange::DeleteGroup(group) => self.delete_group(&group)?,
@@ -51,7 +51,7 @@ impl State {
                 let trust = self.trust_policy(account, document)?;
                 self.change_role(index, &role, |role| role.trust = trust)?;
             }
-            IdentityChange::DeleteRole(role) => self.delete_role(&role)?,
+            IdentityChange::DeleteRole(role) => self.delete_role(index, &role)?,
             IdentityChange::CreatePolicy(new) => version = Some(self.create_policy(index, account, new)?),
             IdentityChange::DeletePolicy(policy) => self.delete_policy(&policy)?,
             IdentityChange::CreatePolicyVersion { policy, document, set_default } => {
@@ -137,7 +137,7 @@ impl State {
         Ok(())
     }
 
-    fn delete_user(&mut self, id: &UniqueId) -> ChangeResult {
+    fn delete_user(&mut self, index: u64, id: &UniqueId) -> ChangeResult {
         let user = self.user(id).ok_or(Refusal::Conflict)?;
         if self.access_keys_of(&Owner::User(*id)).next().is_some() {
             return Err(IdentityRefusal::MustDeleteAccessKeys.into());
@@ -152,7 +152,8 @@ impl State {
             return Err(types::ApiError::USER_HAS_PASSWORD.into());
         }
         self.check_identity_deletable(id, &user.permissions)?;
-        self.record_deletion(user.account, Some(*id), user.name.as_str().into(), user.sessions_revoked_at);
+        let revoked_at = self.revocation_by_deletion(index, user.sessions_revoked_at);
+        self.record_deletion(user.account, Some(*id), user.name.as_str().into(), revoked_at);
         self.identities.remove_user(id);
         Ok(())
     }
@@ -247,10 +248,11 @@ impl State {
         Ok(())
     }
 
-    fn delete_role(&mut self, id: &UniqueId) -> ChangeResult {
+    fn delete_role(&mut self, index: u64, id: &UniqueId) -> ChangeResult {
         let role = self.role(id).ok_or(Refusal::Conflict)?;
         self.check_identity_deletable(id, &role.permissions)?;
-        self.record_deletion(role.account, Some(*id), role.name.as_str().into(), role.sessions_revoked_at);
+        let revoked_at = self.revocation_by_deletion(index, role.sessions_revoked_at);
+        self.record_deletion(role.account, Some(*id), role.name.as_str().into(), revoked_at);
         self.identities.remove_role(id);
         Ok(())
     }

@@ -1,8 +1,8 @@
 //! Deleted users, roles and identity providers.
 //!
-//! As on AWS, a role session outlives the identity that assumed the role, and may renew itself indefinitely. A record
-//! therefore remains after a deletion, so that those sessions can still be revoked by name. A session whose ancestor
-//! has no record is rejected, which makes it safe to drop a record at any time.
+//! Role sessions may renew themselves indefinitely. They outlive the provider that they came from, and a user or role that
+//! was deleted below level 8. A record therefore remains after a deletion, so that those sessions can still be revoked by
+//! name. A session whose ancestor has no record is rejected, which makes it safe to drop a record at any time.
 
 use std::sync::Arc;
 
@@ -55,6 +55,11 @@ impl State {
 
     pub(super) fn deleted_identity(&self, account: AccountId, id: UniqueId) -> Option<&Arc<DeletedIdentity>> {
         self.sign_ins.deleted.get(&(account, Some(id), None))
+    }
+
+    /// Returns the `sessions_revoked_at` of a user or role that is deleted at `index`. Unlike on AWS, its sessions end.
+    pub(super) fn revocation_by_deletion(&self, index: u64, before: u64) -> u64 {
+        if self.level() >= Level(8) { index } else { before }
     }
 
     /// Records a deletion. At the limit, drops the account's oldest record.

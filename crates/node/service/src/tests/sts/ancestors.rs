@@ -54,7 +54,7 @@ fn delete_ann(people: &People) {
 }
 
 #[tokio::test]
-async fn revocation_and_deletion_work_in_any_order() {
+async fn revocation_and_deletion_each_end_derived_sessions() {
     #[derive(Clone, Copy, Debug, PartialEq)]
     enum Step {
         Revoke,
@@ -66,7 +66,7 @@ async fn revocation_and_deletion_work_in_any_order() {
         for is_user in [true, false] {
             let people = people();
             let [first, _] = ["first", "second"].map(|name| create_role(&people, name));
-            let mut session = assume(&people, &assume(&people, &people.ann, "first").await, "second").await;
+            let session = assume(&people, &assume(&people, &people.ann, "first").await, "second").await;
             for (at, step) in steps.iter().enumerate() {
                 match (step, is_user) {
                     (Revoke, true) => revoke_user(&people, "ann").await.unwrap(),
@@ -80,11 +80,7 @@ async fn revocation_and_deletion_work_in_any_order() {
                     (Recreate, true) => people.create_user(id(IdentityKind::User, b'C')),
                     (Recreate, false) => assert_ne!(create_role(&people, "first"), first),
                 }
-                if steps[..=at].contains(&Revoke) {
-                    assert!(!is_valid(&people, &session).await, "step {at} of {steps:?}, user: {is_user}");
-                } else {
-                    session = assume(&people, &session, "second").await;
-                }
+                assert!(!is_valid(&people, &session).await, "step {at} of {steps:?}, user: {is_user}");
             }
             let later = assume(&people, &assume(&people, &people.ann, "first").await, "second").await;
             assert!(is_valid(&people, &later).await);

@@ -1,7 +1,7 @@
 //! The limits on signed-out sessions and deleted identities.
 
 use state::{
-    Command, Counters, DeletedIdentity, EndSession, EndedSession, IdentityChange, Record, RecordKey, RecordKind,
+    Command, Counters, DeletedIdentity, EndSession, EndedSession, IdentityChange, Level, Record, RecordKey, RecordKind,
     StateBuilder,
 };
 use types::{IdentityKind, Timestamp, limits};
@@ -68,7 +68,7 @@ fn expired_sign_outs_are_retained_but_not_counted_after_a_suspension() {
 
 #[test]
 fn forgetting_a_deleted_identity_revokes_its_descendants() {
-    let mut node = Node::at_newest_level();
+    let mut node = Node::at_level(Level(7));
     let [first, last] = ["first", "last"].map(|name| node.create_user(name));
     let since = node.index;
     node.change_identity(IdentityChange::DeleteUser(first)).unwrap();
