@@ -31,6 +31,12 @@ impl ReplicateSecretToRegions {
         self.0.force_overwrite_replica_secret = true;
         self
     }
+
+    /// Fails and changes nothing if a replica would have the status `Failed`, as when its name is taken.
+    pub const fn refuse_failed_replica(mut self) -> Self {
+        self.0.refuse_failed_replica = true;
+        self
+    }
 }
 
 /// A secret's replica regions after a change.

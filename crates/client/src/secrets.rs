@@ -129,6 +129,12 @@ impl CreateSecret {
         self
     }
 
+    /// Fails and changes nothing if a replica would have the status `Failed`, as when its name is taken.
+    pub const fn refuse_failed_replica(mut self) -> Self {
+        self.message.refuse_failed_replica = true;
+        self
+    }
+
     /// Sets the idempotency token (32 to 64 characters), which becomes the ID of the first version. Defaults to a
     /// random one. Set it if the application retries calls itself.
     pub fn client_request_token(mut self, token: impl Into<String>) -> Self {
@@ -189,6 +195,13 @@ impl PutSecretValue {
         self.message.expected_current_version_id = Some(version_id.into());
         self
     }
+
+    /// Fails with [`Reason::SecretRotates`](crate::Reason::SecretRotates) instead of changing the current value of a
+    /// secret that has rotation enabled.
+    pub const fn refuse_if_rotating(mut self, refuse: bool) -> Self {
+        self.message.refuse_if_rotating = refuse;
+        self
+    }
 }
 
 /// A version of a secret.
@@ -243,6 +256,8 @@ pub struct SecretDescription {
     pub has_dependents: bool,
     /// Descriptions of those dependents, for display. Not included in listings.
     pub dependents: Vec<String>,
+    /// True if the resource policy has a Deny statement. Not included in listings.
+    pub has_deny_statement: bool,
 }
 
 /// A request to list secrets.
@@ -389,6 +404,13 @@ impl UpdateSecret {
         self.message.expected_current_version_id = Some(version_id.into());
         self
     }
+
+    /// Fails with [`Reason::SecretRotates`](crate::Reason::SecretRotates) instead of changing the current value of a
+    /// secret that has rotation enabled.
+    pub const fn refuse_if_rotating(mut self, refuse: bool) -> Self {
+        self.message.refuse_if_rotating = refuse;
+        self
+    }
 }
 
 /// A secret that was updated.
@@ -428,6 +450,13 @@ impl UpdateSecretVersionStage {
     /// removed.
     pub fn move_to_version_id(mut self, version_id: impl Into<String>) -> Self {
         self.0.move_to_version_id = Some(version_id.into());
+        self
+    }
+
+    /// Fails with [`Reason::SecretRotates`](crate::Reason::SecretRotates) instead of changing the current value of a
+    /// secret that has rotation enabled.
+    pub const fn refuse_if_rotating(mut self, refuse: bool) -> Self {
+        self.0.refuse_if_rotating = refuse;
         self
     }
 }
@@ -662,13 +691,13 @@ impl Client {
         Ok(VersionPage { arn, name, versions, next_token, applied_index })
     }
 
-    /// Cancels the scheduled deletion of a secret. `secret_id` is a name or ARN.
+    /// Cancels the scheduled deletion of a secret, and resumes the rotation that it stopped. `secret_id` is a name or ARN.
     ///
     /// # Errors
     /// Returns an [`Error`] if the request fails. It has no idempotency token, so it is not retried if its outcome is
     /// unknown.
     pub async fn restore_secret(&self, secret_id: impl Into<String>) -> Result<ChangedSecret, Error> {
-        let message = pb::RestoreSecretRequest { secret_id: secret_id.into() };
+        let message = pb::RestoreSecretRequest { secret_id: secret_id.into(), resume_rotation: true };
         let response = self.cluster.call(RetryPolicy::Never, message).await?;
         let pb::RestoreSecretResponse { arn, name, applied_index } = response;
         Ok(ChangedSecret { arn, name, applied_index })
@@ -764,6 +793,7 @@ pub(crate) fn description(mut entry: pb::SecretEntry) -> Result<SecretDescriptio
         last_read_date: optional_time(entry.last_read_date.or(entry.last_accessed_date).as_ref()),
         has_dependents: entry.has_dependents.unwrap_or_default(),
         dependents: entry.dependents,
+        has_deny_statement: entry.has_deny_statement.unwrap_or_default(),
         deleted_date: optional_time(entry.deleted_date.as_ref()),
         arn: entry.arn,
         name: entry.name,

@@ -103,6 +103,7 @@ impl Client {
                     version_stage: label.to_owned(),
                     remove_from_version_id: from.map(str::to_owned),
                     move_to_version_id: Some(to.to_owned()),
+                    refuse_if_rotating: false,
                 };
                 Ok(grpc_result(client.update_secret_version_stage(request).await)?.applied_index)
             }

@@ -116,6 +116,7 @@ async fn over_grpc(client: &mut SecretsClient<Channel>, operation: &str, body: &
                 secret_string: text(body, "SecretString"),
                 secret_binary: blob(body),
                 expected_current_version_id: None,
+                refuse_if_rotating: false,
             };
             let response = client.update_secret(request).await?.into_inner();
             written(response.arn, response.name, response.version_id)
@@ -126,12 +127,16 @@ async fn over_grpc(client: &mut SecretsClient<Channel>, operation: &str, body: &
                 version_stage: text(body, "VersionStage").unwrap_or_default(),
                 remove_from_version_id: text(body, "RemoveFromVersionId"),
                 move_to_version_id: text(body, "MoveToVersionId"),
+                refuse_if_rotating: false,
             };
             let response = client.update_secret_version_stage(request).await?.into_inner();
             written(response.arn, response.name, None)
         }
         "RestoreSecret" => {
-            let request = pb::RestoreSecretRequest { secret_id: text(body, "SecretId").unwrap_or_default() };
+            let request = pb::RestoreSecretRequest {
+                secret_id: text(body, "SecretId").unwrap_or_default(),
+                resume_rotation: false,
+            };
             let response = client.restore_secret(request).await?.into_inner();
             written(response.arn, response.name, None)
         }
@@ -291,6 +296,7 @@ fn create(body: &Value) -> pb::CreateSecretRequest {
         tags: tags(body),
         add_replica_regions: Vec::new(),
         force_overwrite_replica_secret: false,
+        refuse_failed_replica: false,
     }
 }
 
@@ -311,6 +317,7 @@ fn put(body: &Value) -> pb::PutSecretValueRequest {
         version_stages: body.get("VersionStages").map(|stages| pb::Stages { stages: texts(stages) }),
         rotation_token: text(body, "RotationToken"),
         expected_current_version_id: None,
+        refuse_if_rotating: false,
     }
 }
 

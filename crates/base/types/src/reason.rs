@@ -82,6 +82,8 @@ reasons! {
     MfaRequired,
     /// No policy allows listing all secrets, but the caller may search for the accessible ones.
     ListingNotAllowed,
+    /// The request asked not to change the value of a secret that has rotation enabled.
+    SecretRotates,
 }
 
 /// The start of the message for [`Reason::AuditCopyPending`].
@@ -121,6 +123,9 @@ released_errors! {
          AssumeRoleWithWebIdentity documentation for requirements";
     SECRET_PENDING_DELETION = InvalidRequest, SecretPendingDeletion,
         "You can't perform this operation on the secret because it was marked for deletion.";
+    SECRET_ROTATES = InvalidRequest, SecretRotates,
+        "The secret has rotation enabled, and a value that is stored by hand does not reach its database. Nothing was \
+         changed.";
     UNKNOWN_QUOTA = Validation, UnknownQuota, "1 validation error detected: No quota has that name.";
     PROVIDER_EXISTS = EntityAlreadyExists, ProviderExists, "Provider with the same url already exists.";
     USER_HAS_PASSWORD = DeleteConflict, UserHasPassword, "Cannot delete entity, must delete login profile first.";

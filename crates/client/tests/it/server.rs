@@ -270,8 +270,9 @@ impl Secrets for Script {
         request: Request<pb::ReplicateSecretToRegionsRequest>,
     ) -> Result<Response<pb::ReplicateSecretToRegionsResponse>, Status> {
         self.next(&request, Call::default()).await?;
-        let pb::ReplicateSecretToRegionsRequest { secret_id, add_replica_regions, force_overwrite_replica_secret } =
-            request.into_inner();
+        let pb::ReplicateSecretToRegionsRequest {
+            secret_id, add_replica_regions, force_overwrite_replica_secret, ..
+        } = request.into_inner();
         let status =
             |to: pb::ReplicaRegion| in_sync(to.region, format!("{secret_id} {force_overwrite_replica_secret}"));
         let replication_status = add_replica_regions.into_iter().map(status).collect();
@@ -536,6 +537,7 @@ impl Secrets for Script {
             version_stage,
             remove_from_version_id,
             move_to_version_id,
+            ..
         } = request.into_inner();
         Ok(Response::new(pb::UpdateSecretVersionStageResponse {
             arn: ARN.to_owned(),

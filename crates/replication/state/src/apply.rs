@@ -272,7 +272,10 @@ impl State {
     pub(crate) fn restore_secret(&mut self, command: &RestoreSecret) -> Outcome {
         let secret = self.secret_by_arn(&command.target).ok_or(Refusal::Conflict)?;
         self.ensure_not_replica(secret)?;
-        let next = secret.as_ref().clone().with_details(|details| details.deletion = None);
+        let mut next = secret.as_ref().clone().with_details(|details| details.deletion = None);
+        if command.resume_rotation {
+            next.rotation = next.rotation.map(|rotation| Arc::new(rotation.after_restore()));
+        }
         Ok(self.change_unless_same(next))
     }
 
@@ -301,7 +304,6 @@ impl State {
             }
             DeleteMode::Window { days } => {
                 let deletion = Deletion { requested: self.time, due: self.time.plus_days(days) };
-                // Rotation stays disabled until a request enables it again.
                 let rotation = secret.rotation.as_deref().map(|rotation| rotation.after_deletion(self.level()));
                 let next = Secret { rotation: rotation.map(Arc::new), ..secret.as_ref().clone() };
                 self.change(next.with_details(|details| details.deletion = Some(deletion)));

@@ -194,7 +194,7 @@ commands! {
         DeleteSecret on target from 1: |state, _, command| state.delete_secret(&command);
         UpdateSecretVersionStage on target from 1:
             |state, by, command| state.update_secret_version_stage(by.principal, &command);
-        RestoreSecret on target from 1: |state, _, command| state.restore_secret(&command);
+        RestoreSecret on target from level: |state, _, command| state.restore_secret(&command);
         TagResource on target from 1: |state, _, command| state.tag_resource(command);
         UntagResource on target from 1: |state, _, command| state.untag_resource(&command);
         /// Updates `LastAccessedDate` after `GetSecretValue` calls.
@@ -456,6 +456,14 @@ pub struct UpdateSecretVersionStage {
 pub struct RestoreSecret {
     /// Resolved by the proposer. The command fails with `Conflict` if the secret no longer exists.
     pub target: SecretArn,
+    /// Whether to enable a rotation that only the deletion disabled.
+    pub resume_rotation: bool,
+}
+
+impl RestoreSecret {
+    const fn level(&self) -> Level {
+        if self.resume_rotation { Level(8) } else { Level::FIRST }
+    }
 }
 
 /// Adds tags to a secret or overwrites their values.

@@ -263,7 +263,7 @@ fn commands() -> [(&'static str, Command); 32] {
         ("move-stage", stage(StagingLabel::Current, Some(version_id('f')), Some(version_id('e')))),
         ("attach-stage", stage(StagingLabel::parse("blue").unwrap(), Some(version_id('f')), None)),
         ("detach-stage", stage(StagingLabel::Pending, None, Some(version_id('e')))),
-        ("restore-secret", Command::RestoreSecret(RestoreSecret { target: arn() })),
+        ("restore-secret", Command::RestoreSecret(RestoreSecret { target: arn(), resume_rotation: false })),
         ("tag-resource", Command::TagResource(TagResource { target: arn(), tags: tags() })),
         (
             "untag-resource",

@@ -13,6 +13,7 @@ pub fn create_secret(name: &str, token: &str, value: &str) -> CreateSecretReques
         tags: Vec::new(),
         add_replica_regions: Vec::new(),
         force_overwrite_replica_secret: false,
+        refuse_failed_replica: false,
     }
 }
 
@@ -25,6 +26,7 @@ pub fn put_secret_value(secret: &str, token: &str, value: &str) -> PutSecretValu
         version_stages: None,
         rotation_token: None,
         expected_current_version_id: None,
+        refuse_if_rotating: false,
     }
 }
 

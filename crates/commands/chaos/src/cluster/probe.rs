@@ -47,6 +47,7 @@ impl LocalCluster {
             tags: Vec::new(),
             add_replica_regions: Vec::new(),
             force_overwrite_replica_secret: false,
+            refuse_failed_replica: false,
         };
         self.call_until_served(&client, write, "a write").await?;
         let secret = self.call_until_served(&client, read, "a read").await?;

@@ -53,7 +53,7 @@ impl Inventory {
         let mut add = |description, commands| leftovers.push(Leftover { description, commands });
         if !self.secrets.is_empty() {
             let list = format!("conclave secret list --name {prefix}/{region} --output text");
-            let delete = format!("conclave secret delete --force-delete-without-recovery{region}");
+            let delete = format!("conclave secret delete --force-delete-without-recovery --yes{region}");
             let description = format!("up to {} secrets under {prefix}/", self.secrets.len());
             add(description, vec![format!("{list} | xargs -rn1 {delete}")]);
         }

@@ -95,6 +95,7 @@ impl SecretCall {
                     version_stage: CURRENT.to_owned(),
                     remove_from_version_id: Some(from.id()),
                     move_to_version_id: Some(to.id()),
+                    refuse_if_rotating: false,
                 };
                 call(client, request, timeout).await?.request_id
             }
@@ -167,6 +168,7 @@ pub(super) fn create_request(secret: &str, version: Version, kms_key_id: Option<
         tags: Vec::new(),
         add_replica_regions: Vec::new(),
         force_overwrite_replica_secret: false,
+        refuse_failed_replica: false,
     }
 }
 
@@ -195,6 +197,7 @@ fn put_request(secret: &str, version: Version, expected: Option<Version>) -> pb:
         version_stages: None,
         rotation_token: None,
         expected_current_version_id: expected.map(Version::id),
+        refuse_if_rotating: false,
     }
 }
 
@@ -207,6 +210,7 @@ fn touch_request(secret: &str) -> pb::UpdateSecretRequest {
         secret_string: None,
         secret_binary: None,
         expected_current_version_id: None,
+        refuse_if_rotating: false,
     }
 }
 

@@ -395,10 +395,15 @@ async fn errors_have_status_details_and_request_id() {
 async fn absent_fields_stay_absent() {
     let fake = Fake::new();
     secrets(&fake).create_secret(pb::CreateSecretRequest::default()).await.unwrap();
-    let nothing = CreateSecretInput { force_overwrite_replica_secret: Some(false), ..CreateSecretInput::default() };
+    let nothing = CreateSecretInput {
+        force_overwrite_replica_secret: Some(false),
+        refuse_failed_replica: Some(false),
+        ..CreateSecretInput::default()
+    };
     assert_eq!(fake.only_call().input, format!("{nothing:?}"));
     secrets(&fake).put_secret_value(pb::PutSecretValueRequest::default()).await.unwrap();
-    assert_eq!(fake.only_call().input, format!("{:?}", PutSecretValueInput::default()));
+    let nothing = PutSecretValueInput { refuse_if_rotating: Some(false), ..PutSecretValueInput::default() };
+    assert_eq!(fake.only_call().input, format!("{nothing:?}"));
     secrets(&fake).get_secret_value(pb::GetSecretValueRequest::default()).await.unwrap();
     assert_eq!(fake.only_call().input, format!("{:?}", GetSecretValueInput::default()));
     secrets(&fake).delete_secret(pb::DeleteSecretRequest::default()).await.unwrap();
@@ -407,14 +412,17 @@ async fn absent_fields_stay_absent() {
     let nothing = ListSecretsInput { include_planned_deletion: Some(false), ..ListSecretsInput::default() };
     assert_eq!(fake.only_call().input, format!("{nothing:?}"));
     secrets(&fake).update_secret(pb::UpdateSecretRequest::default()).await.unwrap();
-    assert_eq!(fake.only_call().input, format!("{:?}", UpdateSecretInput::default()));
+    let nothing = UpdateSecretInput { refuse_if_rotating: Some(false), ..Default::default() };
+    assert_eq!(fake.only_call().input, format!("{nothing:?}"));
     secrets(&fake).update_secret_version_stage(pb::UpdateSecretVersionStageRequest::default()).await.unwrap();
-    assert_eq!(fake.only_call().input, format!("{:?}", UpdateSecretVersionStageInput::default()));
+    let nothing = UpdateSecretVersionStageInput { refuse_if_rotating: Some(false), ..Default::default() };
+    assert_eq!(fake.only_call().input, format!("{nothing:?}"));
     secrets(&fake).list_secret_version_ids(pb::ListSecretVersionIdsRequest::default()).await.unwrap();
     let nothing = ListSecretVersionIdsInput { include_deprecated: Some(false), ..Default::default() };
     assert_eq!(fake.only_call().input, format!("{nothing:?}"));
     secrets(&fake).restore_secret(pb::RestoreSecretRequest::default()).await.unwrap();
-    assert_eq!(fake.only_call().input, format!("{:?}", RestoreSecretInput::default()));
+    let nothing = RestoreSecretInput { secret_id: None, resume_rotation: Some(false) };
+    assert_eq!(fake.only_call().input, format!("{nothing:?}"));
     secrets(&fake).tag_resource(pb::TagResourceRequest::default()).await.unwrap();
     assert_eq!(fake.only_call().input, format!("{:?}", TagResourceInput::default()));
     secrets(&fake).untag_resource(pb::UntagResourceRequest::default()).await.unwrap();
@@ -534,6 +542,7 @@ async fn version_tag_and_password_inputs_are_complete() {
         version_stage: "blue".to_owned(),
         remove_from_version_id: Some("from".to_owned()),
         move_to_version_id: Some(String::new()),
+        refuse_if_rotating: false,
     };
     secrets(&fake).update_secret_version_stage(stage).await.unwrap();
     let seen = fake.only_call();

@@ -66,6 +66,7 @@ async fn replication_fields_round_trip() {
         secret_id: id.clone(),
         add_replica_regions: vec![region("eu-west-1", None), region("us-west-2", Some("k")), region("", Some(""))],
         force_overwrite_replica_secret: true,
+        refuse_failed_replica: false,
     };
     let replicated = client.replicate_secret_to_regions(request).await.unwrap().into_inner();
     assert_eq!(
@@ -73,7 +74,7 @@ async fn replication_fields_round_trip() {
         "ReplicateSecretToRegionsInput { secret_id: Some(\"prod/db\"), add_replica_regions: Some([ReplicaRegionInput { \
          region: Some(\"eu-west-1\"), kms_key_id: None }, ReplicaRegionInput { region: Some(\"us-west-2\"), kms_key_id: \
          Some(\"k\") }, ReplicaRegionInput { region: None, kms_key_id: Some(\"\") }]), force_overwrite_replica_secret: \
-         Some(true) }"
+         Some(true), refuse_failed_replica: Some(false) }"
     );
     assert_eq!((replicated.arn.as_str(), replicated.applied_index), (arn().as_str(), INDEX));
     assert_statuses(&replicated.replication_status);
@@ -103,7 +104,7 @@ async fn empty_region_list_is_absent() {
     assert_eq!(
         fake.only_call().input,
         "ReplicateSecretToRegionsInput { secret_id: None, add_replica_regions: None, force_overwrite_replica_secret: \
-         Some(false) }"
+         Some(false), refuse_failed_replica: Some(false) }"
     );
     client.remove_regions_from_replication(pb::RemoveRegionsFromReplicationRequest::default()).await.unwrap();
     assert_eq!(

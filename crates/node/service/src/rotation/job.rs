@@ -17,22 +17,28 @@ use std::time::Duration;
 use consensus::{Proposal, Published, Receipt};
 use futures_util::FutureExt;
 use rotation::{Failure, Invocation, Purpose, Step, Window};
-use state::{ChangeRotation, Command, Refusal, RotationChange, RotationJob, RotationTask, Secret, SecretUid, State};
+use state::{
+    ChangeRotation, Command, Level, Refusal, RotationChange, RotationJob, RotationTask, Secret, SecretUid, State,
+};
 use tokio::time::Instant;
 use types::{KeyId, Principal, ProposalId, StagingLabel, Timestamp, VersionId, limits};
 
 use super::fence::Fence;
 use super::functions::Function;
+use super::pending_author::has_lost_access;
 use super::runtime::RotationState;
 use super::secret_store::SecretStore;
 use super::{RotationSettings, secret_store};
 use crate::pipeline::Pipeline;
+use crate::pipeline::caller::Caller;
 use crate::pipeline::replicated::Replicated;
 
 /// Delay before restarting a run that found no quorum.
 const RESTART_DELAY: Duration = Duration::from_millis(500);
 /// Extra time allowed beyond the step timeout, so that the rotator can report its own, more informative error.
 const GRACE: Duration = Duration::from_secs(1);
+const AUTHOR_LOST_ACCESS: &str = "the AWSPENDING version is not applied, because its author may no longer write the \
+     secret; restore that access, or check which password the target system has and remove the label";
 
 /// The run stopped before its rotation finished. Nothing is recorded, and the rotation is resumed later.
 #[derive(Debug)]
@@ -68,8 +74,7 @@ impl<R: Replicated + 'static> Run<R> {
             tracing::warn!(secret = self.secret.0, "rotation delayed: too few nodes' clocks agree with the leader's");
             return Err(Interrupted);
         }
-        let new = || VersionId::parse(&KeyId(crate::pipeline::request_id::new_uuid()).to_string()).ok();
-        let Some(token) = published.state.rotation_to_resume(secret).cloned().or_else(new) else { return Ok(()) };
+        let Some(token) = published.state.rotation_to_resume(secret).cloned().or_else(new_token) else { return Ok(()) };
         let change = match self.must_roll_back(&published.state, secret) {
             true => RotationChange::RollBack,
             false => RotationChange::Begin { counted_from, until: window.end },
@@ -110,6 +115,24 @@ impl<R: Replicated + 'static> Run<R> {
             && is_built_in(&self.pipeline, state, secret)
     }
 
+    /// Returns whether the job is about to apply a value whose author has lost access to the secret.
+    fn is_abandoned(&self, published: &Arc<Published>, secret: &Arc<Secret>, job: &RotationJob) -> bool {
+        let caller = Caller::cluster(secret.namespace.region.clone());
+        let ctx = self.pipeline.system_view(&caller, published.clone(), secret.namespace.clone());
+        matches!(job.step, Step::CreateSecret | Step::SetSecret)
+            && secret.version(&job.token).is_some_and(|entry| has_lost_access(&entry.version, secret, &ctx))
+    }
+
+    /// Discards the job's version. A scheduled rotation then begins with a new one, in the same window.
+    async fn start_again(&self, index: u64, secret: &Secret, job: &RotationJob) -> Result<Arc<Published>, Interrupted> {
+        let published = self.change(index, secret, &job.token, RotationChange::Discard).await?;
+        let (Some(until), Some(rotation), Some(token)) = (job.until, &secret.rotation, new_token()) else {
+            return Ok(published);
+        };
+        let begin = RotationChange::Begin { counted_from: rotation.counted_from, until };
+        self.change(published.applied_index, secret, &token, begin).await
+    }
+
     async fn run_steps(&self) -> Result<(), Interrupted> {
         let mut published = self.current().await?;
         loop {
@@ -126,7 +149,14 @@ impl<R: Replicated + 'static> Run<R> {
                 published = self.change(index, secret, &job.token, RotationChange::RollBack).await?;
                 continue;
             }
-            let function = function_of(&self.pipeline, state, secret);
+            let mut function = function_of(&self.pipeline, state, secret);
+            if is_of_job && self.is_abandoned(&published, secret, job) {
+                if can_discard(state, job) {
+                    published = self.start_again(index, secret, job).await?;
+                    continue;
+                }
+                function = Err(Failure::new(AUTHOR_LOST_ACCESS));
+            }
             let secret = secret.clone();
             let job = job.clone();
             let fence = Fence::before(&job, state);
@@ -356,4 +386,14 @@ pub(crate) fn function_of<R>(pipeline: &Pipeline<R>, state: &State, secret: &Sec
              choose another one"
         ))
     })
+}
+
+/// Returns whether no attempt has sent the job's value to the target service, so that nothing can depend on it.
+fn can_discard(state: &State, job: &RotationJob) -> bool {
+    let was_sent = state.past_rotations(job.secret).iter().any(|earlier| earlier.token == job.token && earlier.is_set);
+    job.step == Step::CreateSecret && !was_sent && state.level() >= Level(8)
+}
+
+fn new_token() -> Option<VersionId> {
+    VersionId::parse(&KeyId(crate::pipeline::request_id::new_uuid()).to_string()).ok()
 }

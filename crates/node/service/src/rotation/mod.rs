@@ -15,6 +15,7 @@ mod fence;
 pub(crate) mod functions;
 pub(crate) mod job;
 pub(crate) mod messages;
+mod pending_author;
 pub(crate) mod progress;
 mod rate_limit;
 pub(crate) mod rotate_secret;

@@ -1,5 +1,6 @@
 //! The DescribeSecret operation, and the secret description that it shares with listings.
 
+use policy::Effect;
 use state::{Secret, State};
 use types::ApiError;
 
@@ -25,6 +26,9 @@ impl Read for DescribeSecret {
         let mut description = describe(secret, ctx.state());
         description.replication_status = replication::describe(&secret.name, ctx.state().replication(secret));
         description.usage.dependents = usage::describe_dependents(secret, ctx);
+        let policy = ctx.state().resource_policy_of(secret);
+        description.usage.has_deny_statement =
+            policy.is_some_and(|policy| policy.statements().iter().any(|statement| statement.effect == Effect::Deny));
         Ok(description)
     }
 }

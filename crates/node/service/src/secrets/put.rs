@@ -42,6 +42,12 @@ pub(crate) fn plan_value<T>(
     })))
 }
 
+/// Rejects a secret whose current value belongs to its rotator.
+pub(super) fn must_not_rotate(secret: &Secret) -> Result<(), ApiError> {
+    let rotates = secret.rotation.as_ref().is_some_and(|rotation| rotation.enabled);
+    if rotates { Err(ApiError::SECRET_ROTATES) } else { Ok(()) }
+}
+
 /// Extends a version quota error with the time at which the next version will be accepted, and with how to raise the
 /// quota. Returns other errors unchanged.
 pub(super) fn with_quota_hint(rejection: ApiError, target: &SecretTarget, ctx: &RequestContext<'_>) -> ApiError {
@@ -73,6 +79,9 @@ impl Write for PutSecretValue {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
         let secret = ctx.live_primary(&request.secret)?;
         let value = request.value.as_ref().map_err(ApiError::clone)?;
+        if request.refuse_if_rotating && request.stages.contains(&StagingLabel::Current) {
+            must_not_rotate(secret)?;
+        }
         plan_value(secret, &request.token, value, &request.stages, request.expected_current.clone(), ctx)
     }
 

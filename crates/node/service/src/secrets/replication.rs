@@ -227,7 +227,37 @@ pub(super) fn new_replicas<'a>(
         let alias = given_alias(given, &there).filter(|_| !matches!(key, ReplicaKey::Unusable));
         replicas.push(NewReplica { region, key, given, alias });
     }
+    if requested.refuse_failed {
+        for replica in &replicas {
+            must_not_fail(replica, name, requested.force, ctx)?;
+        }
+    }
     Ok(NewReplicas { replicas, force })
+}
+
+/// Rejects a replica that would be added with the status `Failed`.
+fn must_not_fail(
+    replica: &NewReplica<'_>,
+    name: &SecretName,
+    force: bool,
+    ctx: &RequestContext<'_>,
+) -> Result<(), ApiError> {
+    let state = ctx.state();
+    let there = Namespace { region: replica.region.clone(), ..ctx.namespace };
+    let is_in_the_way = |secret: &Secret| match state.is_replica(secret) {
+        true => state.primary_region(secret) != Some(&ctx.namespace.region),
+        false => !force,
+    };
+    let cause = if state.secret_named(&there, name).is_some_and(|secret| is_in_the_way(secret)) {
+        "another secret has that name there"
+    } else if matches!(replica.key, ReplicaKey::Unusable) {
+        "its KMS key cannot be used there"
+    } else {
+        return Ok(());
+    };
+    let message =
+        format!("The secret cannot be replicated to {}, because {cause}. Nothing was changed.", replica.region);
+    Err(ApiError::new(ErrorCode::InvalidRequest, message))
 }
 
 /// Returns the secrets that forced replication of `name` would overwrite.

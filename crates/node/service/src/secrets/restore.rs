@@ -15,6 +15,7 @@ use crate::pipeline::{Plan, RequestContext, Write};
 #[derive(Debug)]
 pub(crate) struct RestoreSecretRequest {
     secret: SecretTarget,
+    resume_rotation: bool,
 }
 
 secret_targets! {
@@ -30,7 +31,10 @@ fn parse_restore_secret(input: RestoreSecretInput, namespace: &Namespace) -> Res
     let mut constraints = Constraints::default();
     let secret_id = take_secret_id(&mut constraints, input.secret_id);
     constraints.finish()?;
-    Ok(RestoreSecretRequest { secret: target(secret_id, namespace)? })
+    Ok(RestoreSecretRequest {
+        secret: target(secret_id, namespace)?,
+        resume_rotation: input.resume_rotation == Some(true),
+    })
 }
 
 impl Write for RestoreSecret {
@@ -38,7 +42,10 @@ impl Write for RestoreSecret {
         let secret = ctx.secret(&request.secret)?;
         ctx.must_not_be_replica(secret)?;
         let target = secret.arn.clone();
-        Ok(Plan::Propose(Command::RestoreSecret(state::RestoreSecret { target })))
+        // This needs no permission to configure rotation, because the caller chooses nothing.
+        let was_stopped = secret.rotation.as_ref().is_some_and(|rotation| rotation.disabled_by_deletion);
+        let resume_rotation = request.resume_rotation && was_stopped;
+        Ok(Plan::Propose(Command::RestoreSecret(state::RestoreSecret { target, resume_rotation })))
     }
 
     fn output(applied: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {

@@ -8,7 +8,7 @@ use types::ApiError;
 use super::default_key::{SecretKmsKey, given_alias, kms_key_id, sealing_keys};
 use super::encryption::{authorize_key_assignment, may_decrypt, newest_key_version, rewrap_version, seal};
 use super::messages::{UpdateSecretInput, UpdateSecretOutput};
-use super::put::with_quota_hint;
+use super::put::{must_not_rotate, with_quota_hint};
 use super::replication::plan_replica_key_change;
 use super::validate::{self, UpdateSecretRequest};
 use crate::pipeline::authorize::Authorized;
@@ -39,6 +39,9 @@ impl Write for UpdateSecret {
             };
         }
         let value = request.value.as_ref().map_err(ApiError::clone)?;
+        if request.refuse_if_rotating && value.is_some() {
+            must_not_rotate(secret)?;
+        }
         let key = match (requested, value) {
             (Some(_), _) => Some(SecretKmsKey::from_request(requested, &secret.namespace, ctx)?),
             (None, Some(_)) => Some(SecretKmsKey::of(secret, ctx)?),

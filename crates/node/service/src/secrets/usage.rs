@@ -75,7 +75,7 @@ pub(super) fn summary(secret: &Secret, state: &State) -> SecretUsage {
     SecretUsage {
         last_read_date: last_read(secret, state),
         has_dependents: has_dependents(secret, state),
-        dependents: Vec::new(),
+        ..SecretUsage::default()
     }
 }
 

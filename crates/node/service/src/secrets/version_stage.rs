@@ -1,9 +1,10 @@
 //! The UpdateSecretVersionStage operation.
 
 use state::{Applied, Command};
-use types::ApiError;
+use types::{ApiError, StagingLabel};
 
 use super::messages::{SecretOutput, UpdateSecretVersionStageInput};
+use super::put::must_not_rotate;
 use super::validate::{self, UpdateSecretVersionStageRequest};
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::use_case;
@@ -20,6 +21,11 @@ use_case! {
 impl Write for UpdateSecretVersionStage {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
         let secret = ctx.live_primary(&request.secret)?;
+        let job = ctx.state().rotation_job(secret.uid);
+        let finishes = job.is_some_and(|job| job.is_in_progress() && Some(&job.token) == request.move_to.as_ref());
+        if request.refuse_if_rotating && request.label == StagingLabel::Current && !finishes {
+            must_not_rotate(secret)?;
+        }
         Ok(Plan::Propose(Command::UpdateSecretVersionStage(state::UpdateSecretVersionStage {
             target: secret.arn.clone(),
             label: request.label.clone(),

@@ -30,7 +30,7 @@ const DELETION_NOTED_SINCE: Level = Level(7);
 pub struct Rotation {
     /// False after CancelRotateSecret or DeleteSecret.
     pub enabled: bool,
-    /// True if DeleteSecret disabled a scheduled rotation. Enabling or cancelling rotation clears it.
+    /// True if DeleteSecret disabled the rotation. Enabling or cancelling rotation clears it.
     pub disabled_by_deletion: bool,
     /// The ARN of the rotation function.
     pub function: Arc<str>,
@@ -90,10 +90,16 @@ pub struct CancelRotateSecret {
 debug_as_name!(RotateSecret, CancelRotateSecret);
 
 impl Rotation {
-    /// As on AWS, a deletion disables rotation, and a restore does not enable it again.
+    /// As on AWS, a deletion disables rotation.
     pub(crate) fn after_deletion(&self, level: Level) -> Self {
-        let ends_schedule = self.enabled && self.rules.is_some() && level >= DELETION_NOTED_SINCE;
-        Self { enabled: false, disabled_by_deletion: self.disabled_by_deletion || ends_schedule, ..self.clone() }
+        let since = if self.rules.is_some() { DELETION_NOTED_SINCE } else { Level(8) };
+        let is_noted = self.enabled && level >= since;
+        Self { enabled: false, disabled_by_deletion: self.disabled_by_deletion || is_noted, ..self.clone() }
+    }
+
+    /// Undoes [`Self::after_deletion`]. The schedule continues where it stopped.
+    pub(crate) fn after_restore(&self) -> Self {
+        Self { enabled: self.enabled || self.disabled_by_deletion, disabled_by_deletion: false, ..self.clone() }
     }
 }
 

@@ -219,13 +219,19 @@ pub enum RotationChange {
     RollBack,
     /// An operator [allows the rotation to reset the password](State::may_reset_password). It need not have begun.
     AllowReset,
+    /// The AWSPENDING version must not be applied. It loses its label, and the job ends before its first step.
+    Discard,
 }
 
 debug_as_name!(ChangeRotation);
 
 impl ChangeRotation {
     pub(crate) const fn level(&self) -> Level {
-        if matches!(self.change, RotationChange::AllowReset) { passwords::SINCE } else { Level::FIRST }
+        match self.change {
+            RotationChange::AllowReset => passwords::SINCE,
+            RotationChange::Discard => Level(8),
+            _ => Level::FIRST,
+        }
     }
 }
 
@@ -318,6 +324,12 @@ impl State {
             RotationChange::Retry => self.retry(&secret, token),
             RotationChange::RollBack => self.roll_back(&secret, token),
             RotationChange::AllowReset => self.allow_password_reset(&secret, token),
+            RotationChange::Discard => {
+                let job = self.job_at(&secret, &token, RotationStep::CreateSecret)?;
+                let job = RotationJob { task: RotationTask::RollBack, is_set: false, ..job };
+                self.end_job(&secret, job, RotationResult::RolledBack);
+                Ok(written(&secret, Some(token)))
+            }
         }
     }
 

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use arcstr::ArcStr;
-use types::{AccountId, Principal, limits};
+use types::{AccountId, Principal, RoleName, SessionName, UserName, limits};
 
 use crate::cluster::level::Level;
 use crate::rotation::job::RotationJob;
@@ -43,6 +43,30 @@ impl State {
             Principal::User(user) => user.name.as_str().into(),
             Principal::Session(session) => format!("role/{}/{}", session.role_name, session.session).into(),
         })
+    }
+
+    /// Returns the client that wrote a version of a secret in `account`. Returns `None` if that is unknown, or if the
+    /// client has been deleted or renamed since.
+    pub fn author_of(&self, version: &Version, account: AccountId) -> Option<Principal> {
+        let author = version.author.as_deref().filter(|_| version.is_from_client())?;
+        let (account, author) = match author.split(':').collect::<Vec<_>>()[..] {
+            ["arn", _, _, _, other, resource] => (other.parse().ok()?, resource),
+            _ => (account, author),
+        };
+        // An identity that is younger than the version only has the author's name.
+        match author.split('/').collect::<Vec<_>>()[..] {
+            ["root"] => Some(Principal::Root(account)),
+            ["role" | "assumed-role", role, session] => {
+                let role = self.role_named(account, &RoleName::parse(role).ok()?)?;
+                let session = SessionName::parse(session).ok()?;
+                (role.created <= version.created).then(|| role.session(session))
+            }
+            [.., user] => {
+                let user = self.user_named(account, &UserName::parse(user).ok()?)?;
+                (user.created <= version.created).then(|| user.principal())
+            }
+            [] => None,
+        }
     }
 
     /// Archives the secret's most recent rotation if `next` is a different one.

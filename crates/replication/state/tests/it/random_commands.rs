@@ -321,7 +321,7 @@ impl World {
             }
             Step::Stage { secret, label, to, from } => self.stage(secret, label, to, from),
             Step::Restore { secret } => {
-                let command = RestoreSecret { target: self.target(secret) };
+                let command = RestoreSecret { target: self.target(secret), resume_rotation: false };
                 self.apply(self.envelope(Command::RestoreSecret(command)));
             }
             Step::Tag { secret, ref tags } => {

@@ -514,7 +514,8 @@ pub(crate) fn command() -> impl Strategy<Value = Command> {
         1 => delete_secret().prop_map(Command::DeleteSecret),
         1 => update_secret().prop_map(Command::UpdateSecret),
         1 => update_secret_version_stage().prop_map(Command::UpdateSecretVersionStage),
-        1 => arn().prop_map(|target| Command::RestoreSecret(RestoreSecret { target })),
+        1 => (arn(), any::<bool>())
+            .prop_map(|(target, resume_rotation)| Command::RestoreSecret(RestoreSecret { target, resume_rotation })),
         1 => (arn(), tags()).prop_map(|(target, tags)| Command::TagResource(TagResource { target, tags })),
         1 => untag_resource().prop_map(Command::UntagResource),
         1 => touch().prop_map(Command::Touch),

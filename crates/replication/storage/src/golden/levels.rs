@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use state::{
     Bootstrap, ChangeRotation, Command, CreateKey, EncryptionKey, KeyKind, LabelEvent, LabelHistory, Level, Quota,
-    Quotas, Record, RecordKey, RecordKind, RepairTime, RotationChange, SetDefaultQuota, SetLevel, SetQuota, Upgrade,
+    Quotas, Record, RecordKey, RecordKind, RepairTime, RestoreSecret, RotationChange, SetDefaultQuota, SetLevel,
+    SetQuota, Upgrade,
 };
 use types::{HmacSpec, SigningSpec, Timestamp};
 
@@ -104,6 +105,21 @@ fn level_7_matches_golden() {
     golden.check("restored-secret", &encode_record(&record));
     let key = RecordKey { kind: RecordKind::Secret, id: 9, part: 0 };
     assert_eq!(decode_record(key, golden.bytes("restored-secret")), Ok(record));
+}
+
+#[test]
+fn level_8_matches_golden() {
+    let golden = Golden::parse(include_str!("../../../../../tests/golden/storage/level-8.txt"));
+    let discard = ChangeRotation { target: arn(), token: version_id('d'), change: RotationChange::Discard };
+    for (name, command) in [
+        ("restore-and-resume", Command::RestoreSecret(RestoreSecret { target: arn(), resume_rotation: true })),
+        ("discard-rotation", Command::ChangeRotation(discard)),
+    ] {
+        assert_eq!(command.level(), Level(8));
+        let envelope = envelope_of(command);
+        golden.check(name, &encode_envelope(&envelope));
+        assert_eq!(decode_envelope(golden.bytes(name)), Ok(envelope));
+    }
 }
 
 #[test]

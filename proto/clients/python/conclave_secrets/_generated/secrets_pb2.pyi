@@ -33,7 +33,7 @@ class Stages(_message.Message):
     def __init__(self, stages: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class CreateSecretRequest(_message.Message):
-    __slots__ = ("name", "client_request_token", "description", "kms_key_id", "secret_string", "secret_binary", "tags", "add_replica_regions", "force_overwrite_replica_secret")
+    __slots__ = ("name", "client_request_token", "description", "kms_key_id", "secret_string", "secret_binary", "tags", "add_replica_regions", "force_overwrite_replica_secret", "refuse_failed_replica")
     NAME_FIELD_NUMBER: _ClassVar[int]
     CLIENT_REQUEST_TOKEN_FIELD_NUMBER: _ClassVar[int]
     DESCRIPTION_FIELD_NUMBER: _ClassVar[int]
@@ -43,6 +43,7 @@ class CreateSecretRequest(_message.Message):
     TAGS_FIELD_NUMBER: _ClassVar[int]
     ADD_REPLICA_REGIONS_FIELD_NUMBER: _ClassVar[int]
     FORCE_OVERWRITE_REPLICA_SECRET_FIELD_NUMBER: _ClassVar[int]
+    REFUSE_FAILED_REPLICA_FIELD_NUMBER: _ClassVar[int]
     name: str
     client_request_token: str
     description: str
@@ -52,7 +53,8 @@ class CreateSecretRequest(_message.Message):
     tags: _containers.RepeatedCompositeFieldContainer[Tag]
     add_replica_regions: _containers.RepeatedCompositeFieldContainer[ReplicaRegion]
     force_overwrite_replica_secret: bool
-    def __init__(self, name: _Optional[str] = ..., client_request_token: _Optional[str] = ..., description: _Optional[str] = ..., kms_key_id: _Optional[str] = ..., secret_string: _Optional[str] = ..., secret_binary: _Optional[bytes] = ..., tags: _Optional[_Iterable[_Union[Tag, _Mapping]]] = ..., add_replica_regions: _Optional[_Iterable[_Union[ReplicaRegion, _Mapping]]] = ..., force_overwrite_replica_secret: _Optional[bool] = ...) -> None: ...
+    refuse_failed_replica: bool
+    def __init__(self, name: _Optional[str] = ..., client_request_token: _Optional[str] = ..., description: _Optional[str] = ..., kms_key_id: _Optional[str] = ..., secret_string: _Optional[str] = ..., secret_binary: _Optional[bytes] = ..., tags: _Optional[_Iterable[_Union[Tag, _Mapping]]] = ..., add_replica_regions: _Optional[_Iterable[_Union[ReplicaRegion, _Mapping]]] = ..., force_overwrite_replica_secret: _Optional[bool] = ..., refuse_failed_replica: _Optional[bool] = ...) -> None: ...
 
 class CreateSecretResponse(_message.Message):
     __slots__ = ("arn", "name", "version_id", "replication_status", "applied_index")
@@ -135,7 +137,7 @@ class BatchError(_message.Message):
     def __init__(self, secret_id: _Optional[str] = ..., error_code: _Optional[str] = ..., message: _Optional[str] = ..., reason: _Optional[str] = ...) -> None: ...
 
 class PutSecretValueRequest(_message.Message):
-    __slots__ = ("secret_id", "client_request_token", "secret_string", "secret_binary", "version_stages", "rotation_token", "expected_current_version_id")
+    __slots__ = ("secret_id", "client_request_token", "secret_string", "secret_binary", "version_stages", "rotation_token", "expected_current_version_id", "refuse_if_rotating")
     SECRET_ID_FIELD_NUMBER: _ClassVar[int]
     CLIENT_REQUEST_TOKEN_FIELD_NUMBER: _ClassVar[int]
     SECRET_STRING_FIELD_NUMBER: _ClassVar[int]
@@ -143,6 +145,7 @@ class PutSecretValueRequest(_message.Message):
     VERSION_STAGES_FIELD_NUMBER: _ClassVar[int]
     ROTATION_TOKEN_FIELD_NUMBER: _ClassVar[int]
     EXPECTED_CURRENT_VERSION_ID_FIELD_NUMBER: _ClassVar[int]
+    REFUSE_IF_ROTATING_FIELD_NUMBER: _ClassVar[int]
     secret_id: str
     client_request_token: str
     secret_string: str
@@ -150,7 +153,8 @@ class PutSecretValueRequest(_message.Message):
     version_stages: Stages
     rotation_token: str
     expected_current_version_id: str
-    def __init__(self, secret_id: _Optional[str] = ..., client_request_token: _Optional[str] = ..., secret_string: _Optional[str] = ..., secret_binary: _Optional[bytes] = ..., version_stages: _Optional[_Union[Stages, _Mapping]] = ..., rotation_token: _Optional[str] = ..., expected_current_version_id: _Optional[str] = ...) -> None: ...
+    refuse_if_rotating: bool
+    def __init__(self, secret_id: _Optional[str] = ..., client_request_token: _Optional[str] = ..., secret_string: _Optional[str] = ..., secret_binary: _Optional[bytes] = ..., version_stages: _Optional[_Union[Stages, _Mapping]] = ..., rotation_token: _Optional[str] = ..., expected_current_version_id: _Optional[str] = ..., refuse_if_rotating: _Optional[bool] = ...) -> None: ...
 
 class PutSecretValueResponse(_message.Message):
     __slots__ = ("arn", "name", "version_id", "version_stages", "applied_index")
@@ -181,7 +185,7 @@ class DescribeSecretResponse(_message.Message):
     def __init__(self, secret: _Optional[_Union[SecretEntry, _Mapping]] = ..., applied_index: _Optional[int] = ...) -> None: ...
 
 class SecretEntry(_message.Message):
-    __slots__ = ("arn", "name", "description", "kms_key_id", "tags", "created_date", "last_changed_date", "last_accessed_date", "deleted_date", "version_ids_to_stages", "rotation_enabled", "rotation_lambda_arn", "rotation_rules", "last_rotated_date", "next_rotation_date", "primary_region", "replication_status", "last_read_date", "has_dependents", "dependents")
+    __slots__ = ("arn", "name", "description", "kms_key_id", "tags", "created_date", "last_changed_date", "last_accessed_date", "deleted_date", "version_ids_to_stages", "rotation_enabled", "rotation_lambda_arn", "rotation_rules", "last_rotated_date", "next_rotation_date", "primary_region", "replication_status", "last_read_date", "has_dependents", "dependents", "has_deny_statement")
     class VersionIdsToStagesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -209,6 +213,7 @@ class SecretEntry(_message.Message):
     LAST_READ_DATE_FIELD_NUMBER: _ClassVar[int]
     HAS_DEPENDENTS_FIELD_NUMBER: _ClassVar[int]
     DEPENDENTS_FIELD_NUMBER: _ClassVar[int]
+    HAS_DENY_STATEMENT_FIELD_NUMBER: _ClassVar[int]
     arn: str
     name: str
     description: str
@@ -229,7 +234,8 @@ class SecretEntry(_message.Message):
     last_read_date: _timestamp_pb2.Timestamp
     has_dependents: bool
     dependents: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, arn: _Optional[str] = ..., name: _Optional[str] = ..., description: _Optional[str] = ..., kms_key_id: _Optional[str] = ..., tags: _Optional[_Union[Tags, _Mapping]] = ..., created_date: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., last_changed_date: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., last_accessed_date: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., deleted_date: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., version_ids_to_stages: _Optional[_Mapping[str, Stages]] = ..., rotation_enabled: _Optional[bool] = ..., rotation_lambda_arn: _Optional[str] = ..., rotation_rules: _Optional[_Union[RotationRules, _Mapping]] = ..., last_rotated_date: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., next_rotation_date: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., primary_region: _Optional[str] = ..., replication_status: _Optional[_Iterable[_Union[ReplicationStatus, _Mapping]]] = ..., last_read_date: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., has_dependents: _Optional[bool] = ..., dependents: _Optional[_Iterable[str]] = ...) -> None: ...
+    has_deny_statement: bool
+    def __init__(self, arn: _Optional[str] = ..., name: _Optional[str] = ..., description: _Optional[str] = ..., kms_key_id: _Optional[str] = ..., tags: _Optional[_Union[Tags, _Mapping]] = ..., created_date: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., last_changed_date: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., last_accessed_date: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., deleted_date: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., version_ids_to_stages: _Optional[_Mapping[str, Stages]] = ..., rotation_enabled: _Optional[bool] = ..., rotation_lambda_arn: _Optional[str] = ..., rotation_rules: _Optional[_Union[RotationRules, _Mapping]] = ..., last_rotated_date: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., next_rotation_date: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., primary_region: _Optional[str] = ..., replication_status: _Optional[_Iterable[_Union[ReplicationStatus, _Mapping]]] = ..., last_read_date: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., has_dependents: _Optional[bool] = ..., dependents: _Optional[_Iterable[str]] = ..., has_deny_statement: _Optional[bool] = ...) -> None: ...
 
 class Filter(_message.Message):
     __slots__ = ("key", "values")
@@ -290,7 +296,7 @@ class DeleteSecretResponse(_message.Message):
     def __init__(self, arn: _Optional[str] = ..., name: _Optional[str] = ..., deletion_date: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., dependents: _Optional[_Iterable[str]] = ..., applied_index: _Optional[int] = ...) -> None: ...
 
 class UpdateSecretRequest(_message.Message):
-    __slots__ = ("secret_id", "client_request_token", "description", "kms_key_id", "secret_string", "secret_binary", "expected_current_version_id")
+    __slots__ = ("secret_id", "client_request_token", "description", "kms_key_id", "secret_string", "secret_binary", "expected_current_version_id", "refuse_if_rotating")
     SECRET_ID_FIELD_NUMBER: _ClassVar[int]
     CLIENT_REQUEST_TOKEN_FIELD_NUMBER: _ClassVar[int]
     DESCRIPTION_FIELD_NUMBER: _ClassVar[int]
@@ -298,6 +304,7 @@ class UpdateSecretRequest(_message.Message):
     SECRET_STRING_FIELD_NUMBER: _ClassVar[int]
     SECRET_BINARY_FIELD_NUMBER: _ClassVar[int]
     EXPECTED_CURRENT_VERSION_ID_FIELD_NUMBER: _ClassVar[int]
+    REFUSE_IF_ROTATING_FIELD_NUMBER: _ClassVar[int]
     secret_id: str
     client_request_token: str
     description: str
@@ -305,7 +312,8 @@ class UpdateSecretRequest(_message.Message):
     secret_string: str
     secret_binary: bytes
     expected_current_version_id: str
-    def __init__(self, secret_id: _Optional[str] = ..., client_request_token: _Optional[str] = ..., description: _Optional[str] = ..., kms_key_id: _Optional[str] = ..., secret_string: _Optional[str] = ..., secret_binary: _Optional[bytes] = ..., expected_current_version_id: _Optional[str] = ...) -> None: ...
+    refuse_if_rotating: bool
+    def __init__(self, secret_id: _Optional[str] = ..., client_request_token: _Optional[str] = ..., description: _Optional[str] = ..., kms_key_id: _Optional[str] = ..., secret_string: _Optional[str] = ..., secret_binary: _Optional[bytes] = ..., expected_current_version_id: _Optional[str] = ..., refuse_if_rotating: _Optional[bool] = ...) -> None: ...
 
 class UpdateSecretResponse(_message.Message):
     __slots__ = ("arn", "name", "version_id", "applied_index")
@@ -320,16 +328,18 @@ class UpdateSecretResponse(_message.Message):
     def __init__(self, arn: _Optional[str] = ..., name: _Optional[str] = ..., version_id: _Optional[str] = ..., applied_index: _Optional[int] = ...) -> None: ...
 
 class UpdateSecretVersionStageRequest(_message.Message):
-    __slots__ = ("secret_id", "version_stage", "remove_from_version_id", "move_to_version_id")
+    __slots__ = ("secret_id", "version_stage", "remove_from_version_id", "move_to_version_id", "refuse_if_rotating")
     SECRET_ID_FIELD_NUMBER: _ClassVar[int]
     VERSION_STAGE_FIELD_NUMBER: _ClassVar[int]
     REMOVE_FROM_VERSION_ID_FIELD_NUMBER: _ClassVar[int]
     MOVE_TO_VERSION_ID_FIELD_NUMBER: _ClassVar[int]
+    REFUSE_IF_ROTATING_FIELD_NUMBER: _ClassVar[int]
     secret_id: str
     version_stage: str
     remove_from_version_id: str
     move_to_version_id: str
-    def __init__(self, secret_id: _Optional[str] = ..., version_stage: _Optional[str] = ..., remove_from_version_id: _Optional[str] = ..., move_to_version_id: _Optional[str] = ...) -> None: ...
+    refuse_if_rotating: bool
+    def __init__(self, secret_id: _Optional[str] = ..., version_stage: _Optional[str] = ..., remove_from_version_id: _Optional[str] = ..., move_to_version_id: _Optional[str] = ..., refuse_if_rotating: _Optional[bool] = ...) -> None: ...
 
 class UpdateSecretVersionStageResponse(_message.Message):
     __slots__ = ("arn", "name", "applied_index")
@@ -382,10 +392,12 @@ class VersionEntry(_message.Message):
     def __init__(self, version_id: _Optional[str] = ..., version_stages: _Optional[_Iterable[str]] = ..., created_date: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., last_accessed_date: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., kms_key_ids: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class RestoreSecretRequest(_message.Message):
-    __slots__ = ("secret_id",)
+    __slots__ = ("secret_id", "resume_rotation")
     SECRET_ID_FIELD_NUMBER: _ClassVar[int]
+    RESUME_ROTATION_FIELD_NUMBER: _ClassVar[int]
     secret_id: str
-    def __init__(self, secret_id: _Optional[str] = ...) -> None: ...
+    resume_rotation: bool
+    def __init__(self, secret_id: _Optional[str] = ..., resume_rotation: _Optional[bool] = ...) -> None: ...
 
 class RestoreSecretResponse(_message.Message):
     __slots__ = ("arn", "name", "applied_index")
@@ -660,14 +672,16 @@ class ReplicationStatus(_message.Message):
     def __init__(self, region: _Optional[str] = ..., kms_key_id: _Optional[str] = ..., status: _Optional[str] = ..., status_message: _Optional[str] = ..., last_accessed_date: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ...) -> None: ...
 
 class ReplicateSecretToRegionsRequest(_message.Message):
-    __slots__ = ("secret_id", "add_replica_regions", "force_overwrite_replica_secret")
+    __slots__ = ("secret_id", "add_replica_regions", "force_overwrite_replica_secret", "refuse_failed_replica")
     SECRET_ID_FIELD_NUMBER: _ClassVar[int]
     ADD_REPLICA_REGIONS_FIELD_NUMBER: _ClassVar[int]
     FORCE_OVERWRITE_REPLICA_SECRET_FIELD_NUMBER: _ClassVar[int]
+    REFUSE_FAILED_REPLICA_FIELD_NUMBER: _ClassVar[int]
     secret_id: str
     add_replica_regions: _containers.RepeatedCompositeFieldContainer[ReplicaRegion]
     force_overwrite_replica_secret: bool
-    def __init__(self, secret_id: _Optional[str] = ..., add_replica_regions: _Optional[_Iterable[_Union[ReplicaRegion, _Mapping]]] = ..., force_overwrite_replica_secret: _Optional[bool] = ...) -> None: ...
+    refuse_failed_replica: bool
+    def __init__(self, secret_id: _Optional[str] = ..., add_replica_regions: _Optional[_Iterable[_Union[ReplicaRegion, _Mapping]]] = ..., force_overwrite_replica_secret: _Optional[bool] = ..., refuse_failed_replica: _Optional[bool] = ...) -> None: ...
 
 class ReplicateSecretToRegionsResponse(_message.Message):
     __slots__ = ("arn", "replication_status", "applied_index")

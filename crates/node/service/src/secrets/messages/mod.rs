@@ -104,6 +104,8 @@ pub struct SecretUsage {
     pub has_dependents: bool,
     /// Descriptions of those dependents. Omitted from listings.
     pub dependents: Vec<String>,
+    /// True if the resource policy has a Deny statement, which a copy needs too. Omitted from listings.
+    pub has_deny_statement: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -265,6 +267,7 @@ responses! {
         ours "LastReadDate": described.secret.usage.last_read_date,
         ours "HasDependents": described.secret.usage.has_dependents.then_some(true),
         ours "Dependents": omit_if_empty(&described.secret.usage.dependents),
+        ours "HasDenyStatement": described.secret.usage.has_deny_statement.then_some(true),
     }
 }
 

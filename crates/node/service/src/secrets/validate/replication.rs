@@ -38,6 +38,8 @@ const REPLICA_RESTRICTIONS: [(&str, ()); 2] = [("SameOrg", ()), ("NoRestriction"
 pub(crate) struct RequestedReplicas {
     pub(crate) regions: Vec<RequestedReplica>,
     pub(crate) force: bool,
+    /// If true, a replica that would have the status `Failed` fails the request.
+    pub(crate) refuse_failed: bool,
 }
 
 #[derive(Debug)]
@@ -72,7 +74,12 @@ pub(crate) fn replicate_secret_to_regions(
     if input.add_replica_regions.is_none() {
         constraints.null("addReplicaRegions");
     }
-    let replicas = take_replicas(&mut constraints, input.add_replica_regions, input.force_overwrite_replica_secret);
+    let replicas = take_replicas(
+        &mut constraints,
+        input.add_replica_regions,
+        input.force_overwrite_replica_secret,
+        input.refuse_failed_replica,
+    );
     constraints.finish()?;
     Ok(ReplicateSecretToRegionsRequest { secret: target(secret_id, namespace)?, replicas })
 }
@@ -143,6 +150,7 @@ pub(super) fn take_replicas(
     constraints: &mut Constraints,
     given: Option<Vec<ReplicaRegionInput>>,
     force: Option<bool>,
+    refuse_failed: Option<bool>,
 ) -> RequestedReplicas {
     constraints.list_length("addReplicaRegions", given.as_ref().map(Vec::len), 1..=usize::MAX);
     let mut regions = Vec::new();
@@ -161,7 +169,7 @@ pub(super) fn take_replicas(
             regions.push(RequestedReplica { region, kms_key_id: kms_key_id.filter(|text| !text.is_empty()) });
         }
     }
-    RequestedReplicas { regions, force: force == Some(true) }
+    RequestedReplicas { regions, force: force == Some(true), refuse_failed: refuse_failed == Some(true) }
 }
 
 pub(crate) fn bad_replica_region() -> ApiError {

@@ -64,6 +64,8 @@ pub(crate) struct PutSecretValueRequest {
     pub(crate) stages: Vec<StagingLabel>,
     /// If set, the write succeeds only if this version is AWSCURRENT.
     pub(crate) expected_current: Option<VersionId>,
+    /// If true, the write fails instead of changing the current value of a rotating secret.
+    pub(crate) refuse_if_rotating: bool,
 }
 
 #[derive(Debug)]
@@ -104,6 +106,8 @@ pub(crate) struct UpdateSecretRequest {
     pub(crate) value: Result<Option<SecretValue>, ApiError>,
     /// If set, the write succeeds only if this version is AWSCURRENT.
     pub(crate) expected_current: Option<VersionId>,
+    /// If true, the write fails instead of changing the current value of a rotating secret.
+    pub(crate) refuse_if_rotating: bool,
 }
 
 /// A parsed UpdateSecretVersionStage request. Which of the two version IDs is required depends on where the label is
@@ -116,6 +120,8 @@ pub(crate) struct UpdateSecretVersionStageRequest {
     pub(crate) remove_from: Option<VersionId>,
     /// The version to attach the label to.
     pub(crate) move_to: Option<VersionId>,
+    /// If true, the write fails instead of changing the current value of a rotating secret.
+    pub(crate) refuse_if_rotating: bool,
 }
 
 #[derive(Debug)]

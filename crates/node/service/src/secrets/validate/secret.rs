@@ -38,7 +38,12 @@ pub(crate) fn create_secret(input: CreateSecretInput, namespace: &Namespace) -> 
     let kms_key_id = constraints.text("kmsKeyId", input.kms_key_id, 0..=limits::KMS_KEY_ID_CHARS);
     check_value_lengths(&mut constraints, input.secret_string.as_ref(), input.secret_binary.as_ref());
     let tags = tags::take(&mut constraints, input.tags);
-    let replicas = take_replicas(&mut constraints, input.add_replica_regions, input.force_overwrite_replica_secret);
+    let replicas = take_replicas(
+        &mut constraints,
+        input.add_replica_regions,
+        input.force_overwrite_replica_secret,
+        input.refuse_failed_replica,
+    );
     let primary = constraints.text("crossAccountPrimaryARN", input.cross_account_primary_arn, limits::SECRET_ARN_CHARS);
     constraints.finish()?;
 
@@ -88,7 +93,14 @@ pub(crate) fn put_secret_value(
     let token = token.ok_or(ApiError::new(ErrorCode::InvalidRequest, NO_TOKEN))?;
     let value = one_value(input.secret_string, input.secret_binary)
         .and_then(|value| value.ok_or(ApiError::new(ErrorCode::InvalidRequest, NO_VALUE)));
-    Ok(PutSecretValueRequest { secret, token, value, stages, expected_current })
+    Ok(PutSecretValueRequest {
+        secret,
+        token,
+        value,
+        stages,
+        expected_current,
+        refuse_if_rotating: input.refuse_if_rotating == Some(true),
+    })
 }
 
 pub(crate) fn describe_secret(
@@ -138,6 +150,7 @@ pub(crate) fn update_secret(input: UpdateSecretInput, namespace: &Namespace) -> 
         kms_key_id,
         value,
         expected_current,
+        refuse_if_rotating: input.refuse_if_rotating == Some(true),
     })
 }
 
@@ -162,7 +175,13 @@ pub(crate) fn update_secret_version_stage(
     let secret = target(secret_id, namespace)?;
     // The constraints above guarantee that the field is present.
     let label = label.ok_or(ErrorCode::InternalService)?;
-    Ok(UpdateSecretVersionStageRequest { secret, label, remove_from, move_to })
+    Ok(UpdateSecretVersionStageRequest {
+        secret,
+        label,
+        remove_from,
+        move_to,
+        refuse_if_rotating: input.refuse_if_rotating == Some(true),
+    })
 }
 
 pub(crate) fn tag_resource(input: TagResourceInput, namespace: &Namespace) -> Result<TagResourceRequest, ApiError> {

@@ -72,7 +72,7 @@ async fn monthly_report_matches_independent_sum() {
     world.cluster.lock().rewrite(|record| record);
     world.pass_days(4);
     let restored = now(&world);
-    world.write::<RestoreSecret>(RestoreSecretInput { secret_id: text("old") }).await.unwrap();
+    world.write::<RestoreSecret>(RestoreSecretInput { secret_id: text("old"), ..Default::default() }).await.unwrap();
     count_twice(&world).await;
     world.pass_days(5);
     let retagged = now(&world);

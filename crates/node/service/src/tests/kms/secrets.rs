@@ -57,7 +57,7 @@ async fn secret_access_follows_key_state() {
         // Operations that do not touch the value still succeed.
         assert!(world.describe("s0").await.is_ok());
         world.delete("s1", Some(7)).await.unwrap();
-        let restore = crate::secrets::messages::RestoreSecretInput { secret_id: text("s1") };
+        let restore = crate::secrets::messages::RestoreSecretInput { secret_id: text("s1"), ..Default::default() };
         world.write::<crate::secrets::RestoreSecret>(restore).await.unwrap();
         let described = UpdateSecretInput {
             secret_id: text("s0"),

@@ -268,7 +268,7 @@ async fn version_deletion_emits_service_events() {
         world.delete("db", Some(7)).await.unwrap();
     }
     for _ in 0..2 {
-        world.write::<RestoreSecret>(RestoreSecretInput { secret_id: text("db") }).await.unwrap();
+        world.write::<RestoreSecret>(RestoreSecretInput { secret_id: text("db"), ..Default::default() }).await.unwrap();
     }
     world.force_delete("db").await.unwrap();
     let events: Vec<Record> = records(&world).into_iter().filter(|record| record.kind == Kind::Service).collect();

@@ -236,6 +236,7 @@ async fn replicate(people: &People, to: &str, force: Option<bool>) -> Result<(),
         secret_id: text("db"),
         add_replica_regions: Some(vec![ReplicaRegionInput { region: text(to), ..Default::default() }]),
         force_overwrite_replica_secret: force,
+        refuse_failed_replica: None,
     };
     people.write::<ReplicateSecretToRegions>(input).await.map(drop)
 }

@@ -9,10 +9,11 @@ use types::ErrorCode;
 use crate::rotation::messages::{DescribeRotationInput, RetryRotationInput, RollBackRotationInput};
 use crate::rotation::progress::{DescribeRotation, RetryRotation, RollBackRotation};
 use crate::rotation::rotate_secret::RotateSecret;
-use crate::secrets::RestoreSecret;
-use crate::secrets::messages::{RestoreSecretInput, RotateSecretInput, RotationRulesInput};
+use crate::secrets::messages::{PutSecretValueInput, RestoreSecretInput, RotateSecretInput, RotationRulesInput};
+use crate::secrets::{PutSecretValue, RestoreSecret};
+use crate::tests::support::principals::People;
 use crate::tests::support::rotation::{RotationFixture, StepBehaviour, TIMEOUT};
-use crate::tests::support::world::{text, token};
+use crate::tests::support::world::{World, bytes, text, token};
 
 #[tokio::test(start_paused = true)]
 async fn cancelled_rotation_preserves_later_put() {
@@ -262,7 +263,11 @@ async fn rollback_resumes_after_secret_is_restored() {
     stage.world.pass_minutes(26);
     stage.settle().await;
     assert_ne!(stage.password(), b"v1");
-    stage.world.write::<RestoreSecret>(RestoreSecretInput { secret_id: text("a") }).await.unwrap();
+    stage
+        .world
+        .write::<RestoreSecret>(RestoreSecretInput { secret_id: text("a"), ..Default::default() })
+        .await
+        .unwrap();
     stage.wait_until_finished_with(RotationResult::RolledBack).await;
     stage.assert_value_and_password(b"v1").await;
 }
@@ -372,4 +377,31 @@ async fn failed_rotation_preserves_later_revert() {
     stage.assert_value_and_password(b"v1").await;
     let events = stage.events.0.lock().clone();
     assert_eq!(events.last(), Some(&"RotationAbandoned"), "{events:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn pending_value_of_a_former_writer_is_never_applied() {
+    let mut stage = RotationFixture::new().await;
+    stage.schedule_every(30).await;
+    let people = People::in_world(std::mem::replace(&mut stage.world, World::new()));
+    people.allow("secretsmanager:PutSecretValue", "*");
+    let planted = PutSecretValueInput {
+        secret_id: text("a"),
+        client_request_token: text(&token("planted")),
+        secret_string: bytes("chosen by ann"),
+        version_stages: Some(vec!["AWSPENDING".to_owned()]),
+        ..Default::default()
+    };
+    people.write::<PutSecretValue>(planted).await.unwrap();
+    people.allow("secretsmanager:DescribeSecret", "*");
+
+    stage.world = people.world;
+    stage.world.pass_days(30);
+    stage
+        .until(|job| job.task == RotationTask::Rotate && matches!(job.ended, Some((_, RotationResult::Succeeded))))
+        .await;
+    assert!(stage.rotator.calls.lock().iter().all(|(_, version)| version.as_str() != token("planted")));
+    let password = stage.rotator.password(&stage.arn());
+    assert_ne!(password, b"chosen by ann");
+    stage.assert_value_and_password(&password).await;
 }

@@ -157,6 +157,7 @@ async fn rotation_turns_placeholder_into_current_version() {
         version_stage: text("AWSCURRENT"),
         move_to_version_id: text(&version),
         remove_from_version_id: text(&token("first")),
+        ..Default::default()
     };
     world.write::<crate::secrets::UpdateSecretVersionStage>(moved).await.unwrap();
     let ended = rotation(&world).await.unwrap();
@@ -250,13 +251,33 @@ async fn cancelled_and_deleted_secrets_have_no_next_date() {
     assert_eq!(rotation(&world).await.as_ref(), Some(&off));
     assert_eq!(refused(world.write::<RotateSecret>(input("r", None)).await).0, ErrorCode::InvalidRequest);
     assert_eq!(refused(world.write::<CancelRotateSecret>(cancel()).await).0, ErrorCode::InvalidRequest);
-    world.write::<RestoreSecret>(RestoreSecretInput { secret_id: text("a") }).await.unwrap();
+    world.write::<RestoreSecret>(RestoreSecretInput { secret_id: text("a"), ..Default::default() }).await.unwrap();
     assert_eq!(rotation(&world).await.as_ref(), Some(&off));
 
     world.write::<RotateSecret>(input("r", None)).await.unwrap();
     let cancelled = world.write::<CancelRotateSecret>(cancel()).await.unwrap();
     assert_eq!(cancelled.version_id.as_ref().map(types::VersionId::as_str), Some(token("r").as_str()));
     assert_eq!(rotation(&world).await, Some(off));
+}
+
+#[tokio::test]
+async fn restore_resumes_only_a_rotation_that_the_deletion_stopped() {
+    let world = world().await;
+    let delete_and_restore = async || {
+        world.delete("a", Some(7)).await.unwrap();
+        let input = RestoreSecretInput { secret_id: text("a"), resume_rotation: Some(true) };
+        world.write::<RestoreSecret>(input).await.unwrap();
+        rotation(&world).await.unwrap()
+    };
+    for (start, rules) in [("on-demand", None), ("scheduled", Some(days(30)))] {
+        let input = RotateSecretInput { rotate_immediately: Some(false), ..input(start, rules) };
+        world.write::<RotateSecret>(input).await.unwrap();
+        let configured = rotation(&world).await.unwrap();
+        assert_eq!(delete_and_restore().await, configured);
+    }
+
+    world.write::<CancelRotateSecret>(CancelRotateSecretInput { secret_id: text("a") }).await.unwrap();
+    assert!(!delete_and_restore().await.enabled);
 }
 
 #[tokio::test]
@@ -310,6 +331,7 @@ async fn replica_rotates_only_through_primary() {
         secret_id: text("a"),
         add_replica_regions: Some(vec![to]),
         force_overwrite_replica_secret: None,
+        refuse_failed_replica: None,
     };
     world.write::<ReplicateSecretToRegions>(replicate).await.unwrap();
     world.write::<RotateSecret>(input("r1", Some(days(30)))).await.unwrap();
@@ -336,6 +358,7 @@ async fn replica_rotates_only_through_primary() {
         version_stage: text("AWSCURRENT"),
         move_to_version_id: text(&token("r1")),
         remove_from_version_id: text(&token("first")),
+        ..Default::default()
     };
     world.write::<crate::secrets::UpdateSecretVersionStage>(moved).await.unwrap();
     assert!(rotation(&world).await.unwrap().last_rotated_date.is_some());

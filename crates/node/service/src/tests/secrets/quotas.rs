@@ -237,7 +237,7 @@ async fn recovery_window_is_bounded() {
         let today = crate::tests::support::world::START.start_of_day().as_millis();
         let end = deleted.deletion_date.start_of_day().as_millis();
         assert_eq!(i64::try_from((end - today) / 86_400_000).unwrap(), days);
-        world.write::<RestoreSecret>(RestoreSecretInput { secret_id: text("s") }).await.unwrap();
+        world.write::<RestoreSecret>(RestoreSecretInput { secret_id: text("s"), ..Default::default() }).await.unwrap();
     }
 }
 
@@ -250,6 +250,7 @@ async fn replica_regions_are_validated_and_deduplicated() {
             regions.iter().map(|region| ReplicaRegionInput { region: text(region), kms_key_id: None }).collect(),
         ),
         force_overwrite_replica_secret: None,
+        refuse_failed_replica: None,
     };
     let region = |chars: usize| format!("{}-1", "a".repeat(chars - 2));
     // First a valid region that is not served, then an invalid one.

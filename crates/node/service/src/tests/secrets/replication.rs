@@ -35,6 +35,7 @@ async fn replicate(world: &World, region: &str) -> Result<ReplicationOutput, Api
         secret_id: text("s"),
         add_replica_regions: Some(vec![to]),
         force_overwrite_replica_secret: None,
+        refuse_failed_replica: None,
     };
     world.write::<ReplicateSecretToRegions>(input).await
 }
@@ -136,6 +137,7 @@ async fn replica_rejects_every_write() {
         version_stage: text("AWSCURRENT"),
         move_to_version_id: text(&token("third")),
         remove_from_version_id: text(&token("second")),
+        ..Default::default()
     };
     let tags = Some(vec![TagInput { key: text("k"), value: None }]);
     let policy = PutResourcePolicyInput { secret_id: id(), resource_policy: text(own_policy), ..Default::default() };
@@ -178,7 +180,7 @@ async fn replica_rejects_every_write() {
     for rejected in [
         world.delete("s", None).await.map(drop),
         world.force_delete("s").await.map(drop),
-        world.write::<RestoreSecret>(RestoreSecretInput { secret_id: id() }).await.map(drop),
+        world.write::<RestoreSecret>(RestoreSecretInput { secret_id: id(), ..Default::default() }).await.map(drop),
     ] {
         let error = rejected.unwrap_err();
         assert_eq!((error.code, error.message.as_ref()), (ErrorCode::InvalidParameter, NOT_ON_A_REPLICA));
@@ -282,6 +284,7 @@ async fn replacing_secret_pending_deletion_requires_force() {
         secret_id: text("s"),
         add_replica_regions: Some(vec![to]),
         force_overwrite_replica_secret: Some(true),
+        refuse_failed_replica: None,
     };
     let status = world.write::<ReplicateSecretToRegions>(forced).await.unwrap().replication_status;
     assert_eq!((status[0].status, status.len()), ("InSync", 1));
@@ -344,6 +347,7 @@ async fn forced_replica_audits_overwritten_secret() {
             secret_id: text("s"),
             add_replica_regions: Some(vec![ReplicaRegionInput { region: text(OTHER_REGION), kms_key_id: None }]),
             force_overwrite_replica_secret: Some(true),
+            refuse_failed_replica: None,
         };
         world.write::<ReplicateSecretToRegions>(input).await.unwrap();
     }

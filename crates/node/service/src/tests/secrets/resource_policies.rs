@@ -247,7 +247,7 @@ async fn policy_survives_restore_but_not_purge() {
     put(&world, "s", NARROW).await.unwrap();
     world.delete("s", None).await.unwrap();
     refused_by_all(&world, "s", ErrorCode::InvalidRequest, MARKED).await;
-    world.write::<RestoreSecret>(RestoreSecretInput { secret_id: text("s") }).await.unwrap();
+    world.write::<RestoreSecret>(RestoreSecretInput { secret_id: text("s"), ..Default::default() }).await.unwrap();
     assert_eq!(policy(&world).await.as_deref(), Some(NARROW));
 
     world.force_delete("s").await.unwrap();

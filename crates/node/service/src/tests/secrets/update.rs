@@ -43,7 +43,7 @@ impl World {
     }
 
     async fn restore(&self, id: &str) -> Result<SecretOutput, ApiError> {
-        self.write::<RestoreSecret>(RestoreSecretInput { secret_id: text(id) }).await
+        self.write::<RestoreSecret>(RestoreSecretInput { secret_id: text(id), ..Default::default() }).await
     }
 
     async fn tag(&self, id: &str, tags: &[(&str, Option<&str>)]) -> Result<(), ApiError> {

@@ -37,6 +37,7 @@ impl World {
             version_stage: text(label),
             remove_from_version_id: from.map(token),
             move_to_version_id: to.map(token),
+            ..Default::default()
         };
         self.write::<UpdateSecretVersionStage>(input).await
     }

@@ -117,7 +117,7 @@ async fn watch_sends_existing_secrets_then_changes() {
     assert!(changed.value.is_none());
     world.delete("a", Some(7)).await.unwrap();
     assert_eq!(next(&mut watch).await, "-a");
-    let restore = crate::secrets::messages::RestoreSecretInput { secret_id: text("a") };
+    let restore = crate::secrets::messages::RestoreSecretInput { secret_id: text("a"), ..Default::default() };
     world.write::<RestoreSecret>(restore).await.unwrap();
     assert_eq!(next(&mut watch).await, "a");
     world.force_delete("b").await.unwrap();

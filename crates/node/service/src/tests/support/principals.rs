@@ -28,7 +28,10 @@ pub(crate) fn id(kind: IdentityKind, letter: u8) -> UniqueId {
 
 impl People {
     pub(crate) fn new() -> Self {
-        let world = World::new();
+        Self::in_world(World::new())
+    }
+
+    pub(crate) fn in_world(world: World) -> Self {
         let people = Self {
             world,
             user: id(IdentityKind::User, b'A'),

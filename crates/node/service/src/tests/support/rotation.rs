@@ -324,6 +324,7 @@ impl RotationFixture {
             version_stage: text(stage),
             remove_from_version_id: from.map(token),
             move_to_version_id: to.map(token),
+            ..Default::default()
         };
         self.world.write::<UpdateSecretVersionStage>(input).await.unwrap();
     }

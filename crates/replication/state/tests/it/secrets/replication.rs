@@ -112,7 +112,7 @@ fn replica_rejects_writes() {
             expected_current: None,
         }),
         Command::DeleteSecret(DeleteSecret { target: arn.clone(), mode: DeleteMode::Force }),
-        Command::RestoreSecret(state::RestoreSecret { target: arn.clone() }),
+        Command::RestoreSecret(state::RestoreSecret { target: arn.clone(), resume_rotation: false }),
         Command::TagResource(state::TagResource { target: arn.clone(), tags: Vec::new() }),
         Command::PutResourcePolicy(PutResourcePolicy { target: arn.clone(), policy: "{}".into() }),
         Command::ReplicateSecretToRegions(ReplicateSecretToRegions {

@@ -123,7 +123,7 @@ fn policy_change_invalidates_earlier_decisions() {
             Command::UpdateSecret(node.update_command("a", "new", None)),
             Command::TagResource(state::TagResource { target: target.clone(), tags: Vec::new() }),
             Command::UntagResource(state::UntagResource { target: target.clone(), keys: Vec::new() }),
-            Command::RestoreSecret(state::RestoreSecret { target: target.clone() }),
+            Command::RestoreSecret(state::RestoreSecret { target: target.clone(), resume_rotation: false }),
             Command::DeleteSecret(state::DeleteSecret { target: target.clone(), mode: DeleteMode::Force }),
             put_command(&target, "{}"),
             delete_command(&target),

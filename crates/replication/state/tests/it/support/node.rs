@@ -247,7 +247,10 @@ impl Node {
 
     #[track_caller]
     pub(crate) fn restore(&mut self, secret: &str) -> Outcome {
-        self.run(Command::RestoreSecret(RestoreSecret { target: self.secret(secret).arn.clone() }))
+        self.run(Command::RestoreSecret(RestoreSecret {
+            target: self.secret(secret).arn.clone(),
+            resume_rotation: false,
+        }))
     }
 
     #[track_caller]

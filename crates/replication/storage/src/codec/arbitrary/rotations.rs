@@ -36,6 +36,7 @@ fn change() -> impl Strategy<Value = RotationChange> {
         Just(RotationChange::Retry),
         Just(RotationChange::RollBack),
         Just(RotationChange::AllowReset),
+        Just(RotationChange::Discard),
     ]
 }
 

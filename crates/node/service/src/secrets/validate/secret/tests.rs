@@ -423,7 +423,10 @@ fn update_operations_validate_the_name() {
     assert_eq!(refused(update_secret(UpdateSecretInput { secret_id: bad(), ..update() }, &ns)), expected);
     let moved = UpdateSecretVersionStageInput { secret_id: bad(), ..stage() };
     assert_eq!(refused(update_secret_version_stage(moved, &ns)), expected);
-    assert_eq!(refused(RestoreSecret::parse(RestoreSecretInput { secret_id: bad() }, &ns)), expected);
+    assert_eq!(
+        refused(RestoreSecret::parse(RestoreSecretInput { secret_id: bad(), ..Default::default() }, &ns)),
+        expected
+    );
     assert_eq!(refused(tag_resource(TagResourceInput { secret_id: bad(), ..tag(&[]) }, &ns)), expected);
     assert_eq!(refused(untag_resource(UntagResourceInput { secret_id: bad(), ..untag(&[]) }, &ns)), expected);
     let list = crate::secrets::messages::ListSecretVersionIdsInput { secret_id: bad(), ..Default::default() };

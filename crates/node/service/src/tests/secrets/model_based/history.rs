@@ -302,7 +302,10 @@ impl HistoryRunner {
             }
             Action::Restore { id } => {
                 let id = self.id(id);
-                let response = self.world.write::<RestoreSecret>(RestoreSecretInput { secret_id: text(&id) }).await;
+                let response = self
+                    .world
+                    .write::<RestoreSecret>(RestoreSecretInput { secret_id: text(&id), ..Default::default() })
+                    .await;
                 assert_same_outcome(response.map(drop), self.model.restore(&id));
             }
             Action::Tag { id, tags } => {
@@ -367,6 +370,7 @@ impl HistoryRunner {
             version_stage: text(label),
             move_to_version_id: to.and_then(text),
             remove_from_version_id: from.and_then(text),
+            ..Default::default()
         };
         let now = self.now();
         let response = self.world.write::<UpdateSecretVersionStage>(input).await;
