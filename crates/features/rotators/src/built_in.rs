@@ -35,8 +35,14 @@ use postgres::Postgres;
 
 pub(crate) use mysql::handshake as mysql_login;
 
-/// Length of generated passwords, as in AWS's functions.
-const PASSWORD_CHARS: usize = 32;
+/// Generated passwords have only letters and digits, which survive in a URL, a shell and any configuration file. This
+/// many of them have 208 bits of entropy, like the 32 characters with punctuation of AWS's functions.
+const PASSWORD_CHARS: usize = 35;
+const PUNCTUATION: &str = r##"!"#$%&'()*+,-./:;<=>?@[\]^_`{|}~"##;
+/// Satisfies a policy that requires special characters, and still needs no escaping.
+const SPECIAL_CHARACTER: u8 = b'_';
+/// Maximum number of special characters that are added for a policy.
+const MAX_SPECIAL_CHARACTERS: usize = 32;
 
 /// The prefix of errors from a secret's test query.
 const TEST_FAILED: &str = "the secret's \"testquery\" failed";
@@ -82,8 +88,14 @@ pub(crate) trait Server: fmt::Debug + Send + Sync + 'static {
 
     /// The values of a secret's `engine` that select this database.
     const ENGINES: &'static [&'static str];
-    /// Characters excluded from passwords, as in AWS's function for this database.
-    const EXCLUDED: &'static str;
+
+    /// Returns the number of special characters that the server's password policy requires, or `None` if it cannot be
+    /// read. `log_in` is awaited only if that needs a session.
+    fn special_characters(
+        _log_in: impl Future<Output = Option<Self::Session>> + Send,
+    ) -> impl Future<Output = Option<usize>> + Send {
+        async { Some(0) }
+    }
 
     /// Returns the port to use if the secret has none.
     fn default_port(engine: &str) -> u16;
@@ -204,7 +216,9 @@ impl<S: Server> BuiltIn<S> {
             }
             None => current.user().to_owned(),
         };
-        let password = new_password::<S>(store).await?;
+        // The next step reports login failures, and also tries the previous version.
+        let special_characters = S::special_characters(async { self.log_in(&current).await.ok() }).await;
+        let password = new_password(store, special_characters).await?;
         let value = current.with_credentials(&user, &password)?;
         // Do not store a value that the later steps would reject.
         self.check(&Login::parse(&value)?)?;
@@ -323,7 +337,7 @@ impl<S: Server> BuiltIn<S> {
     /// Returns whether the database rejects a wrong password. If it accepts any password, a successful login does not
     /// prove that the new one was set.
     async fn enforces_passwords(&self, login: &Login, store: &dyn Store) -> Result<bool, Failure> {
-        let wrong = login.with_credentials(login.user(), &new_password::<S>(store).await?)?;
+        let wrong = login.with_credentials(login.user(), &new_password(store, None).await?)?;
         Ok(!self.can_log_in(&Login::parse(&wrong)?).await?)
     }
 
@@ -428,8 +442,11 @@ impl LoginError {
     }
 }
 
-async fn new_password<S: Server>(store: &dyn Store) -> Result<Plaintext, Failure> {
-    store.random_password(PASSWORD_CHARS, S::EXCLUDED).await
+/// If the server's policy is unknown, assumes the usual one, which requires one special character.
+async fn new_password(store: &dyn Store, special_characters: Option<usize>) -> Result<Plaintext, Failure> {
+    let random = store.random_password(PASSWORD_CHARS, PUNCTUATION).await?;
+    let suffix = vec![SPECIAL_CHARACTER; special_characters.unwrap_or(1).min(MAX_SPECIAL_CHARACTERS)];
+    Ok(Plaintext::new([random.expose_secret(), &suffix].concat()))
 }
 
 /// Returns the name that the server's certificate must match.

@@ -52,7 +52,6 @@ impl Server for MongoDb {
     type Session = MongoDbSession;
 
     const ENGINES: &'static [&'static str] = &["mongo"];
-    const EXCLUDED: &'static str = "/@\"'\\";
 
     fn default_port(_: &str) -> u16 {
         DEFAULT_PORT

@@ -54,7 +54,14 @@ impl Server for MySql {
     type Session = MySqlSession;
 
     const ENGINES: &'static [&'static str] = &["mysql", "aurora-mysql", "mariadb"];
-    const EXCLUDED: &'static str = "/@\"'\\";
+
+    async fn special_characters(log_in: impl Future<Output = Option<MySqlSession>> + Send) -> Option<usize> {
+        let mut session = log_in.await?;
+        let count = session.special_characters().await;
+        // A connection that is only dropped counts as aborted, and against the user's limit until the server notices.
+        let _closed = session.connection.disconnect().await;
+        count
+    }
 
     fn default_port(_: &str) -> u16 {
         3306
@@ -160,7 +167,7 @@ impl Session for MySqlSession {
         let alternate = account(to.user(), host);
         let wanted = self.settings(&like, &alternate).await?;
         if hosts_of_alternate.is_empty() {
-            let nobodys = new_password::<MySql>(store).await?;
+            let nobodys = new_password(store, self.special_characters().await).await?;
             let nobodys = method.identified(str::from_utf8(nobodys.expose_secret()).map_err(Failure::internal)?);
             // Another node may have created it concurrently.
             self.change(&format!("CREATE USER IF NOT EXISTS {alternate} {nobodys}"), store).await?;
@@ -173,6 +180,15 @@ impl Session for MySqlSession {
 }
 
 impl MySqlSession {
+    /// Reads the setting of MySQL's `validate_password` or MariaDB's `simple_password_check`, if one is loaded.
+    async fn special_characters(&mut self) -> Option<usize> {
+        let query = "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('validate_password.special_char_count', \
+                     'validate_password_special_char_count', 'simple_password_check_other_characters')";
+        let setting =
+            timeout(TEST_TIMEOUT, self.connection.query_first::<mysql_async::Row, _>(query)).await.ok()?.ok()?;
+        setting.map_or(Some(0), |row| row.get_opt::<String, _>(1)?.ok()?.parse().ok())
+    }
+
     /// Detects MariaDB, which has a `PASSWORD()` function that MySQL removed, and lets users set their own hashes.
     async fn is_mariadb(&mut self) -> Result<bool, Failure> {
         let version: Result<Option<String>, _> = self.connection.query_first("SELECT VERSION()").await;

@@ -48,7 +48,6 @@ impl Server for Postgres {
     type Session = PostgresSession;
 
     const ENGINES: &'static [&'static str] = &["postgres", "aurora-postgresql", "redshift"];
-    const EXCLUDED: &'static str = ":/@\"'\\";
 
     fn default_port(engine: &str) -> u16 {
         if engine == "redshift" { 5439 } else { 5432 }

@@ -135,6 +135,23 @@ async fn mariadb_rotates_expired_password() {
     secret.rotate(&*served.rotator()).await;
 }
 
+#[ignore = "mariadb, on-change=rotation"]
+#[tokio::test]
+async fn mariadb_password_has_special_characters_only_for_a_policy() {
+    let served = TestDatabase::start(DatabaseKind::MariaDb).await;
+    let secret = served.user("app", true).await;
+    let special_characters =
+        || secret.current().1["password"].as_str().unwrap().matches(|c: char| !c.is_ascii_alphanumeric()).count();
+    secret.rotate(&*served.rotator()).await;
+    assert_eq!(special_characters(), 0);
+
+    // Unlike a node's, the mock store's passwords can lack a digit.
+    let policy = "SET GLOBAL simple_password_check_digits = 0, simple_password_check_other_characters = 2";
+    served.execute_all(&["INSTALL SONAME 'simple_password_check'", policy]).await;
+    secret.rotate(&*served.rotator()).await;
+    assert_eq!(special_characters(), 2);
+}
+
 /// The server locks a user after failed logins, and the step itself starts with a failed login.
 async fn unlocks_blocked_alternate(software: DatabaseKind) {
     let served = TestDatabase::start(software).await;

@@ -235,6 +235,8 @@ impl<R: Replicated + 'static> Store for SecretStore<R> {
         let input = GetRandomPasswordInput {
             password_length: i64::try_from(length).ok(),
             exclude_characters: Some(excluded.to_owned()),
+            // A character type that is required must not be empty.
+            exclude_punctuation: Some(('!'..='~').filter(char::is_ascii_punctuation).all(|c| excluded.contains(c))),
             ..GetRandomPasswordInput::default()
         };
         Box::pin(async { secrets::random_password(input).map_err(|error| Failure::internal(error.message)) })

@@ -72,7 +72,7 @@ const fn meaning(code: u16) -> (&'static str, &'static str) {
         1792 => ("the transaction is read-only", r#""testquery" must not write"#),
         1819 => (
             "the database's password policy rejected the new password",
-            "make the policy accept 32 characters that include every character class",
+            "make the policy accept 35 letters and digits, followed by underscores",
         ),
         EXPIRED | 1862 => ("the password has expired", "set a new one in the database, and store it in the secret"),
         3118 | 4151 => ("the account is locked", UNLOCK),
