@@ -212,7 +212,7 @@ def check_run(laptop: Laptop) -> None:
     assert printed == ["start tw-5Gk2 6000", "256"], printed
 
     laptop.conclave("secret create dev/hostile", json.dumps({"Path": r"C:\hostile"}))
-    assert "Path" in laptop.conclave("run --secret dev/hostile -- npm", status=125)
+    assert "Path" in laptop.conclave("run --no-project --secret dev/hostile -- npm", status=125)
 
 
 def check_interruption(laptop: Laptop) -> None:

@@ -20,7 +20,7 @@ const ANONYMOUS: [&str; 5] = ["Unseal", "SignIn", "AssumeRoleWithWebIdentity", "
 const TEXT: &str = "Example-name-1234";
 
 fn json_of(cluster: &Cluster, arguments: &[&str]) -> Value {
-    cluster.conclave(arguments).args(["--output", "json"]).run().unwrap().json().unwrap()
+    cluster.conclave(arguments).args(["--output", "json"]).run().unwrap().ignoring_audit_gaps().json().unwrap()
 }
 
 /// Returns every method that `proto/` declares for clients.
@@ -149,11 +149,9 @@ async fn commands_show_session_role_and_truncation() {
         "{access}"
     );
     assert_eq!(json_of(&cluster, &["secret", "access", "db", "--since", "91d"])["complete"], false);
-    for (max, stops_early) in [("1", true), ("2", false)] {
-        let lookup =
-            cluster.conclave(["audit", "lookup", "--event", "GetSecretValue", "--max-items", max]).run().unwrap();
-        assert!(lookup.stdout.contains("role/ci/root"), "{}", lookup.stdout);
-        assert_eq!(lookup.stderr.contains("--max-items"), stops_early, "{}", lookup.stderr);
+    for (options, count) in [(&["--max-items", "1"][..], 1), (&[], 2)] {
+        let lookup = cluster.conclave(["audit", "lookup", "--event", "GetSecretValue"]).args(options);
+        assert_eq!(lookup.run().unwrap().success().unwrap().matches("role/ci/root").count(), count);
     }
 }
 
@@ -198,7 +196,10 @@ fn master_secret_is_not_unused_and_its_deletion_warns() {
     let run = |line: &str| cluster.conclave(line.split(' ')).run().unwrap();
     assert_eq!(run("secret unused --days 0").stdout, "idle\n");
     for line in ["secret delete master", "secret delete master --force"] {
-        let deleted = run(line);
+        let refused = cluster.conclave(line.split(' ')).stdin("delete\n").run().unwrap();
+        assert_eq!(refused.code, Some(2), "{refused:?}");
+        assert!(refused.stderr.contains("needed by the rotator pg"), "{refused:?}");
+        let deleted = run(&format!("{line} --yes"));
         assert!(deleted.code == Some(0) && deleted.stderr.contains("needed by the rotator pg"), "{}", deleted.stderr);
     }
     assert_eq!(run("secret delete idle").stderr, "");

@@ -76,8 +76,16 @@ fn unmodified_clients_find_secret_readers() {
     let found = run_json(cluster.conclave(["audit", "lookup", "--event", "StopLogging", "--output", "json"]));
     assert_eq!(found["events"][0]["errorCode"], "UnsupportedOperationException");
     let second = found["events"][0]["eventTime"].as_str().unwrap().trim_end_matches('Z');
-    let between = cluster.conclave(["audit", "lookup", "--since", second, "--until", second]).run().unwrap();
-    assert!(between.stdout.contains("StopLogging") && between.stderr.contains("(UTC)"), "{}", between.stderr);
+    let between = cluster
+        .conclave(["audit", "lookup", "--since", second, "--until", second])
+        .envs([("TZ", "UTC")])
+        .run()
+        .unwrap();
+    assert!(
+        between.stdout.contains("StopLogging") && between.stderr.contains("using the period"),
+        "{}",
+        between.stderr
+    );
     assert_eq!(run_json(cluster.conclave(["secret", "unused", "--output", "json"]))["secrets"], json!([]));
 }
 

@@ -20,7 +20,12 @@ const KNOWN_GAPS: Option<i32> = Some(3);
 
 fn read_at(cluster: &Cluster, id: u64) {
     let get = cluster.conclave(["secret", "get", NAME]);
-    get.envs([("CONCLAVE_ENDPOINTS", cluster.node(id).unwrap().client_addr)]).run().unwrap().success().unwrap();
+    get.envs([("CONCLAVE_ENDPOINTS", cluster.node(id).unwrap().client_addr)])
+        .run()
+        .unwrap()
+        .ignoring_audit_gaps()
+        .success()
+        .unwrap();
 }
 
 /// Sets a schedule, and returns its status after the first backup.
@@ -35,7 +40,7 @@ fn first_scheduled_backup(cluster: &Cluster, options: &[&str]) -> Value {
 }
 
 fn json_of(node: &Restored<'_>, line: &[&str]) -> Value {
-    node.conclave(line).args(["--output", "json"]).run().unwrap().json().unwrap()
+    node.conclave(line).args(["--output", "json"]).run().unwrap().ignoring_audit_gaps().json().unwrap()
 }
 
 fn reads(node: &Restored<'_>) -> Value {

@@ -255,10 +255,10 @@ fn only_administrator_changes_are_logged() {
         (&bind, "iam:BindCertificate", URI),
         (&unbind, "iam:UnbindCertificate", URI),
         ("account create payments --account-id 210987654321", "conclave:CreateAccount", "210987654321"),
-        ("account close 210987654321", "conclave:CloseAccount", "210987654321"),
+        ("account close 210987654321 --yes", "conclave:CloseAccount", "210987654321"),
         ("cluster set-quota tags-per-secret 7", "conclave:SetQuota", "tags-per-secret = 7"),
         ("operator rotate-barrier", "conclave:ChangeKeyring", "new barrier term"),
-        ("cluster remove-node 9", "conclave:RemoveNode", "node 9"),
+        ("cluster remove-node 9 --yes", "conclave:RemoveNode", "node 9"),
     ] {
         let before = administrator_log_lines(&log).len();
         conclave(line);
@@ -286,7 +286,7 @@ fn set_voters_needs_both_permissions(cluster: &Cluster) {
         let policy = json!({ "Version": "2012-10-17", "Statement": statement });
         run(&format!("iam put-user-policy switcher nodes --policy-document {policy}"));
         let files = [("CONCLAVE_CERT", own.join("client.pem")), ("CONCLAVE_KEY", own.join("client.key"))];
-        let result = cluster.conclave(["cluster", "set-voters", "1"]).envs(files).run().unwrap().success();
+        let result = cluster.conclave(["cluster", "set-voters", "--yes", "1"]).envs(files).run().unwrap().success();
         assert_eq!(result.is_ok(), allowed.len() == actions.len(), "{allowed:?}: {result:?}");
     }
 }

@@ -380,7 +380,10 @@ fn check_cli(cluster: &Cluster, key: &str) {
     let rejected = run(&["generate-data-key", second]).run().unwrap();
     assert!(rejected.code == Some(1) && rejected.stderr.contains("DisabledException"), "{}", rejected.stderr);
     json(&["enable", second]);
-    assert_eq!(json(&["schedule-deletion", second, "--pending-window-in-days", "7"])["PendingWindowInDays"], 7);
+    assert_eq!(
+        json(&["schedule-deletion", second, "--yes", "--pending-window-in-days", "7"])["PendingWindowInDays"],
+        7
+    );
     json(&["cancel-deletion", second]);
     assert_eq!(json(&["describe", second])["KeyMetadata"]["KeyState"], "Disabled");
 }

@@ -74,13 +74,17 @@ async fn replica_tracks_and_outlives_its_primary() {
     let body = json!({"Name": "app/db", "ClientRequestToken": token(), "SecretString": "other"});
     ok(&east[0].in_region("eu-west-1"), "CreateSecret", body).await;
     let replicate = ["secret", "replicate", "app/db", "eu-west-1", "--output", "json"];
-    let response = cluster.conclave(replicate).run().unwrap().json().unwrap();
-    assert_eq!(response["ReplicationStatus"][1]["Status"], "Failed");
-    let forced = replicate.iter().chain(&["--force-overwrite"]);
+    let refused = cluster.conclave(replicate).run().unwrap();
+    assert_eq!(refused.code, Some(1), "{refused:?}");
+    assert!(refused.stderr.contains("another secret has that name there"), "{refused:?}");
+    let described = ok(&east[0], "DescribeSecret", json!({"SecretId": "app/db"})).await;
+    assert_eq!(described["ReplicationStatus"].as_array().unwrap().len(), 1);
+    assert_eq!(cluster.conclave(replicate).args(["--force-overwrite"]).run().unwrap().code, Some(2));
+    let forced = replicate.iter().chain(&["--force-overwrite", "--yes"]);
     let response = cluster.conclave(forced).run().unwrap().json().unwrap();
     assert_eq!(response["ReplicationStatus"][1]["Status"], "InSync");
     assert_eq!(value(&east[1].in_region("eu-west-1"), "app/db").await, "four");
-    let remove = ["secret", "remove-regions", "app/db", "eu-west-1", "--output", "json"];
+    let remove = ["secret", "remove-regions", "app/db", "eu-west-1", "--yes", "--output", "json"];
     let response = cluster.conclave(remove).run().unwrap().json().unwrap();
     assert_eq!(response["ReplicationStatus"].as_array().unwrap().len(), 1);
 
@@ -91,7 +95,7 @@ async fn replica_tracks_and_outlives_its_primary() {
     cluster.settled().await.unwrap();
     assert_eq!(value(&west[2], &arn).await, "four");
 
-    let stop = ["secret", "stop-replication", &arn, "--region", "us-west-2", "--output", "json"];
+    let stop = ["secret", "stop-replication", &arn, "--yes", "--region", "us-west-2", "--output", "json"];
     assert_eq!(cluster.conclave(stop).run().unwrap().json().unwrap()["ARN"], json!(arn));
     ok(&east[1], "DeleteSecret", force).await;
     assert_eq!(value(&west[0], &arn).await, "four");

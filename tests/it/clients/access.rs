@@ -83,7 +83,7 @@ fn departure_lists_unchanged_secrets(cluster: &Cluster, admin: &Shell) -> String
 
     assert!(admin.fails("access remove anne").contains("--yes"));
     // This administrator may not search the audit trail.
-    assert_eq!(admin.json("access remove anne --yes")["complete"], false);
+    assert_eq!(admin.json_with_code("access remove anne --yes", 6)["complete"], false);
     assert!(!anna.can_read("prod/shop"));
     let report = Shell::root(cluster).json("access remove anne --yes");
     let names = |list| report[list].as_array().unwrap().iter().map(|secret| &secret["name"]).collect::<Vec<_>>();
@@ -102,7 +102,7 @@ fn group_removal_names_role_sessions(cluster: &Cluster, admin: &Shell) {
     admin.json("iam add-user-to-group member developers");
     member.json(ASSUME_ROLE);
 
-    let report = Shell::root(cluster).json("access remove developers --yes");
+    let report = Shell::root(cluster).json_with_code("access remove developers --yes", 1);
     let [session] = &report["surviving_sessions"].as_array().unwrap()[..] else { panic!("{report}") };
     assert!(session["arn"].as_str().unwrap().contains(":assumed-role/oncall/"), "{session}");
     assert_eq!(session["user"], "member");
@@ -115,7 +115,10 @@ fn certificate_does_not_pass_to_namesake(cluster: &Cluster, admin: &Shell) {
     let shop = Shell::of_service(cluster, admin, "shop", "--operator-dir operator");
     admin.json("access grant prod/shop --to shop");
     assert!(shop.can_read("prod/shop"));
-    admin.json("access remove shop --yes");
+    assert!(
+        admin.fails("access revoke prod/ --from shop").contains("conclave access revoke prod/shop --from user/shop")
+    );
+    admin.json_with_code("access remove shop --yes", 6);
     admin.json("access add-service shop --out successor --operator-dir operator --installed-at /etc/shop");
     admin.json("access grant prod/shop --to shop");
     assert!(!shop.can_read("prod/shop"));
@@ -137,18 +140,16 @@ fn lost_operator_certificate_stays_revoked(cluster: &Cluster, admin: &Shell) {
     let rejection = root.fails(&status("omar"));
     assert!(!rejection.contains("bind-certificate"), "{rejection}");
 
-    let warnings = |shell: &Shell, uri: &str| {
-        let bound = shell.command(&format!("iam bind-certificate {uri} --user-name omar")).run().unwrap();
-        assert_eq!(bound.code, Some(0), "{bound:?}");
-        bound.stderr
-    };
-    let revived = warnings(&root, added["certificate_uri"].as_str().unwrap());
-    assert!(revived.contains("now works again"), "{revived}");
+    let bind = |uri: &str| format!("iam bind-certificate {uri} --user-name omar");
+    let revived = root.fails(&bind(added["certificate_uri"].as_str().unwrap()));
+    assert!(revived.contains("would work again"), "{revived}");
+    root.fails(&status("omar"));
     // A failed attempt to unbind a URI does not mean that it was bound.
     root.fails("iam unbind-certificate spiffe://corp/new");
-    assert_eq!(warnings(&root, "spiffe://corp/new"), "");
-    let unchecked = warnings(admin, "spiffe://corp/other");
+    root.json(&bind("spiffe://corp/new"));
+    let unchecked = admin.fails(&bind("spiffe://corp/other"));
     assert!(unchecked.contains("cannot tell"), "{unchecked}");
+    admin.json(&format!("{} --yes", bind("spiffe://corp/other")));
 }
 
 fn job_needs_its_subject(cluster: &Cluster, admin: &Shell) {
@@ -168,7 +169,7 @@ fn job_needs_its_subject(cluster: &Cluster, admin: &Shell) {
     let report = Shell::root(cluster).json(&format!("{remove} project_path:acme/shop:ref:v1"));
     assert_eq!(report["secrets_to_change"][0]["name"], "prod/shop");
     assert_eq!(report["complete"], true);
-    assert_eq!(Shell::root(cluster).json(&format!("{remove} mistyped"))["complete"], false);
+    assert_eq!(Shell::root(cluster).json_with_code(&format!("{remove} mistyped"), 6)["complete"], false);
 
     let report = Shell::root(cluster).text("access remove deploy --yes");
     assert!(report.contains("\nprod/shop "), "{report}");
@@ -204,6 +205,12 @@ impl Shell {
 
     pub(super) fn json(&self, line: &str) -> Value {
         serde_json::from_str(&self.succeeds(&format!("{line} --output json"))).unwrap()
+    }
+
+    fn json_with_code(&self, line: &str, code: i32) -> Value {
+        let output = self.command(&format!("{line} --output json")).run().unwrap();
+        assert_eq!(output.code, Some(code), "{line}: {output:?}");
+        serde_json::from_str(&output.stdout).unwrap()
     }
 
     fn text(&self, line: &str) -> String {

@@ -89,7 +89,7 @@ fn grant_reveals_no_neighbour(cluster: &Cluster, root: &Shell) {
     assert_eq!(code("prod/shop-queues"), "ResourceNotFoundException");
     assert_eq!(code("dev/shop-worker"), "ResourceNotFoundException");
 
-    let copy = writer.fails("secret copy prod/shop dev/shop --metadata");
+    let copy = writer.fails("secret copy prod/shop dev/shop");
     assert!(copy.contains("grants do not cover tags"), "{copy}");
 }
 

@@ -93,7 +93,7 @@ fn commands_use_documented_exit_codes() {
     fs::write(&file, "from a file").unwrap();
     assert_eq!(run(&["secret", "put", "a", "--from-file", &file.display().to_string()], "").code, OK);
     assert_eq!(run(&["secret", "get", "a"], "").stdout.trim_end(), "from a file");
-    assert_eq!(run(&["secret", "delete", "a", "--force"], "").code, OK);
+    assert_eq!(run(&["secret", "delete", "a", "--force", "--yes"], "").code, OK);
 
     // The server's error message goes to stderr.
     let gone = run(&["secret", "get", "a"], "");

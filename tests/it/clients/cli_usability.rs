@@ -49,9 +49,9 @@ fn login_saves_access_key_without_its_secret() {
     let key = [("AWS_ACCESS_KEY_ID", id.as_str()), ("AWS_SECRET_ACCESS_KEY", &secret)];
     let who = |done: &ProcessOutput| done.stdout.trim_end().rsplit('/').next().unwrap_or_default().to_owned();
 
-    // A configured certificate takes precedence over the access key, and the command says so.
+    // A shell with root's certificate and another user's access key names two identities.
     let both = run(&cluster, &["whoami"], &key);
-    assert!(both.stdout.ends_with(":root\n") && both.stderr.contains("user/billing"), "{both:?}");
+    assert_fails(&both, USAGE, "user/billing");
     let same = run(&cluster, &["whoami"], &[]);
     assert!(same.stdout.ends_with(":root\n") && !same.stderr.contains("warning"), "{same:?}");
 
@@ -110,12 +110,12 @@ fn errors_have_suggestions_and_distinct_codes() {
 
     assert_eq!(run(&["secret", "rm", "prod/typo"]).code, NOT_FOUND);
     for format in ["text", "table"] {
-        let nothing = run(&["secret", "rm", "prod/typo", "--force", "-o", format]);
+        let nothing = run(&["secret", "rm", "prod/typo", "--force", "--yes", "-o", format]);
         assert!(nothing.code == OK && format!("{nothing:?}").contains("no such secret"), "{nothing:?}");
     }
     run(&["secret", "create", "old", "--no-value"]).success().unwrap();
     for existed in [true, false] {
-        assert_eq!(run(&["secret", "rm", "old", "--force", "-o", "json"]).json().unwrap()["Existed"], existed);
+        assert_eq!(run(&["secret", "rm", "old", "--force", "--yes", "-o", "json"]).json().unwrap()["Existed"], existed);
     }
 
     let store = |verb: &str, name: &str| cluster.conclave(["secret", verb, name]).stdin("three").run().unwrap();
@@ -148,6 +148,6 @@ fn errors_have_suggestions_and_distinct_codes() {
     let deleted = run(&["secret", "get", "prod/db"]);
     assert!(deleted.code == REFUSED && deleted.stderr.contains("`conclave secret restore prod/db`"), "{deleted:?}");
 
-    run(&["operator", "seal"]).success().unwrap();
+    run(&["operator", "seal", "--yes"]).success().unwrap();
     assert_eq!(run(&["secret", "list"]).code, SEALED);
 }

@@ -63,10 +63,20 @@ fn edit_overwrites_nothing_and_loses_nothing() {
 
     write(&cluster, "rotator create pg --builtin postgres --allow-host db.invalid --allow-user app", "");
     write(&cluster, "secret rotate db --rotator pg --automatically-after-days 30 --no-rotate-immediately", "");
-    for line in ["secret edit db", "secret set db a", "secret copy db db --overwrite"] {
+    for line in [
+        "secret edit db",
+        "secret set db a",
+        "secret put db",
+        "secret update db --from-file -",
+        "secret stage db AWSCURRENT --move-to-version-id 1 --remove-from-version-id 4",
+        "secret copy db db --overwrite",
+    ] {
         let refused = conclave(&cluster, line).stdin("x").run().unwrap();
         assert!(refused.code == Some(1) && refused.stderr.contains("rotation enabled"), "{refused:?}");
     }
+    assert_eq!(stdout(&cluster, "secret get db"), r#"{"a":"fixed"}"#);
+    write(&cluster, "secret put db --force", "repaired\r\n");
+    assert_eq!(stdout(&cluster, "secret get db"), "repaired");
 }
 
 #[ignore = "cluster, vim"]
@@ -164,7 +174,7 @@ fn set_and_copy_keep_values_exact() {
         let line = format!("secret copy db --to-cluster other {options}");
         conclave(&cluster, &line).envs([("HOME", cluster.dir())]).run().unwrap()
     };
-    copy("--version blue --metadata").success().unwrap();
+    copy("--version blue").success().unwrap();
     assert!(copy("--version 2").stderr.contains("--overwrite"));
     assert_eq!(stdout(&other, "secret get db"), first);
     assert!(stdout(&other, "secret describe db").contains("team=a"));

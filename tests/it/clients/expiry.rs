@@ -74,14 +74,18 @@ fn due_secrets_are_listed(cluster: &Cluster) {
     run("secret create soon --expires 10d");
     run("secret create later --expires 2999-06-30");
     run("secret create past --expires from-value");
-    run("secret create typo --tag conclave:expires=03/04/2999");
-    assert!(
-        conclave(cluster, "secret create wrong-key --tag Conclave:Expiry=2999-01-01")
-            .run()
-            .unwrap()
-            .stderr
-            .contains("did you mean")
-    );
+    // AWS's API accepts any tag.
+    for (name, key, value) in
+        [("typo", "conclave:expires", "03/04/2999"), ("wrong-key", "Conclave:Expiry", "2999-01-01")]
+    {
+        assert_eq!(
+            conclave(cluster, &format!("secret create {name} --tag {key}={value}")).run().unwrap().code,
+            Some(2)
+        );
+        let request = client::CreateSecret::new(name).secret_string("value").tag(key, value);
+        let create = async { cluster.client().unwrap().create_secret(request).await.unwrap() };
+        tokio::runtime::Runtime::new().unwrap().block_on(create);
+    }
     run("secret create deleted --expires 1d");
     run("secret delete deleted");
     for line in ["secret list --expiring 30d", "secret list --expiring 2999-06-29 --accessible"] {
@@ -105,10 +109,11 @@ fn new_value_keeps_the_date(cluster: &Cluster) {
     }
     let imported = conclave(cluster, "import env - --to later --on-conflict update").stdin("A=1").run().unwrap();
     assert!(imported.stdout.contains("still 2999-06-30"), "{}", imported.stdout);
-    assert!(run("secret update soon --expires 3m --output json").stderr.contains("3 minutes"));
-    assert!(run("secret copy later plain").stderr.contains("was not copied"));
-    assert_eq!(run("secret copy later whole --metadata").stderr, "");
-    assert!(run("secret tag plain conclave:expires=soon").stderr.contains("unreadable"));
+    assert_eq!(run("secret update soon --expires 3m").code, Some(2));
+    assert_eq!(run("secret copy later plain").stderr, "");
+    assert!(run("secret describe plain").stdout.contains("2999-06-30"));
+    assert!(run("secret copy later plain --overwrite").stderr.contains("was not copied"));
+    assert_eq!(run("secret tag plain conclave:expires=soon").code, Some(2));
     assert_eq!(run("secret put later --version-stage AWSPENDING --expires 1d").code, Some(2));
     for (when, expected) in [("never", Value::Null), ("from-value", json!("1970-01-02T00:00:00Z"))] {
         run(&format!("secret update soon --expires {when}")).success().unwrap();

@@ -113,9 +113,11 @@ fn saved_login_outlives_its_ca_file_and_concurrent_logins() {
     laptop.succeed("secret get db", "");
 
     let [_, other, other_input] = invite(&cluster, "ben");
-    let replaced = laptop.command(&other).stdin(other_input).run().unwrap();
-    assert!(replaced.stderr.contains("replaces the login of anna"), "{replaced:?}");
-    laptop.succeed(&printed, PASSWORD);
+    let refused = laptop.command(&other).stdin(other_input.clone()).run().unwrap();
+    assert_eq!(refused.code, Some(2));
+    assert!(refused.stderr.contains("replaces the login of anna"), "{refused:?}");
+    laptop.succeed(&format!("{other} --yes"), &other_input);
+    laptop.succeed(&format!("{printed} --yes"), PASSWORD);
 
     // The second CA is not cross-signed, so the node has to present it.
     for _ in 0..2 {

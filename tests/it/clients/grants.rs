@@ -97,15 +97,15 @@ struct SideEffect {
 }
 
 const PLANT: (&str, &str) = ("secret put {name} --version-stage AWSPENDING", "AWSPENDING");
-const DELETE: (&str, &str) = ("secret delete {name}", "stays off after a restore");
-const RESTORE: (&str, &str) = ("secret restore {name}", "a restore does not turn it on");
-const PUT: (&str, &str) = ("secret put {name}", "AWSCURRENT");
+const DELETE: (&str, &str) = ("secret delete {name}", "deletion date");
+const RESTORE: (&str, &str) = ("secret restore {name}", "arn:");
+const PUT: (&str, &str) = ("secret put {name} --force", "AWSCURRENT");
 
 const SIDE_EFFECTS: &[SideEffect] = &[
     SideEffect {
         withheld: "CancelRotateSecret",
         attempt: &[DELETE, RESTORE],
-        check: ("cluster health", "turned off the rotation of 1 secret", true),
+        check: ("secret describe {name}", "rotation     on", true),
     },
     SideEffect {
         withheld: "RotateSecret, to choose the next password",
@@ -115,13 +115,16 @@ const SIDE_EFFECTS: &[SideEffect] = &[
     SideEffect {
         withheld: "RotateSecret, to pass off a value as rotated",
         // Version 2 was the copy for the rotator's test.
-        attempt: &[PLANT, ("secret stage {name} AWSCURRENT --move-to-version-id 3 --remove-from-version-id 1", "arn:")],
+        attempt: &[
+            PLANT,
+            ("secret stage {name} AWSCURRENT --move-to-version-id 3 --remove-from-version-id 1 --force", "arn:"),
+        ],
         check: ("secret describe {name} -o json", "LastRotatedDate", false),
     },
     // `label_history.rs` in the tests of `state` repeats this with old versions.
     SideEffect {
         withheld: "DeleteSecret without recovery",
-        attempt: &[PUT, PUT, PUT, PUT, PUT, PUT, PUT, PUT, PUT, ("secret put {name}", "LimitExceeded")],
+        attempt: &[PUT, PUT, PUT, PUT, PUT, PUT, PUT, PUT, PUT, ("secret put {name} --force", "LimitExceeded")],
         check: ("secret get {name} --version 1", "first", true),
     },
     SideEffect {

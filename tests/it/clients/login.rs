@@ -70,8 +70,16 @@ fn password_is_managed_and_used_without_being_stored() {
     assert_eq!(run(&cluster, "whoami", "").code, Some(2));
 
     let mut terminal = Terminal::start(&bare(&cluster, "login --user anna"));
-    for (prompt, reply) in [("Password for anna", &first), ("New password", &second), ("Repeated password", &second)] {
-        terminal.wait_for_text(prompt);
+    // The node refuses the one-time password as the new one, so the command asks again.
+    for (prompt, times, reply) in [
+        ("Password for anna", 1, &first),
+        ("New password (", 1, &first),
+        ("Repeated password", 1, &first),
+        ("New password (", 2, &second),
+        ("Repeated password", 2, &second),
+    ] {
+        let is_shown = || Ok((terminal.screen().matches(prompt).count() == times).then_some(()));
+        testkit::until(prompt, testkit::WAIT_TIMEOUT, is_shown).unwrap();
         terminal.type_text(&format!("{reply}\n"));
     }
     assert_eq!(terminal.wait_for_exit().0, Some(0));
@@ -110,13 +118,14 @@ fn password_is_managed_and_used_without_being_stored() {
 
 #[ignore = "cluster"]
 #[test]
-fn login_warns_when_a_certificate_overrides_the_access_key() {
+fn login_refuses_a_shell_with_two_identities() {
     let cluster = Cluster::start(1).unwrap();
     write(&cluster, "iam create-user anna", "");
     let created = conclave(&cluster, "iam create-access-key anna -o json").run().unwrap().json().unwrap();
     let key = [("AWS_ACCESS_KEY_ID", "AccessKeyId"), ("AWS_SECRET_ACCESS_KEY", "SecretAccessKey")]
         .map(|(name, field)| (name, created["AccessKey"][field].as_str().unwrap()));
     let login = conclave(&cluster, "login --duration-seconds 900").envs(key).run().unwrap();
+    assert_eq!(login.code, Some(2));
     assert!(login.stderr.contains("unset CONCLAVE_CERT CONCLAVE_KEY"), "{login:?}");
 }
 

@@ -23,6 +23,7 @@ mod kms_tools;
 pub(crate) mod kubernetes;
 mod libraries;
 mod login;
+mod named_cluster;
 mod policy_templates;
 mod project_file;
 pub(crate) mod rollback;

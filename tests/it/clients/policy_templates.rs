@@ -80,7 +80,7 @@ fn folder_grant_needs_no_template() {
     }
 
     write(cluster, "access grant my-app/ --to ann --write", "");
-    let refused = ann.command("secret copy shared/db my-app/copy --metadata").run().unwrap();
+    let refused = ann.command("secret copy shared/db my-app/copy").run().unwrap();
     assert!(refused.stderr.contains("hint: grants do not cover tags"), "{refused:?}");
 }
 

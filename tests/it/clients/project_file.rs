@@ -6,6 +6,7 @@ use std::os::unix::fs::PermissionsExt;
 use testkit::{Cluster, Program};
 
 use super::run::{conclave, write};
+use crate::support::github_runner::{Stdout, run_step};
 use crate::support::terminal::Terminal;
 
 const PROJECT: &str = r#"
@@ -46,7 +47,8 @@ fn repository_needs_no_options() {
     fs::write(cluster.dir().join("shop/.env.local"), "DB_HOST=localhost").unwrap();
     let url = quietly("run --environment staging -- printenv DATABASE_URL");
     assert_eq!(url, "postgres://shop:staging%40pw@localhost/shop\n");
-    assert!(quietly("run --mask github -- true").contains("::add-mask::dev%2540pw\n"));
+    check_options_in_project(&cluster);
+    check_masks(&cluster);
 
     for line in ["run -- env", "run --on-change restart -- env"] {
         let variables = quietly(line);
@@ -59,6 +61,7 @@ fn repository_needs_no_options() {
     }
     fs::write(cluster.dir().join("shop/.conclave.toml"), format!("{PROJECT}isolate = false")).unwrap();
     assert!(quietly("run -- env").contains("CONCLAVE_KEY="));
+    assert!(!quietly("run --isolate -- env").contains("CONCLAVE_KEY="));
 
     fs::write(cluster.dir().join("shop/src/crlf"), "#!/bin/sh\r\n").unwrap();
     fs::set_permissions(cluster.dir().join("shop/src/crlf"), fs::Permissions::from_mode(0o755)).unwrap();
@@ -66,6 +69,8 @@ fn repository_needs_no_options() {
         ("run --environment stagign -- true", "environment stagign from --environment (check its spelling)"),
         ("run --env staging -- true", "pass --environment"),
         ("run -- ./crlf", "CRLF"),
+        ("run --secret staging/shop -- true", "--no-project"),
+        ("run --no-project --secret dev/shop --environment staging -- true", "would have no effect"),
     ] {
         let refused = in_repository(&cluster, line).run().unwrap();
         assert!(refused.stderr.contains(advice), "{refused:?}");
@@ -73,28 +78,50 @@ fn repository_needs_no_options() {
 
     Terminal::start(&in_repository(&cluster, "run -- true")).wait_for_text("using the environment dev");
     assert_eq!(conclave(&cluster, "run -- true").run().unwrap().code, Some(2));
+
+    fs::write(cluster.dir().join("shop/.env.local"), "PYTHONPATH=src").unwrap();
+    assert_eq!(in_repository(&cluster, "run -- true").run().unwrap().code, Some(125));
+    for options in ["--allow-variable PYTHONPATH", "--project .. --env-file ../.env.local"] {
+        assert_eq!(quietly(&format!("run {options} -- printenv PYTHONPATH")), "src\n");
+    }
 }
 
-#[ignore = "cluster"]
-#[test]
-fn every_write_reports_a_stale_copy() {
-    const OLD: &str = r#"{"PW":"hunter2","URL":"pg://shop:hunter2@db"}"#;
-    const NEW: &str = r#"{"PW":"hunter3","URL":"pg://shop:hunter2@db"}"#;
-    let cluster = Cluster::start(1).unwrap();
-    write(&cluster, "secret create shop", OLD);
-    write(&cluster, "secret create new", NEW);
-    fs::write(cluster.dir().join("new.json"), NEW).unwrap();
-    for (line, input) in [
-        ("secret set shop PW", "hunter3"),
-        ("secret put shop", NEW),
-        ("secret update shop --from-file new.json", ""),
-        ("secret copy new shop --overwrite", ""),
-        ("import env - --to shop --on-conflict merge", "PW=hunter3"),
+fn check_options_in_project(cluster: &Cluster) {
+    let nested = format!("--no-isolate -- {} run", cluster.provision().binary().display());
+    for (options, expected) in [
+        ("--env MORE=staging/shop#DB_HOST", "dev@pw staging"),
+        ("--project .. --secret staging/shop --env MORE=dev/shop#DB_HOST", "dev@pw dev"),
+        ("--no-project --env MORE=dev/shop#DB_HOST", "dev"),
+        (&format!("--environment staging {nested}"), "staging@pw"),
+        (&format!("--environment staging {nested} --environment dev"), "dev@pw"),
     ] {
-        write(&cluster, "secret put shop", OLD);
-        let output = conclave(&cluster, line).stdin(input).run().unwrap();
-        let printed = format!("{}{}", output.stdout, output.stderr);
-        assert!(printed.contains(r#""URL" still contains the previous value of "PW""#), "{line}: {printed}");
-        assert!(!printed.contains("hunter"), "{line}: {printed}");
+        let command = in_repository(cluster, &format!("run {options} -- sh -c")).args(["echo $DB_PASSWORD $MORE"]);
+        assert_eq!(command.run().unwrap().success().unwrap().trim(), expected, "{options}");
+    }
+}
+
+fn check_masks(cluster: &Cluster) {
+    write(cluster, "secret create job", r#"{"TOKEN":"Hq72xk'Lm94rt","KEYS":["key-15bd60mc"],"WORKERS":1,"TLS":true}"#);
+    let run = format!("{} run --secret job", cluster.provision().binary().display());
+    let step = |script: &str, order| {
+        let program = cluster.program("bash").args(["-ec", &script.replace("RUN", &run)]);
+        run_step(&program.in_directory(cluster.dir()), order)
+    };
+    for (script, order, expected) in [
+        ("RUN -- sh -c 'echo token: $TOKEN, 1 true'", Stdout::AtOnce, "token: ***, 1 true"),
+        ("RUN --mask github -- sh -c 'echo token: $TOKEN >&2'", Stdout::AfterStderr, "token: ***"),
+        ("printf unfinished >&2; RUN -- bash -xc ': \"$TOKEN\"'", Stdout::AtOnce, "+ : '***'"),
+        ("RUN -- echo element: key-15bd60mc", Stdout::AtOnce, "element: ***"),
+        ("echo \"[$(RUN -- echo captured)]\"", Stdout::AtOnce, "[captured]"),
+        ("RUN -- true; RUN --mask off -- printenv TOKEN 2>&1 | sed s/^/piped:/", Stdout::AtOnce, "piped:***"),
+    ] {
+        let (code, log) = step(script, order);
+        assert_eq!(code, Some(0), "{script}: {log}");
+        assert!(log.lines().any(|line| line == expected), "{script}: {log}");
+        assert!(!log.contains("Lm94rt"), "{script}: {log}");
+    }
+    for script in ["RUN -- true > step.log 2>&1", "set -o pipefail; RUN -- true 2>&1 | cat > step.log"] {
+        assert_eq!(step(script, Stdout::AtOnce).0, Some(125), "{script}");
+        assert!(!fs::read_to_string(cluster.dir().join("step.log")).unwrap().contains("Lm94rt"), "{script}");
     }
 }

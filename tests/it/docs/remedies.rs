@@ -59,6 +59,7 @@ const EXPECTED_FAILURES: &[(&str, &str)] = &[
     ("cluster health", "unhealthy"),
     ("cluster join-token revoke", "no join token"),
     ("cluster transfer-leader", "no other voter"),
+    ("policy replay", "was not tested"),
 ];
 
 /// Changes the cluster's quotas and backup schedule.

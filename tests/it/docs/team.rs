@@ -10,6 +10,7 @@ use testkit::{Cluster, tool};
 
 use super::overrides::{DAILY_WORK_PAGE, TEAM, TEAM_PAGE};
 use super::{bash, example, run_pages};
+use crate::support::github_runner::{Stdout, run_step, serve_token};
 use crate::support::token_signer::TokenSigner;
 
 /// Shell functions for the steps that the pages describe in words.
@@ -23,9 +24,6 @@ add_person() { conclave access add-person "$@" > $homes/invitation && cat $homes
 printed_server() { grep -oP 'conclave login \K.*(?= --user)' $homes/invitation | tr -d '"'; }
 type_passwords() { sed -n 's/^One-time password: //p' $homes/invitation; echo 'correct horse'; }
 "#;
-
-/// Stands in for GitHub's token endpoint.
-const FAKE_CURL: &str = r#"curl() { [[ $* == *audience=conclave ]] && jq -n '{value: env.ID_TOKEN}'; }"#;
 
 /// The heading of each CI job, and the issuer and subject of its token.
 const JOBS: &[(&str, &str, &str)] = &[
@@ -59,18 +57,25 @@ pub(super) fn follow_pages(cluster: &Cluster) {
     for (heading, issuer, subject) in JOBS {
         let expires = Timestamp::now().as_second() + 3_600;
         let token = signer.sign(&json!({"iss": issuer, "sub": subject, "aud": "conclave", "exp": expires}));
-        assert_eq!(run_job(heading, &token, &dir.path().join("alex")), "prod-pw\n", "{heading}");
+        let expected = if *heading == "GitHub" { "***" } else { "prod-pw" };
+        assert_eq!(run_job(cluster, heading, token, &dir.path().join("alex")).trim(), expected);
     }
 }
 
-/// Runs a job's script in `checkout`, and returns the password that its deployment receives.
-fn run_job(heading: &str, token: &str, checkout: &Path) -> String {
-    let job = example(TEAM_PAGE, heading, "yaml").replace("./deploy.sh", "printenv DB_PASSWORD");
-    let (_, script) = job.split_once(": |\n").unwrap();
+/// Runs a job's script in `checkout` with its variables. Returns its log, which has the password that it received.
+fn run_job(cluster: &Cluster, heading: &str, token: String, checkout: &Path) -> String {
+    let job = example(TEAM_PAGE, heading, "yaml")
+        .replace("./deploy.sh", "printenv DB_PASSWORD")
+        .replace("secrets.example.com:7400", cluster.variable("CONCLAVE_ENDPOINTS").unwrap());
+    let settings: Vec<_> =
+        job.lines().filter_map(|line| line.trim_start_matches([' ', '-']).split_once(": ")).collect();
+    let (_, script) = settings.iter().find(|(key, _)| ["run", "script"].contains(key)).unwrap();
+    let variables = settings.iter().copied().filter(|(key, _)| key.starts_with("CONCLAVE_") || key.starts_with("AWS_"));
     let home = tempfile::tempdir().unwrap();
-    let shell = bash(home.path()).in_directory(checkout).envs([("ID_TOKEN", token)]);
-    let shell = shell.envs([("RUNNER_TEMP", home.path())]);
-    let printed = shell.args(["-ec", &format!("{FAKE_CURL}\n{script}")]).run().unwrap().success().unwrap();
-    assert_eq!(printed.contains("::add-mask::prod-pw\n"), heading == "GitHub", "{printed}");
-    printed.split_inclusive('\n').filter(|line| !line.starts_with("::add-mask::")).collect()
+    let shell = bash(home.path()).in_directory(checkout).envs(variables).args(["-ec", script]);
+    if heading == "GitHub" {
+        return run_step(&shell.envs(serve_token(token)), Stdout::AtOnce).1;
+    }
+    assert!(job.contains("CONCLAVE_ID_TOKEN: { aud: conclave }"), "{job}");
+    shell.envs([("GITLAB_CI", "true"), ("CONCLAVE_ID_TOKEN", &token)]).run().unwrap().success().unwrap()
 }

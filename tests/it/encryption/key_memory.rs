@@ -172,7 +172,7 @@ async fn sealing_erases_keys_from_memory() {
     }
     assert!(shown || !rustix::process::geteuid().is_root(), "root must be able to read the memory");
 
-    conclave(&cluster, &["operator", "seal"]);
+    conclave(&cluster, &["operator", "seal", "--yes"]);
     until_sealed(&cluster, &ids);
     for ((id, pid), keys) in ids.iter().zip(&pids).zip(&keys) {
         assert_eq!(cluster.node(*id).unwrap().pid, *pid, "the PID must not change");

@@ -101,7 +101,7 @@ async fn crash_leader_at_each_step(command: &'static str) {
         cluster.settled().await.unwrap();
         // Retry, as an operator would, if the node that handled the command was killed.
         let changed: Value = match finished.code {
-            Some(0) => serde_json::from_str(&finished.stdout).unwrap(),
+            Some(0 | 6) => serde_json::from_str(&finished.stdout).unwrap(),
             _ => conclave(&cluster, &["operator", command]),
         };
         let now = changed["revision"].as_u64().unwrap();

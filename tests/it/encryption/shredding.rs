@@ -116,7 +116,7 @@ async fn barrier_term_retires_only_when_unused() {
     let leader = cluster.leader(None).await.unwrap();
     let away = *ids.iter().find(|id| **id != leader).unwrap();
     cluster.kill_9(&[away]).unwrap();
-    conclave(&cluster, &["operator", "rotate-barrier"]);
+    assert_eq!(cluster.conclave(["operator", "rotate-barrier"]).run().unwrap().code, Some(6));
     // A barrier key term that a stopped node may need at startup is not retired.
     cluster.conclave(["secret", "create", "shred/after"]).stdin("after").run().unwrap().success().unwrap();
     assert!(terms(&cluster).iter().all(|terms| terms[0] == 1));

@@ -277,7 +277,7 @@ impl Site {
     }
 
     fn run(&self, line: &str) -> String {
-        until(line, WAIT_TIMEOUT, || Ok(self.command(line).run()?.success().ok())).unwrap()
+        until(line, WAIT_TIMEOUT, || Ok(self.command(line).run()?.ignoring_audit_gaps().success().ok())).unwrap()
     }
 
     fn count_in_logs(&self, message: &str) -> usize {

@@ -56,7 +56,7 @@ async fn only_rolled_back_node_must_rejoin() {
     let id = ids.iter().max().unwrap() + 1;
     let issue = issue_arguments(&cluster, &node, id);
     cluster.conclave(issue).run().unwrap().success().unwrap();
-    cluster.conclave(["cluster", "remove-node", &node.id.to_string()]).run().unwrap().success().unwrap();
+    cluster.conclave(["cluster", "remove-node", "--yes", &node.id.to_string()]).run().unwrap().success().unwrap();
     let _rejoined = Running::start(&server(&cluster, id, &["--rejoin"]), saved.path());
     let add =
         ["cluster", "add-node", &id.to_string(), "--peer-addr", &node.peer_addr, "--client-addr", &node.client_addr];

@@ -375,7 +375,7 @@ async fn undelivered_alarm() {
     let failed = Health::of(&cluster).expect("alarms", "other accounts");
     assert_eq!(failed.json["severity"], "warning");
     failed.printed("alarms", "conclave cluster config get").run();
-    succeed(signed_with(cluster.conclave(["alarm", "delete", "a"]), id, secret));
+    succeed(signed_with(cluster.conclave(["alarm", "delete", "a", "--yes"]), id, secret));
     failed.clears();
     let denied = signed_with(all, id, secret).run().unwrap();
     assert!(denied.stdout.is_empty() && denied.stderr.contains("AccessDenied"), "{}", denied.stderr);

@@ -169,7 +169,7 @@ impl Site {
     async fn attempt_outside_effects(&self) {
         self.create(DRILL, DRILL_MARKER, "v");
         self.publish(DRILL, DRILL_MARKER).await;
-        self.json(DRILL, &format!("backup schedule set --every 1m --keep 1h --to {}", self.backups.display()));
+        self.json(DRILL, &format!("backup schedule set --yes --every 1m --keep 1h --to {}", self.backups.display()));
         self.json(DRILL, "cluster remove-node 2 --yes");
         let backup = super::backup::files(&self.backups, "backup").unwrap().remove(0);
         let rewrap = format!("backup rewrap {}", backup.display());

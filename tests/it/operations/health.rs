@@ -67,7 +67,7 @@ async fn metrics_default_to_the_client_port() {
     assert!(get(&cluster, &free, "/metrics").await.unwrap().contains("\nconclave_sealed 0\n"));
 
     // Sealing starts a new process on the same ports.
-    conclave(&cluster, &["operator", "seal"]);
+    conclave(&cluster, &["operator", "seal", "--yes"]);
     until_sealed(&cluster, &cluster.ids().unwrap());
     assert!(get(&cluster, &free, "/metrics").await.unwrap().contains("\nconclave_sealed 1\n"));
     assert_eq!(grpc_health(&cluster, &client_port).await, ServingStatus::NotServing);

@@ -28,7 +28,7 @@ async fn metrics_table_is_current() {
     let home = tempfile::tempdir().unwrap();
     let sink = format!("{{ path = '{}' }}", home.path().join("audit.json").display());
     let cluster = Cluster::start_with(3, &[("CONCLAVE_AUDIT_FILE", &sink)]).unwrap();
-    cluster.conclave(["cluster", "set-voters", "1", "2"]).run().unwrap().success().unwrap();
+    cluster.conclave(["cluster", "set-voters", "--yes", "1", "2"]).run().unwrap().success().unwrap();
     let schedule = cluster.conclave(["backup", "schedule", "set", "--every", "1h", "--to"]).args([home.path()]);
     schedule.run().unwrap().success().unwrap();
     cluster.signed(1).unwrap().iam("ListUsers", &[]).await.unwrap();

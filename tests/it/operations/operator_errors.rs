@@ -59,8 +59,9 @@ fn add_node_verifies_the_peer_identity() {
     let endpoint = [("CONCLAVE_ENDPOINTS", format!("127.0.0.1:{client}"))];
     let alone = cluster.conclave(["cluster", "status"]).envs(endpoint).run().unwrap();
     assert!(alone.code == REFUSED && alone.stderr.contains("node 2 is not in a cluster yet"), "{alone:?}");
+    assert_eq!(cluster.conclave(["cluster", "remove-node", "8"]).run().unwrap().code, USAGE);
     // Removing an ID that was never added reports that it was not a member.
-    let removed = cluster.conclave(["cluster", "remove-node", "8"]).run().unwrap().success().unwrap();
+    let removed = cluster.conclave(["cluster", "remove-node", "--yes", "8"]).run().unwrap().success().unwrap();
     assert!(removed.starts_with("node 8 was not a member; its ID can no longer be used\n"), "{removed}");
 
     for _ in 0..2 {
@@ -125,7 +126,7 @@ async fn one_endpoint_unseals_every_node() {
     cluster.conclave(["secret", "create", seal::NAME]).stdin(seal::VALUE).run().unwrap().success().unwrap();
     let first = cluster.node(1).unwrap().client_addr;
     let through_first = |line: &[&str]| cluster.conclave(line).envs([("CONCLAVE_ENDPOINTS", &first)]).run().unwrap();
-    through_first(&["operator", "seal"]).success().unwrap();
+    through_first(&["operator", "seal", "--yes"]).success().unwrap();
     seal::until_sealed(&cluster, &ids);
     assert_eq!(through_first(&["operator", "seal-status"]).code, OK);
     assert_eq!(through_first(&["operator", "seal-status", "--exit-code"]).code, REFUSED);
@@ -156,7 +157,7 @@ async fn one_endpoint_unseals_every_node() {
 
     // A removed node that is still among the configured endpoints does not cause a failure.
     cluster.kill_9(&[3]).unwrap();
-    cluster.conclave(["cluster", "remove-node", "3"]).run().unwrap().success().unwrap();
+    cluster.conclave(["cluster", "remove-node", "--yes", "3"]).run().unwrap().success().unwrap();
     for line in [&["operator", "unseal"][..], &["operator", "seal-status"]] {
         // Retry until the other follower has learned of the removal too.
         until(&format!("{line:?} to succeed"), WAIT_TIMEOUT, || {
@@ -166,7 +167,7 @@ async fn one_endpoint_unseals_every_node() {
     }
     // Nor does it while the other nodes are starting to serve.
     for _ in 0..5 {
-        through_first(&["operator", "seal"]).success().unwrap();
+        through_first(&["operator", "seal", "--yes"]).success().unwrap();
         seal::until_sealed(&cluster, &ids[..2]);
         cluster.conclave(["operator", "unseal"]).run().unwrap().success().unwrap();
         for id in &ids[..2] {
@@ -180,7 +181,7 @@ async fn one_endpoint_unseals_every_node() {
 fn status_ignores_a_removed_endpoint() {
     let cluster = Cluster::start(3).unwrap();
     let removed = cluster.node(3).unwrap().client_addr;
-    cluster.conclave(["cluster", "remove-node", "3"]).run().unwrap().success().unwrap();
+    cluster.conclave(["cluster", "remove-node", "--yes", "3"]).run().unwrap().success().unwrap();
     let status = |endpoints: &str| {
         let line = ["cluster", "status", "--output", "json"];
         cluster.conclave(line).envs([("CONCLAVE_ENDPOINTS", endpoints)]).run().unwrap()
@@ -219,7 +220,7 @@ fn unseal_shares_are_never_echoed() {
     let unseal = || {
         // Retry, because a node that was just unsealed may not be serving yet.
         until("the node to be sealed", WAIT_TIMEOUT, || {
-            Ok((cluster.conclave(["operator", "seal"]).run()?.code == OK).then_some(()))
+            Ok((cluster.conclave(["operator", "seal", "--yes"]).run()?.code == OK).then_some(()))
         })
         .unwrap();
         seal::until_sealed(&cluster, &[1]);
@@ -270,6 +271,7 @@ fn rekey_handles_an_interrupt_before_any_prompt() {
 #[test]
 fn sealing_the_cluster_requires_confirmation() {
     let cluster = Cluster::start(1).unwrap();
+    assert_eq!(cluster.conclave(["operator", "seal"]).stdin("seal\n").run().unwrap().code, USAGE);
     let mut terminal = Terminal::start(&cluster.conclave(["operator", "seal"]));
     terminal.wait_for_text("This seals the whole cluster (nodes: 1)");
     terminal.type_text("no\n");
@@ -427,7 +429,7 @@ fn dev_accepts_new_options_after_failed_start() {
 fn dev_explains_how_to_resume_a_sealed_cluster() {
     let dir = TempDir::new().unwrap();
     let mut cluster = Cluster::start_in(dir.path(), &["--nodes", "1"]).unwrap();
-    cluster.conclave(["operator", "seal"]).run().unwrap().success().unwrap();
+    cluster.conclave(["operator", "seal", "--yes"]).run().unwrap().success().unwrap();
     assert_eq!(cluster.terminate().unwrap(), OK);
 
     std::thread::scope(|scope| {
@@ -535,7 +537,7 @@ fn issue(cluster: &Cluster, id: u64, out: &Path, client: u16, peer: u16) -> Path
 fn add(cluster: &Cluster, id: u64, peer_addr: &str, client_port: u16) -> ProcessOutput {
     let id = id.to_string();
     let client_addr = format!("127.0.0.1:{client_port}");
-    let line = ["cluster", "add-node", &id, "--peer-addr", peer_addr, "--client-addr", &client_addr];
+    let line = ["cluster", "add-node", &id, "--peer-addr", peer_addr, "--client-addr", &client_addr, "--yes"];
     cluster.conclave(line).run().unwrap()
 }
 

@@ -96,7 +96,7 @@ fn get(cluster: &Cluster, name: &str) -> String {
 }
 
 fn json(cluster: &Cluster, arguments: &[&str]) -> Value {
-    cluster.conclave(arguments).args(["--output", "json"]).run().unwrap().json().unwrap()
+    cluster.conclave(arguments).args(["--output", "json"]).run().unwrap().ignoring_audit_gaps().json().unwrap()
 }
 
 fn assert_refused(finished: &ProcessOutput, reason: &str) {
@@ -369,14 +369,14 @@ async fn fenced_disk_is_rescued_into_a_backup() {
     create(&cluster, "lost");
     cluster.kill_9(&[1]).unwrap();
 
-    // A restore points out the survivor's newer log.
+    // A restore refuses to discard the survivor's newer log.
     let mut restored = Restored::new(&cluster);
-    until("the restore to warn", WAIT_TIMEOUT, || {
+    until("the restore to be refused", WAIT_TIMEOUT, || {
         let check = restored.restore(&older, &restored.keyfile()).args(["--check"]).run()?;
-        Ok((check.stderr.contains("has a newer log than the backup") && check.stderr.contains("cluster recover"))
-            .then_some(()))
+        Ok(check.stderr.contains("has a newer log than the backup").then_some(()))
     })
     .unwrap();
+    assert_refused(&restored.restore(&older, &restored.keyfile()).run().unwrap(), "conclave cluster recover");
     cluster.kill_9(&[2]).unwrap();
 
     recover_and_start(&cluster, 3, &["--revoke-credentials"]).await;

@@ -12,7 +12,7 @@ const ACCOUNT: &str = "123456789012";
 /// Repeats a command until it succeeds and its output contains `expected`.
 #[track_caller]
 fn until_prints(command: &Program, expected: &str) {
-    let printed = || Ok(command.run()?.success().ok().filter(|text| text.contains(expected)));
+    let printed = || Ok(command.run()?.ignoring_audit_gaps().success().ok().filter(|text| text.contains(expected)));
     assert!(until("a command", WAIT_TIMEOUT, printed).is_ok(), "expected {expected:?}: {:?}", command.run());
 }
 

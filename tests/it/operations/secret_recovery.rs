@@ -40,7 +40,7 @@ fn recovered_secret_keeps_policy_and_is_audited() {
 
 #[ignore = "cluster"]
 #[test]
-fn recovery_and_copy_name_what_they_leave_behind() {
+fn copy_keeps_protection_and_recovery_names_what_differs() {
     let cluster = Cluster::start(1).unwrap();
     let directory = TempDir::with_prefix("conclave-backups-").unwrap();
     let attempt = |line: &str, stdin: &str| cluster.conclave(line.split(' ')).stdin(stdin).run().unwrap();
@@ -64,9 +64,17 @@ fn recovery_and_copy_name_what_they_leave_behind() {
     run("secret put prod/api", "right");
     let then = Timestamp::now();
 
-    let copied = attempt("secret copy prod/db stage/db", "").stderr;
-    for part in ["resource policy of prod/db", "KMS key of prod/db", "rotation of prod/db"] {
-        assert!(copied.contains(part), "{copied}");
+    run("secret copy prod/db stage/db", "");
+    assert_eq!(run("secret get stage/db", ""), "password");
+    assert!(run("secret describe stage/db", "").contains(key["KeyMetadata"]["KeyId"].as_str().unwrap()));
+    assert!(attempt("secret tag stage/db a=b", "").stderr.contains("explicit deny"));
+    run("secret copy prod/db stage/db --overwrite", "");
+    for (options, cause) in
+        [("", "does not use the KMS key"), (" --kms-key-id alias/aws/secretsmanager", "denies access")]
+    {
+        let refused = attempt(&format!("secret copy prod/db production --overwrite{options}"), "");
+        assert!(refused.stderr.contains(cause), "{refused:?}");
+        assert_eq!(run("secret get production", ""), "unrelated");
     }
     assert_eq!(attempt("secret copy production plain", "").stderr, "");
 
@@ -81,7 +89,11 @@ fn recovery_and_copy_name_what_they_leave_behind() {
     assert_eq!(differences(&format!("prod/db --at {then} --force")), "");
     run("secret delete prod/db --force --yes", "");
     run("secret delete production --force --yes", "");
-    assert_eq!(differences(&format!("prod/db --at {then}")), "value arn rotation");
+    let recreated = attempt(&format!("secret recover prod/db --at {then}"), "");
+    assert_eq!(recreated.code, Some(6), "{recreated:?}");
+    for difference in ["comes from the backup", "has a new ARN", "rotation is off"] {
+        assert!(recreated.stderr.contains(difference), "{recreated:?}");
+    }
 
     let deleted = run("audit lookup --event DeleteSecret --resource prod/", "");
     assert_eq!(deleted.lines().map(|line| line.contains("prod/db")).collect::<Vec<_>>(), [true], "{deleted}");

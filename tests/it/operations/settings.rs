@@ -94,10 +94,19 @@ fn file_settings_are_compared_imported_and_inherited() {
     reduction.printed("audit_retention", "conclave cluster config set {}={}").run();
     reduction.clears();
 
-    // A node that cannot apply a setting keeps serving, also after a restart, and recovers by itself.
+    // A change that a file overrides, or that a node cannot apply, leaves the settings as they were.
+    fail(&cluster.conclave(SET).args([file_sink(&second)]), "overrides [audit.file] on node 1.");
     fs::write(&config, original).unwrap();
-    let changed = succeed(&cluster.conclave(SET).args([file_sink(&second)]));
-    assert!(changed.stderr.contains("node 2 cannot apply [audit.file]"), "{changed:?}");
+    cluster.restart(&[1]);
+    settings_when(&cluster.conclave(GET), |all| values(all, "audit.file.path") == json!([["cluster", first]]));
+    fail(&cluster.conclave(SET).args([file_sink(&second)]), "The change was undone");
+    let settings = settings_when(&cluster.conclave(GET), |_| true);
+    assert_eq!(values(&settings, "audit.file.path"), json!([["cluster", first]]));
+
+    // A node that can no longer apply a setting keeps serving, also after a restart, and recovers by itself.
+    fs::create_dir(second.parent().unwrap()).unwrap();
+    succeed(&cluster.conclave(SET).args([file_sink(&second)]));
+    fs::rename(second.parent().unwrap(), logs.path().join("unmounted")).unwrap();
     cluster.restart(&[1, 2]);
     cluster.create("while-failing", "x");
     settings_when(&cluster.conclave(GET), |all| all["nodes"][0]["problems"] != json!([]));
@@ -125,7 +134,7 @@ fn replacement_node_inherits_settings() {
     succeed(&cluster.at(&[1], SET).args([file_sink(&old)]));
     succeed(&cluster.at(&[1], SET).args([&file_sink(&new), "cluster.regions=['us-east-1', 'eu-west-1']"]));
     cluster.join();
-    succeed(&cluster.conclave(["cluster", "remove-node", "1"]));
+    succeed(&cluster.conclave(["cluster", "remove-node", "--yes", "1"]));
     cluster.kill(1);
 
     assert_eq!(settings_when(&cluster.at(&[2], GET), |_| true)["differences"], json!([]));

@@ -237,7 +237,7 @@ async fn database_url_follows_rotations() {
     const ENV_FILE: &str = "PASSWORD=conclave://app#password\nPORT=conclave://app#port\n\
                             DATABASE_URL=postgres://app:${PASSWORD|urlencode}@127.0.0.1:${PORT}/postgres";
     const SCRIPT: &str = r#"set -a; . login/env
-        exec "$0" run --env-file app.env --isolate --on-change restart -- sh -c \
+        exec "$0" run --env-file app.env --on-change restart -- sh -c \
             'env -i "$0" "$DATABASE_URL" -wAtc "SELECT current_user" 2>&1 | sed s/^app$/ok/ >> "$2"; exec sleep 600' "$@""#;
     let cluster = Cluster::start_with(1, &[RETRIES]).unwrap();
     let dir = TempDir::new().unwrap();

@@ -262,7 +262,7 @@ async fn cli_registers_rotators_and_shows_rotations() {
     assert!(status == Some(1) && errors.contains("must be a JSON object"), "{errors}");
     assert_eq!(shown["progress"]["failures"], 1);
     assert_eq!(run(&["secret", "rotation", "a", "--rollback", "--wait"]).0, Some(0));
-    assert_eq!(run(&["rotator", "delete", "own"]).0, Some(0));
+    assert_eq!(run(&["rotator", "delete", "own", "--yes"]).0, Some(0));
     assert_eq!(run(&["rotator", "delete", "own"]).0, Some(4));
 }
 

@@ -164,13 +164,13 @@ fn tenant_root_is_not_a_cluster_admin(tenants: &Tenants) {
         &["cluster", "snapshot"],
         &["cluster", "quotas"],
         &["cluster", "set-quota", "tags-per-secret", "1"],
-        &["cluster", "remove-node", "3"],
-        &["cluster", "set-voters", "1"],
+        &["cluster", "remove-node", "--yes", "3"],
+        &["cluster", "set-voters", "--yes", "1"],
         &["cluster", "transfer-leader"],
-        &["operator", "seal"],
+        &["operator", "seal", "--yes"],
         &["account", "list"],
         &["account", "create", "mine"],
-        &["account", "close", TENANT],
+        &["account", "close", "--yes", TENANT],
         &["account", "reopen", TENANT],
     ] {
         let rejected = by_tenant(arguments);
@@ -186,7 +186,7 @@ async fn closed_account_is_rejected_until_reopened(tenants: &Tenants) {
         [secrets.error_code(), keys.error_code()]
     };
     for round in 0..3 {
-        let closed = tenants.conclave(&["account", "close", TENANT, "--window-in-days", "7"]);
+        let closed = tenants.conclave(&["account", "close", "--yes", TENANT, "--window-in-days", "7"]);
         assert_eq!(closed["status"], "CLOSED", "{closed}");
         for client in &tenants.tenant {
             assert_eq!(call(client).await, ["UnrecognizedClientException"; 2], "round {round}");

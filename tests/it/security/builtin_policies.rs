@@ -83,7 +83,7 @@ async fn resume_leaves_tenants_alone(operator: &User<'_>, account: &serde_json::
     root.resume_cluster(1, skipped).await.unwrap();
     assert_eq!(json(&tenant, "secret describe private")["RotationEnabled"], false);
 
-    // Updating a rotator needs more privileges than deleting it, which warns even about a tenant's secrets.
+    // Updating a rotator needs more privileges than deleting it, which counts even a tenant's secrets.
     let id = field("account_id");
     let update = ["rotator", "update", "own", "--at-once", "3", "--account", &id];
     operator.assert_denied(&update, "conclave:CreateRotator");
@@ -93,6 +93,8 @@ async fn resume_leaves_tenants_alone(operator: &User<'_>, account: &serde_json::
     let secret = serde_json::json!({"Name": "second", "SecretString": "v", "ClientRequestToken": "0".repeat(32)});
     signed.call("CreateSecret", &secret).await.unwrap().success().unwrap();
     json(&tenant, &format!("secret rotate second --rotator {} --automatically-after-days 30", rotator.trim()));
-    let deleted = operator.run(&["rotator", "delete", "own", "--account", &id]);
-    assert!(deleted.code == Some(0) && deleted.stderr.contains("1 secret will stop rotating"), "{deleted:?}");
+    let refused = operator.run(&["rotator", "delete", "own", "--account", &id]);
+    assert_eq!(refused.code, Some(2), "{refused:?}");
+    assert!(refused.stderr.contains("1 secret will stop rotating"), "{refused:?}");
+    operator.run(&["rotator", "delete", "own", "--account", &id, "--yes"]).success().unwrap();
 }

@@ -140,7 +140,7 @@ async fn peer_rpcs_require_a_barrier_term() {
     let as_never_added = || RaftClient::new(peers.channel_with(&peers.barrier, NEVER_ADDED, 2));
     let refusal = async || as_never_added().local_status(LocalStatusRequest::default()).await.unwrap_err();
     assert_eq!(refusal().await.message(), "not a member");
-    conclave(&cluster, &["cluster", "remove-node", &NEVER_ADDED.to_string()]);
+    conclave(&cluster, &["cluster", "remove-node", "--yes", &NEVER_ADDED.to_string()]);
     until_async("the node to learn of the removal", WAIT_TIMEOUT, async || {
         Ok(refusal().await.message().contains("was removed").then_some(()))
     })
@@ -181,7 +181,7 @@ async fn sealed_node_trusts_only_members_with_term() {
     })
     .unwrap();
     let first = cluster.node(1).unwrap().client_addr;
-    let sealed = cluster.conclave(["operator", "seal"]).envs([("CONCLAVE_ENDPOINTS", first)]).run().unwrap();
+    let sealed = cluster.conclave(["operator", "seal", "--yes"]).envs([("CONCLAVE_ENDPOINTS", first)]).run().unwrap();
     assert_eq!(sealed.code, Some(0), "{sealed:?}");
     assert!(marker.exists());
     until_sealed(&cluster, &[1, 2, 3]);

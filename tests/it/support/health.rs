@@ -140,7 +140,7 @@ pub(crate) fn scrape(home: &Path, address: &str, ca: &Path) {
 
 #[track_caller]
 pub(crate) fn succeed(program: Program) -> String {
-    program.run().unwrap().success().unwrap()
+    program.run().unwrap().ignoring_audit_gaps().success().unwrap()
 }
 
 fn matches(finding: &Value, check: &str, text: &str) -> bool {

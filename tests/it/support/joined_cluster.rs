@@ -239,7 +239,7 @@ impl JoinedCluster {
         let printed = until("a command to succeed", WAIT_TIMEOUT, || {
             let finished = self.conclave(arguments).args(["--output", "json"]).run()?;
             last.clone_from(&finished.stderr);
-            Ok(finished.json().ok())
+            Ok(finished.ignoring_audit_gaps().json().ok())
         });
         printed.unwrap_or_else(|error| panic!("{arguments:?}: {error}: {last}"))
     }

@@ -34,6 +34,7 @@ pub mod text;
 pub mod time;
 pub mod tls_details;
 pub mod tls_mode;
+pub mod value_text;
 pub mod work_budget;
 
 pub use crate::audit_chain::{TrailChain, TrailCopy, TrailFault, VerifyProgress, VerifyStep};

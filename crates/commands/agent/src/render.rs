@@ -78,9 +78,6 @@ impl Reporter {
                 if written.is_changed {
                     tracing::info!(?path, "wrote the file");
                 }
-                if let Some(warning) = written.warning {
-                    tracing::warn!("{warning}");
-                }
             }
             Event::Delivered => self.update_problem = None,
             // Only the outermost message, the template's name and line, is logged. Its causes name secrets.

@@ -16,7 +16,7 @@ use cli::error::{Different, Inconclusive};
 use cli::output::format::whole_seconds;
 use cli::output::progress::report_progress;
 use cli::output::{Output, stdio, warn};
-use cli::period::{self, AgeOrTime};
+use cli::period::{self, AgeOrTime, Written};
 use client::{NodeTrail, TrailChain, TrailFault};
 use files::read_text;
 use key_service::Barrier;
@@ -72,9 +72,9 @@ pub struct VerifyArgs {
 impl VerifyArgs {
     /// Nodes count the period back from their own clocks, and a little later, so a time gets a margin.
     fn age(&self) -> Option<Duration> {
-        self.since.map(|since| match since {
-            AgeOrTime::Age(age) => age.duration(),
-            AgeOrTime::Time(_) => since.age(period::now()) + CLOCK_MARGIN,
+        self.since.map(|since| match *since {
+            Written::Age(age) => age.duration(),
+            Written::Time(_) => since.age(period::now()) + CLOCK_MARGIN,
         })
     }
 }
@@ -302,8 +302,8 @@ fn summary(nodes: &[NodeTrail], period: Option<AgeOrTime>) -> String {
         _ => ", except for known gaps",
     };
     let period = match period {
-        Some(AgeOrTime::Age(age)) => format!(" of the last {}", exact_duration(age.duration())),
-        Some(AgeOrTime::Time(time)) => format!(" since {}", date(time.timestamp.as_millis())),
+        Some(AgeOrTime(Written::Age(age))) => format!(" of the last {}", exact_duration(age.duration())),
+        Some(AgeOrTime(Written::Time(time))) => format!(" since {}", date(time.timestamp.as_millis())),
         None => String::new(),
     };
     format!("Verified {}: the audit trail{period} is intact{exception}.{limitation}", counted(nodes.len(), "node"))

@@ -3,7 +3,7 @@
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use cli::output::warn;
+use anyhow::Context;
 use storage::space::Reserve;
 use toml::Table;
 
@@ -12,21 +12,24 @@ pub(crate) const SYSTEM_CONFIG: &str = "/etc/conclave/conclave.toml";
 pub(crate) const SYSTEM_DATA_DIR: &str = "/var/lib/conclave/data";
 
 /// Returns the reserve of the installed node, or the usual reserve if this user can see none.
-pub(crate) fn installed_reserve() -> Reserve {
-    reserve_of(&installed_data_dir()).unwrap_or_default()
+pub(crate) fn installed_reserve() -> anyhow::Result<Reserve> {
+    Ok(reserve_of(&installed_data_dir())?.unwrap_or_default())
 }
 
 /// Returns the reserve of the node in `data_dir`, if there is one that this user can read.
-pub(crate) fn reserve_of(data_dir: &Path) -> Option<Reserve> {
+pub(crate) fn reserve_of(data_dir: &Path) -> anyhow::Result<Option<Reserve>> {
     match ::server::estimate_reserve(data_dir) {
-        Ok(reserve) => reserve,
-        Err(error) if error.kind() == ErrorKind::PermissionDenied => None,
-        Err(error) => {
-            let dir = data_dir.display();
-            warn(&format!("cannot measure the node in {dir}, so it may be left short of disk space: {error}"));
-            None
-        }
+        Err(error) if error.kind() == ErrorKind::PermissionDenied => Ok(None),
+        measured => measured.with_context(|| {
+            format!("cannot measure how much disk space must stay free for the node in {}", data_dir.display())
+        }),
     }
+}
+
+/// Returns the reserve of the first node that can be measured, or the usual reserve. This is for the commands that rescue
+/// or diagnose a node, which must work when its directory is damaged.
+pub(crate) fn first_known_reserve<P: AsRef<Path>>(data_dirs: impl IntoIterator<Item = P>) -> Reserve {
+    data_dirs.into_iter().find_map(|dir| reserve_of(dir.as_ref()).ok().flatten()).unwrap_or_default()
 }
 
 pub(crate) fn installed_data_dir() -> PathBuf {
@@ -64,7 +67,7 @@ mod tests {
             File::create(file).unwrap().set_len(bytes).unwrap();
         }
 
-        let reserve = reserve_of(&configured_data_dir(&config).unwrap()).unwrap();
+        let reserve = reserve_of(&configured_data_dir(&config).unwrap()).unwrap().unwrap();
 
         let out = dir.path().join("bundle.tar.gz");
         let budget = reserve.budget(&out).unwrap();
@@ -76,7 +79,7 @@ mod tests {
     #[test]
     fn directory_without_a_node_has_no_reserve() {
         let dir = tempfile::tempdir().unwrap();
-        assert!(reserve_of(dir.path()).is_none());
-        assert!(reserve_of(&dir.path().join("missing")).is_none());
+        assert!(reserve_of(dir.path()).unwrap().is_none());
+        assert!(reserve_of(&dir.path().join("missing")).unwrap().is_none());
     }
 }

@@ -161,6 +161,11 @@ pub(crate) fn from_assume_role(error: client::Error, has_mfa_code: bool) -> anyh
 
 /// Returns the error for a resource that the CLI itself could not find. It has the same exit code as the cluster's.
 pub(crate) fn not_found(code: ErrorCode, message: String) -> client::Error {
+    refused(code, message)
+}
+
+/// Returns the error with which the cluster would refuse a request that the CLI does not send.
+pub(crate) fn refused(code: ErrorCode, message: String) -> client::Error {
     client::Error::Refused(Refusal { code: Some(code), reason: code.aws_name().to_owned(), message, request_id: None })
 }
 
@@ -214,6 +219,10 @@ fn hint(reason: Reason, credential: &Credential) -> Option<String> {
             "the custom labels of all versions count towards `labels-per-secret` in `conclave cluster quotas`: remove \
              one with `conclave secret stage SECRET LABEL --remove-from-version-id VERSION`"
         }
+        Reason::SecretRotates => {
+            "`conclave secret rotate` changes the password in both places. If the database already has the new value, \
+             pass --force"
+        }
         Reason::NotAReplica => {
             "the secret in this region is not a replica. `conclave secret describe` lists its replicas, if any: to \
              promote one, pass its region with --region"
@@ -241,7 +250,7 @@ pub struct Inconclusive;
 /// Makes the command exit 6: it did what it could, and has listed the rest.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-pub(crate) struct Incomplete(pub(crate) String);
+pub struct Incomplete(pub String);
 
 /// An error prepared for display.
 struct ErrorReport {

@@ -13,5 +13,6 @@ pub mod operator_dir;
 pub mod output;
 pub mod period;
 pub mod prompt;
+pub mod repeat;
 pub mod tls_failure;
 pub mod values;

@@ -2,20 +2,20 @@
 
 use std::time::Duration;
 
-use expiry::{Age, AgeOrTime, InvalidAge};
+use expiry::{Age, InvalidAge};
 use types::report::Usage;
 use types::{AccountId, Timestamp};
+
+use crate::period::AgeOrTime;
 
 /// Parses a duration with a unit suffix.
 pub fn parse_duration(text: &str) -> Result<Duration, InvalidAge> {
     text.parse().map(Age::duration)
 }
 
-/// Parses the point to restore to. A time needs a zone, because a wrong guess would restore the wrong data.
+/// Parses the point to restore to.
 pub fn parse_timestamp(text: &str) -> anyhow::Result<Timestamp> {
-    let point: AgeOrTime = text.parse()?;
-    anyhow::ensure!(!point.assumes_utc(), "expected a time with a zone, such as 2026-12-24T02:00Z");
-    Ok(point.start(crate::period::now()))
+    Ok(text.parse::<AgeOrTime>()?.past_instant()?)
 }
 
 /// Parses a `KEY=VALUE` argument.

@@ -1,4 +1,4 @@
-//! Adds the keys that only the cluster has to the value that is imported.
+//! Adds what only the cluster knows to the value that is imported: its other keys, and the types of its keys.
 
 use std::collections::HashMap;
 
@@ -16,39 +16,68 @@ use crate::value::are_equivalent_texts;
 const MAX_DEPTH: usize = 32;
 
 /// Makes the merged value the secret's only version, unless the cluster has no keys to contribute. Returns warnings about
-/// the versions and types that are lost.
+/// the versions that are lost.
 pub(crate) fn merge(secret: &mut Secret, existing: &mut Existing) -> anyhow::Result<Vec<String>> {
-    let mut warnings = Vec::new();
-    let has_other_value = !existing.is_current && !existing.is_deleted && existing.versions.current().is_some();
-    let Some(new) = secret.current().filter(|_| has_other_value) else { return Ok(warnings) };
-    let old = existing.value.as_ref().context("the value in the cluster cannot be read")?;
+    let Some(new) = replacement(secret, existing) else { return Ok(Vec::new()) };
+    let old = existing.value.clone().context("the value in the cluster cannot be read")?;
     let old = old.expose_str().unwrap_or_default();
-    let new = new.value.expose_str().unwrap_or_default();
-    let typed = if secret.is_untyped { with_types_of(old, new, &mut warnings) } else { None };
-    let Some(merged) = merge_values(old, typed.as_ref().map_or(new, |typed| typed))? else { return Ok(warnings) };
-    if are_equivalent_texts(&merged, new) {
-        return Ok(warnings);
+    let typed = if secret.is_untyped { with_types_of(old, new)? } else { None };
+    let Some(merged) = merge_values(old, typed.as_ref().map_or(new, |typed| typed))? else { return Ok(Vec::new()) };
+    let followed = diff::follow_changes(old, &merged, new);
+    if let Some(copy) = followed.copies.first() {
+        bail!("{copy}, so the file must state both keys");
     }
+    if are_equivalent_texts(&followed.text, new) {
+        return Ok(Vec::new());
+    }
+    let omits_more = secret.versions().count() > 1 || secret.versions().any(|version| version.labels.len() > 1);
+    substitute(secret, existing, &followed.text, old)?;
+    let warning = "only the current value is merged: other versions and labels are not imported";
+    Ok(if omits_more { vec![warning.to_owned()] } else { Vec::new() })
+}
+
+/// Gives the keys of an untyped value, which replaces the whole value in the cluster, the types that they have there.
+pub(crate) fn keep_types(secret: &mut Secret, existing: &mut Existing) -> anyhow::Result<()> {
+    let new = replacement(secret, existing).filter(|_| secret.is_untyped);
+    let (Some(new), Some(old)) = (new, existing.value.clone()) else { return Ok(()) };
+    let old = old.expose_str().unwrap_or_default();
+    match with_types_of(old, new)?.filter(|typed| !are_equivalent_texts(typed, new)) {
+        Some(typed) => substitute(secret, existing, &typed, old),
+        None => Ok(()),
+    }
+}
+
+/// Returns the imported text, if it replaces a different value.
+fn replacement<'s>(secret: &'s Secret, existing: &Existing) -> Option<&'s str> {
+    let has_other_value = !existing.is_current && !existing.is_deleted && existing.versions.current().is_some();
+    secret.current().filter(|_| has_other_value).map(|new| new.value.expose_str().unwrap_or_default())
+}
+
+/// Makes `text` the only version that is imported.
+fn substitute(secret: &mut Secret, existing: &mut Existing, text: &str, old: &str) -> anyhow::Result<()> {
     // Under the source's ID, the next import would take the version for its own, and replace it without a conflict.
-    let version = Version::text(Uuid::new_v4().to_string(), &merged);
+    let version = Version::text(Uuid::new_v4().to_string(), text);
     if let Some(problem) = size_problem(&version) {
         bail!("the result {problem}");
     }
-    existing.is_current = are_equivalent_texts(&merged, old);
+    existing.is_current = are_equivalent_texts(text, old);
     existing.rolled_back = None;
-    let omits_more = secret.versions().count() > 1 || secret.versions().any(|version| version.labels.len() > 1);
     secret.history = vec![version];
     secret.staged.clear();
     secret.lineage = Lineage::Unknown;
-    if omits_more {
-        warnings.push("only the current value is merged: other versions and labels are not imported".to_owned());
-    }
-    Ok(warnings)
+    Ok(())
 }
 
-/// Gives each string in `new` the type that its key has in `old`, where its text allows that. Returns `None` unless both
-/// are objects.
-fn with_types_of(old: &str, new: &str, warnings: &mut Vec<String>) -> Option<Zeroizing<String>> {
+/// Gives each string in `new` the type that its key has in `old`, or fails. Returns `None` unless both are objects.
+fn with_types_of(old: &str, new: &str) -> anyhow::Result<Option<Zeroizing<String>>> {
+    let typed = convert_strings(old, new);
+    if let Some(lost) = typed.as_ref().and_then(|typed| diff::lost_type(old, typed)) {
+        bail!("{lost}. To change its type, use `conclave secret set --json`");
+    }
+    Ok(typed)
+}
+
+fn convert_strings(old: &str, new: &str) -> Option<Zeroizing<String>> {
     let old = JsonObject::parse(old).ok()?;
     let old: HashMap<&str, Field<'_>> = old.fields().collect();
     let mut fields = Zeroizing::new(Vec::new());
@@ -59,9 +88,6 @@ fn with_types_of(old: &str, new: &str, warnings: &mut Vec<String>) -> Option<Zer
             Some(old) => old.replacement(&text),
             None => None,
         };
-        if let Some(old) = old.get(key).filter(|_| typed.is_none()) {
-            warnings.push(format!("{key} was {}, and is now a string", old.type_name()));
-        }
         fields.push([quote(key).as_str(), ":", typed.as_ref().map_or(field.raw(), |raw| raw.as_str())].concat());
     }
     let fields = Zeroizing::new(fields.join(","));
@@ -120,6 +146,7 @@ mod tests {
             (r#"{"z": 1, "a": 2}"#, r#"{"b":3,"a":null}"#, r#"{"z":1,"a":null,"b":3}"#),
             (r#"{"db":{"a":1,"l":[1]}}"#, r#"{"db":{"l":[2]}}"#, r#"{"db":{"a":1,"l":[2]}}"#),
             (r#"{"a":1,"b":2}"#, r#"{"b":2}"#, r#"{"a":1,"b":2}"#),
+            (r#"{"a":"pw","u":"pg://u:pw@db"}"#, r#"{"a":"x/y"}"#, r#"{"a":"x/y","u":"pg://u:x%2Fy@db"}"#),
             ("old", "new", "new"),
         ] {
             let mut secret = Secret::from_text(new);
@@ -132,22 +159,34 @@ mod tests {
 
     #[test]
     fn untyped_values_keep_the_types_in_the_cluster() {
-        for (old, text, expected, warns) in [
-            ("5432", "5432", "5432", false),
-            ("5432", "1.10", "1.10", false),
-            ("false", "true", "true", false),
-            ("null", "null", "null", false),
-            ("[1]", "[2]", "[2]", false),
-            (r#"{"a":1}"#, r#"{"b":2}"#, r#"{"a":1,"b":2}"#, false),
-            (r#""1""#, "2", r#""2""#, false),
-            ("5432", "007", r#""007""#, true),
+        for (old, text, expected) in [
+            ("5432", "5432", "5432"),
+            ("5432", "1.10", "1.10"),
+            ("false", "true", "true"),
+            ("null", "null", "null"),
+            ("[1]", "[2]", "[2]"),
+            (r#"{"a":1}"#, r#"{"b":2}"#, r#"{"a":1,"b":2}"#),
+            (r#""1""#, "2", r#""2""#),
         ] {
             let new = format!(r#"{{"k":{}}}"#, *quote(text));
             let mut secret = Secret { is_untyped: true, ..Secret::from_text(&new) };
-            let warnings = merge(&mut secret, &mut existing(Some(&format!(r#"{{"k":{old}}}"#)))).unwrap();
+            merge(&mut secret, &mut existing(Some(&format!(r#"{{"k":{old}}}"#)))).unwrap();
             assert_eq!(secret.history[0].value.expose_str().unwrap(), format!(r#"{{"k":{expected}}}"#));
-            assert_eq!(!warnings.is_empty(), warns, "{old} to {text}");
         }
+    }
+
+    #[test]
+    fn type_never_changes_by_accident() {
+        let untyped = |text| Secret { is_untyped: true, ..Secret::from_text(text) };
+        let old = || existing(Some(r#"{"DEBUG":true,"PORT":5432}"#));
+        for new in [r#"{"DEBUG":"False"}"#, r#"{"PORT":"007"}"#] {
+            assert!(merge(&mut untyped(new), &mut old()).unwrap_err().to_string().contains("--json"));
+            assert!(keep_types(&mut untyped(new), &mut old()).unwrap_err().to_string().contains("--json"));
+        }
+
+        let mut secret = untyped(r#"{"DEBUG":"false"}"#);
+        keep_types(&mut secret, &mut old()).unwrap();
+        assert_eq!(secret.history[0].value.expose_str(), Some(r#"{"DEBUG":false}"#));
     }
 
     #[test]
@@ -159,6 +198,7 @@ mod tests {
             (Some("A=hunter2\nB=2"), "text"),
             (Some(r#"{"a":"hunter2",}"#), "text"),
             (Some(r#"{"a":1}"#), "hunter2"),
+            (Some(r#"{"a":"hunter2","b":"hunter2"}"#), r#"{"a":"new"}"#),
             (Some(r#"{"db":{"a":1}}"#), r#"{"db":"hunter2"}"#),
             (Some(large("a").as_str()), large("b").as_str()),
         ] {

@@ -11,7 +11,7 @@ use inject::json::JsonObject;
 
 use crate::decide::{Decision, Existing, OnConflict, Step, decide};
 use crate::destination::{Destination, is_fatal, retry_throttled};
-use crate::merge::merge;
+use crate::merge::{keep_types, merge};
 use crate::prepare::{Naming, prepare};
 use crate::progress::Progress;
 use crate::report::{Action, Outcome, Report};
@@ -131,6 +131,12 @@ impl Item {
                 let mut inspected = Destination { client, name: &name, secret: &secret }.inspect().await;
                 let decision = match &mut inspected {
                     Ok(Some(existing)) if on_conflict == OnConflict::Merge => decide_merge(&mut secret, existing),
+                    Ok(Some(existing)) if on_conflict == OnConflict::Update => {
+                        match keep_types(&mut secret, existing) {
+                            Ok(()) => decide(&secret, Some(existing), on_conflict),
+                            Err(error) => Decision::leave(Action::Fail, format!("{error:#}")),
+                        }
+                    }
                     Ok(existing) => decide(&secret, existing.as_ref(), on_conflict),
                     Err(error) if is_fatal(error) => return Err(error.clone()),
                     Err(error) => Decision::leave(Action::Fail, format!("cannot compare with the cluster: {error}")),
@@ -256,7 +262,6 @@ fn key_changes(secret: &Secret, existing: Option<&Existing>, warnings: &mut Vec<
     if JsonObject::parse(old).is_err() && (JsonObject::parse(new).is_ok() || env_file::looks_like_dotenv(old)) {
         warnings.push("the value in the cluster is not a JSON object, and is replaced as a whole".to_owned());
     }
-    warnings.extend(diff::stale_copies(old, new));
     KeyChanges::between(old, new)
 }
 

@@ -14,8 +14,6 @@ use zeroize::Zeroizing;
 #[derive(Debug, Default)]
 pub struct Written {
     pub is_changed: bool,
-    /// Set if the file could not keep its owner or group, or may not be private.
-    pub warning: Option<String>,
 }
 
 /// What makes an existing file up to date.
@@ -30,7 +28,6 @@ pub(crate) enum Compare {
 pub(crate) struct Staged {
     path: PathBuf,
     replacement: Replacement,
-    warning: Option<String>,
 }
 
 /// Replaces a file atomically and durably, unless it is already up to date. On failure, the old file is untouched.
@@ -62,18 +59,16 @@ impl Staged {
     fn write(path: &Path, contents: &[u8], options: FileOptions, old: Option<&Metadata>) -> io::Result<Self> {
         // The name is hidden, so that a service that includes the whole directory does not read it.
         let temporary = path.with_file_name(format!(".conclave-{:016x}.tmp", RandomState::new().hash_one(path)));
-        let mut warning = None;
         let replacement = Replacement::write(path, temporary, PRIVATE, |file| {
             file.write_all(contents)?;
-            warning = platform::files::apply(options, file, path, old)?;
-            Ok(())
+            platform::files::apply(options, file, path, old)
         })?;
-        Ok(Self { path: path.to_owned(), replacement, warning })
+        Ok(Self { path: path.to_owned(), replacement })
     }
 
     pub(crate) fn commit(self) -> anyhow::Result<Written> {
         self.replacement.commit().with_context(|| format!("cannot write {}", self.path.display()))?;
-        Ok(Written { is_changed: true, warning: self.warning })
+        Ok(Written { is_changed: true })
     }
 }
 
@@ -132,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn replaced_file_keeps_its_owner_except_in_a_shared_directory() {
+    fn replaced_file_keeps_its_owner_or_is_not_written() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("out");
         let ownership = || fs::metadata(&path).map(|it| (it.uid(), it.gid())).unwrap();
@@ -141,15 +136,15 @@ mod tests {
         // Only root can give a file away.
         let is_root = std::os::unix::fs::chown(&path, Some(4321), Some(4322)).is_ok();
         let before = ownership();
-        assert_eq!(replace(&path, b"a", FileOptions::default()).unwrap().warning, None);
+        replace(&path, b"a", FileOptions::default()).unwrap();
         assert_eq!(ownership(), before);
 
         replace(&path, b"b", FileOptions { group: Some(own.1), ..FileOptions::default() }).unwrap();
         assert_eq!(ownership(), (before.0, own.1));
 
         fs::set_permissions(&dir, Permissions::from_mode(0o1777)).unwrap();
-        assert_eq!(replace(&path, b"c", FileOptions::default()).unwrap().warning.is_some(), is_root);
-        assert_eq!(ownership(), own);
+        assert_eq!(replace(&path, b"c", FileOptions::default()).is_err(), is_root);
+        assert_eq!(ownership(), (before.0, own.1));
     }
 
     #[test]

@@ -98,7 +98,8 @@ impl FileGroup {
     pub async fn write(&mut self, snapshot: &Snapshot) -> Result<Vec<Written>, UpdateError> {
         let mut outputs = Vec::new();
         for file in &self.files {
-            let rendered = file.template.render(snapshot).await.map_err(failed(file.id, Stage::Render))?;
+            let rendered = file.template.render(snapshot, Some(&file.path)).await;
+            let rendered = rendered.map_err(failed(file.id, Stage::Render))?;
             outputs.push(Output { id: file.id, path: file.path.clone(), options: file.options, rendered });
         }
         self.secrets = outputs.iter().flat_map(|output| output.rendered.secret_ids()).collect();

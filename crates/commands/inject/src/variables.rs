@@ -147,14 +147,6 @@ pub fn traffic_warnings<'a>(variables: impl IntoIterator<Item = &'a Variable>, s
     variables.into_iter().filter(|variable| name::redirects_traffic(&variable.name, system)).map(warning).collect()
 }
 
-/// Returns a warning for each variable that passes a reference to the program as text.
-pub fn reference_warnings<'a>(variables: impl IntoIterator<Item = &'a Variable>) -> Vec<String> {
-    let warning = |Variable { name, value, origin }: &Variable| {
-        Some(format!("{name} from {origin} {}", env_file::reference_warning(value)?))
-    };
-    variables.into_iter().filter_map(warning).collect()
-}
-
 /// Returns a warning if a secret holds a dotenv file as text, whose lines do not become variables.
 pub fn dotenv_warning(secret: &str, value: &SecretValue) -> Option<String> {
     value.expose_str().is_some_and(env_file::looks_like_dotenv).then(|| {

@@ -28,6 +28,8 @@ fn list(prefix: &str) -> anyhow::Result<Vec<String>> {
     let options = ConnectionOptions {
         cluster: option_value("--cluster"),
         region: option_value("--region"),
+        project: option_value("--project").map(Into::into),
+        no_project: env::args().any(|word| word == "--no-project"),
         ..Default::default()
     };
     let connection = Connection::find(options, Environment::from_process());

@@ -27,11 +27,12 @@ const CONNECTION_POINTER: &str = "For the connection options: `conclave help con
 const CONNECTION_ABOUT: &str = "\
 Every command that contacts a cluster accepts these options.
 
-The cluster comes from the first of: --cluster; --endpoints or CONCLAVE_ENDPOINTS; CONCLAVE_CLUSTER; the endpoint of \
-the AWS tools; the only saved cluster.
+The cluster comes from the first of: --cluster; --endpoints; CONCLAVE_CLUSTER; `cluster` in the project file; \
+CONCLAVE_ENDPOINTS; the endpoint of the AWS tools; the only saved cluster. If that source cannot be used, or names a \
+saved cluster that CONCLAVE_ENDPOINTS contradicts, the command fails.
 
-Without a login or a certificate, a command uses the access key that `aws` would use, and without that, the web \
-identity in the AWS variables.";
+Without a login or a certificate, a command uses the access key that `aws` would use. Without that, it assumes \
+AWS_ROLE_ARN with the token in AWS_WEB_IDENTITY_TOKEN_FILE, or with that of its GitHub Actions or GitLab job.";
 
 /// Examples, keyed by subcommand path. A test checks that each one parses.
 const EXAMPLES: &[(&str, &[&str])] = &[
@@ -126,10 +127,11 @@ const EXAMPLES: &[(&str, &[&str])] = &[
         &[
             "conclave run -- npm start",
             "conclave run --environment staging -- npm start",
+            "conclave run --project apps/shop -- npm start",
             "conclave run --secret prod/app -- ./server",
             "conclave run --secret prod/db --env 'API_KEY=prod/api#key' -- ./server --port 80",
             "conclave run --env-file .env -- npm start",
-            "conclave run --secret prod/app --isolate --on-change restart -- ./server",
+            "conclave run --secret prod/app --on-change restart -- ./server",
         ],
     ),
     (

@@ -1,6 +1,7 @@
 //! Names the JSON keys that differ between two values.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use serde::Serialize;
 use serde_json::value::RawValue;
@@ -59,6 +60,34 @@ impl KeyChanges {
             self.changed.push(path);
         }
     }
+}
+
+/// A key that has become a string, although it was a number, a boolean, a list or an object.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LostType {
+    key: String,
+    was: &'static str,
+}
+
+impl fmt::Display for LostType {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:?} is {}, but its new value is not", self.key, self.was)
+    }
+}
+
+/// Returns the first key whose type is lost when `after`, which was built from untyped text, replaces `before`.
+pub fn lost_type(before: &str, after: &str) -> Option<LostType> {
+    let before = object(before)?;
+    object(after)?.into_iter().filter(|(_, new)| is_json_string(new.get())).find_map(|(key, _)| {
+        let was = match before.get(&key)?.get().as_bytes().first()? {
+            b'"' | b'n' => return None,
+            b'[' => "a list",
+            b'{' => "an object",
+            b't' | b'f' => "a boolean (true or false)",
+            _ => "a number",
+        };
+        Some(LostType { key, was })
+    })
 }
 
 pub(crate) fn is_object(text: &str) -> bool {

@@ -1,6 +1,7 @@
 //! Human-readable diffs of secret values: field by field for JSON objects, otherwise line by line.
 //!
-//! [`KeyChanges`], [`Outline`], [`stale_copies`] and [`folder`] name what differs without holding any value.
+//! [`KeyChanges`], [`Outline`] and [`folder`] name what differs without holding any value. [`follow_changes`] and
+//! [`lost_type`] check a change to some of a value's keys.
 //!
 //! Fields keep their order. Numbers and nested values keep their original formatting.
 //!
@@ -23,9 +24,9 @@ use similar::{Algorithm, DiffTag};
 use types::text::strip_byte_order_mark;
 use zeroize::Zeroizing;
 
-pub use crate::keys::KeyChanges;
+pub use crate::keys::{KeyChanges, LostType, lost_type};
 pub use crate::outline::Outline;
-pub use crate::stale::{may_have_stale_copies, stale_copies};
+pub use crate::stale::{Followed, StaleCopy, follow_changes};
 
 /// Time after which the line diff stops searching for the minimal edit script and accepts a longer one.
 const TIMEOUT: Duration = Duration::from_millis(50);

@@ -1,12 +1,13 @@
-//! Expands `${NAME}` from earlier lines of the same file, and records what only the caller can expand.
+//! The `${...}` in a value. The parser only records them, and the caller supplies their variables.
 
-use std::collections::HashMap;
 use std::fmt;
-use std::ops::Range;
+use std::rc::Rc;
 
 use zeroize::Zeroizing;
 
-use crate::parse::{Problem, REFERENCE};
+use crate::ambiguity::{Ambiguity, Purpose, check_operand};
+use crate::parse::{Entry, Problem, REFERENCE};
+use crate::url::{Credential, looks_encoded, urlencode};
 
 /// Maximum number of bytes that all expansions in one file may insert. Each line could otherwise double the previous one.
 pub const MAX_EXPANDED_BYTES: usize = 1 << 20;
@@ -15,54 +16,115 @@ const URLENCODE: &str = "urlencode";
 /// A `${...}` in a value.
 pub struct Expansion {
     pub name: String,
-    pub binding: Binding,
-    /// The part of the entry's value that the expansion has produced.
-    pub range: Range<usize>,
+    /// The offset in the entry's value at which its result belongs.
+    pub(crate) position: usize,
     /// The text between the name and the closing brace.
     operator: Zeroizing<String>,
 }
 
-/// What the file itself says about the variable of an [`Expansion`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Binding {
-    /// An earlier line sets it to plain text, which has been inserted.
-    EarlierLine,
-    /// No earlier line sets it, and the operator has supplied a result for that case.
-    Unset,
-    /// Its value comes from a secret or from outside the file, so nothing has been inserted.
-    Deferred,
+/// The value of a variable.
+#[derive(Default)]
+pub struct Text {
+    pub value: Zeroizing<String>,
+    /// Whether any part comes from a secret.
+    pub is_secret: bool,
+    /// Whether any part went through `|urlencode`, and must not be encoded again.
+    is_encoded: bool,
+}
+
+impl Text {
+    pub fn new(value: &str, is_secret: bool) -> Self {
+        Self { value: Zeroizing::new(value.to_owned()), is_secret, is_encoded: false }
+    }
+}
+
+impl Entry {
+    /// Returns the value with its expansions. `variables` has the variable of each, or `None` if that is unset.
+    ///
+    /// # Errors
+    /// Also returns the name of the variable that caused the problem.
+    pub fn expand(&self, variables: &[Option<Rc<Text>>]) -> Result<Text, (&str, Problem)> {
+        let mut text = Text::default();
+        let mut end = 0;
+        for (expansion, variable) in self.expansions.iter().zip(variables) {
+            let (before, after) = self.value.split_at(expansion.position);
+            let inserted = expansion.insert(variable.as_deref(), Credential::between(before, after));
+            let inserted = inserted.map_err(|problem| (expansion.name.as_str(), problem))?;
+            text.value.extend([&before[end..], inserted.as_str()]);
+            text.is_secret |= variable.as_ref().is_some_and(|variable| variable.is_secret);
+            text.is_encoded |= expansion.encodes() || variable.as_ref().is_some_and(|variable| variable.is_encoded);
+            end = expansion.position;
+            if text.value.len() - end > MAX_EXPANDED_BYTES {
+                return Err((&expansion.name, Problem::ExpansionTooLarge));
+            }
+        }
+        text.value.push_str(&self.value[end..]);
+        Ok(text)
+    }
 }
 
 impl Expansion {
-    /// Returns the text to insert for this value, or `None` if the operator requires a value that is missing.
-    pub fn apply(&self, value: Option<&str>) -> Option<Zeroizing<String>> {
-        if self.encodes() {
-            return value.map(urlencode);
+    /// Parses the start of `text`, which follows a `${`. Also returns the text after its `}`.
+    pub(crate) fn parse(text: &str, position: usize, purpose: Purpose) -> Result<(Self, &str), Problem> {
+        let (inside, rest) = text
+            .split_once('}')
+            .filter(|(inside, _)| !inside.contains(['$', '"', '\\', '\n']))
+            .ok_or(Problem::InvalidExpansion)?;
+        let (name, operator) = inside
+            .split_at(inside.find(|c: char| !c.is_ascii_alphanumeric() && !"_.".contains(c)).unwrap_or(inside.len()));
+        let expansion = Self { name: name.to_owned(), position, operator: Zeroizing::new(operator.to_owned()) };
+        if name.is_empty() || !expansion.encodes() && expansion.apply(Some("set")).is_none() {
+            return Err(Problem::InvalidExpansion);
         }
-        // With a colon, an empty value counts as unset.
-        let value = value.filter(|value| !(value.is_empty() && self.operator.starts_with(':')));
-        let text = match self.operation() {
-            _ if self.operator.is_empty() => value,
+        if operator.contains(REFERENCE) {
+            return Err(Ambiguity::EmbeddedReference.into());
+        }
+        if !expansion.encodes() && operator.rsplit_once('|').is_some_and(|(_, last)| last.trim() == URLENCODE) {
+            return Err(Ambiguity::IgnoredFilter.into());
+        }
+        check_operand(expansion.operation().map_or("", |(_, operand)| operand), purpose)?;
+        Ok((expansion, rest))
+    }
+
+    /// Returns the result of the operator, before any encoding, or `None` if it requires a value that is missing.
+    pub fn apply<'a>(&'a self, value: Option<&'a str>) -> Option<&'a str> {
+        let value = self.if_set(value);
+        match self.operation() {
+            _ if self.operator.is_empty() || self.encodes() => value,
             Some(("?", _)) => value,
             Some(("-", default)) => value.or(Some(default)),
             Some(("+", alternative)) => Some(value.map_or("", |_| alternative)),
             _ => None,
-        };
-        text.map(|text| Zeroizing::new(text.to_owned()))
+        }
     }
 
-    /// Returns whether the expansion has the filter `|urlencode`.
-    pub fn encodes(&self) -> bool {
-        self.filter() == Some(URLENCODE)
+    fn insert(&self, variable: Option<&Text>, credential: Option<Credential>) -> Result<Zeroizing<String>, Problem> {
+        let value = variable.map(|variable| variable.value.as_str());
+        let result = self.apply(value).ok_or(Problem::Interpolation)?;
+        if self.encodes() {
+            return Ok(urlencode(result));
+        }
+        // The operator's own text is part of the line, and is already written for the URL.
+        let is_operand = self.if_set(value).is_none() || self.is_alternative();
+        match credential.zip(variable).filter(|(_, variable)| !is_operand && !variable.is_encoded) {
+            Some((_, variable)) if !variable.is_secret && looks_encoded(result) => Err(Ambiguity::Encoded.into()),
+            Some((credential, _)) => Ok(credential.encode(result)),
+            None => Ok(Zeroizing::new(result.to_owned())),
+        }
     }
 
-    /// Returns whether `|urlencode` follows an operator, which makes it part of that operator's text.
-    pub(crate) fn has_ignored_filter(&self) -> bool {
-        !self.encodes() && self.operator.rsplit_once('|').is_some_and(|(_, last)| last.trim() == URLENCODE)
+    /// Returns whether the result depends only on whether the variable is set.
+    pub(crate) fn is_alternative(&self) -> bool {
+        matches!(self.operation(), Some(("+", _)))
     }
 
-    fn filter(&self) -> Option<&str> {
-        self.operator.trim_start().strip_prefix('|').map(str::trim)
+    /// With a colon, an empty value counts as unset.
+    fn if_set<'a>(&self, value: Option<&'a str>) -> Option<&'a str> {
+        value.filter(|value| !(value.is_empty() && self.operator.starts_with(':')))
+    }
+
+    fn encodes(&self) -> bool {
+        self.operator.trim_start().strip_prefix('|').map(str::trim) == Some(URLENCODE)
     }
 
     fn operation(&self) -> Option<(&str, &str)> {
@@ -72,95 +134,12 @@ impl Expansion {
 
 impl fmt::Debug for Expansion {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Expansion").field("binding", &self.binding).finish_non_exhaustive()
+        f.debug_struct("Expansion").field("position", &self.position).finish_non_exhaustive()
     }
 }
 
-/// Percent-encodes everything but the unreserved characters of RFC 3986.
-pub fn urlencode(text: &str) -> Zeroizing<String> {
-    const HEX: &[u8; 16] = b"0123456789ABCDEF";
-    let mut encoded = Zeroizing::new(String::with_capacity(3 * text.len()));
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-            encoded.push(char::from(byte));
-        } else {
-            encoded.extend([b'%', HEX[usize::from(byte >> 4)], HEX[usize::from(byte & 0xf)]].map(char::from));
-        }
-    }
-    encoded
-}
-
-enum Known {
-    Text(Zeroizing<String>),
-    Reference,
-    /// The value has a deferred expansion.
-    Incomplete,
-}
-
-#[derive(Default)]
-pub(crate) struct Variables {
-    /// Whether the caller completes deferred expansions. Otherwise they are errors.
-    defers: bool,
-    values: HashMap<String, Known>,
-    /// The expansions of the assignment that is being parsed.
-    expansions: Vec<Expansion>,
-    expanded_bytes: usize,
-}
-
-impl Variables {
-    pub(crate) fn deferring() -> Self {
-        Self { defers: true, ..Self::default() }
-    }
-
-    /// Completes an assignment, and returns its expansions.
-    pub(crate) fn set(&mut self, name: &str, value: &Zeroizing<String>) -> Vec<Expansion> {
-        let known = if value.starts_with(REFERENCE) {
-            Known::Reference
-        } else if self.expansions.iter().any(|expansion| expansion.binding == Binding::Deferred) {
-            Known::Incomplete
-        } else {
-            Known::Text(value.clone())
-        };
-        self.values.insert(name.to_owned(), known);
-        std::mem::take(&mut self.expansions)
-    }
-
-    /// Appends the variable at the start of `text`, which follows a `${`, and returns the text after its `}`.
-    pub(crate) fn expand<'t>(&mut self, text: &'t str, out: &mut String) -> Result<&'t str, Problem> {
-        let (inside, rest) = text
-            .split_once('}')
-            .filter(|(inside, _)| !inside.contains(['$', '"', '\\', '\n']))
-            .ok_or(Problem::InvalidExpansion)?;
-        let (name, operator) = inside
-            .split_at(inside.find(|c: char| !c.is_ascii_alphanumeric() && !"_.".contains(c)).unwrap_or(inside.len()));
-        let operator = Zeroizing::new(operator.to_owned());
-        let mut expansion = Expansion { name: name.to_owned(), binding: Binding::Deferred, range: 0..0, operator };
-        let if_set = expansion.apply(Some("set")).ok_or(Problem::InvalidExpansion)?;
-        let (binding, inserted) = match self.values.get(name) {
-            Some(Known::Text(value)) => {
-                (Binding::EarlierLine, expansion.apply(Some(value)).ok_or(Problem::Interpolation)?)
-            }
-            // A reference counts as set, whatever the secret contains.
-            Some(Known::Reference) if matches!(expansion.operation(), Some(("+", _))) => {
-                out.push_str(&if_set);
-                return Ok(rest);
-            }
-            Some(_) if self.defers => (Binding::Deferred, Zeroizing::default()),
-            Some(_) => return Err(Problem::ExpandedReference),
-            None => match expansion.apply(None) {
-                Some(fallback) => (Binding::Unset, fallback),
-                None if self.defers && !name.is_empty() => (Binding::Deferred, Zeroizing::default()),
-                None => return Err(Problem::Interpolation),
-            },
-        };
-        self.expanded_bytes += inserted.len();
-        if self.expanded_bytes > MAX_EXPANDED_BYTES {
-            return Err(Problem::ExpansionTooLarge);
-        }
-        expansion.binding = binding;
-        expansion.range = out.len()..out.len() + inserted.len();
-        self.expansions.push(expansion);
-        out.push_str(&inserted);
-        Ok(rest)
+impl fmt::Debug for Text {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Text")
     }
 }

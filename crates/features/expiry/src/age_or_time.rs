@@ -3,8 +3,8 @@
 use std::str::FromStr;
 use std::time::Duration;
 
+use jiff::tz::TimeZone;
 use types::Timestamp;
-use types::format::counted;
 
 use crate::{InvalidDate, WrittenTime};
 
@@ -40,9 +40,23 @@ pub enum InvalidAgeOrTime {
     Malformed,
     #[error(transparent)]
     Date(#[from] InvalidDate),
+    #[error("{0}m could mean minutes or months; write {seconds}s or {days}d", seconds = u64::from(*.0) * 60, days = u64::from(*.0) * 30)]
+    Minutes(u32),
 }
 
 impl AgeOrTime {
+    /// Parses any option or form field that takes a time. `local` applies unless the text has a zone, and a time without
+    /// a date means today.
+    pub fn parse(text: &str, now: Timestamp, local: &TimeZone) -> Result<Self, InvalidAgeOrTime> {
+        if let Ok(age) = text.parse() {
+            return Ok(Self::Age(age));
+        }
+        match WrittenTime::parse_at(text, now, local) {
+            Err(InvalidDate::Malformed) => Err(InvalidAgeOrTime::Malformed),
+            time => Ok(Self::Time(time?)),
+        }
+    }
+
     /// Returns the first instant of a period that starts here. An age counts back from `now`.
     pub const fn start(self, now: Timestamp) -> Timestamp {
         match self {
@@ -54,8 +68,7 @@ impl AgeOrTime {
         }
     }
 
-    /// Returns the last instant of a period that ends here. A date includes its whole day, and a time its whole second,
-    /// because events are displayed to the second.
+    /// Returns the last instant of a period that ends here. It covers the whole day, minute or second that was written.
     pub const fn end(self, now: Timestamp) -> Timestamp {
         let Self::Time(time) = self else { return self.start(now) };
         Timestamp::from_millis((time.timestamp.as_millis() / 1_000 + time.seconds as u64) * 1_000 - 1)
@@ -87,33 +100,11 @@ impl AgeOrTime {
         }
     }
 
-    pub const fn assumes_utc(self) -> bool {
-        matches!(self, Self::Time(WrittenTime { has_zone: false, .. }))
-    }
-
-    /// Explains the unit `m`, for places where users are likely to mean months.
-    pub fn minutes_warning(self) -> Option<String> {
-        let Self::Age(Age { count, unit_seconds: 60 }) = self else { return None };
-        let count = u64::from(count);
-        Some(format!(
-            "{count}m means {}. For {}, write {}d",
-            counted(count, "minute"),
-            counted(count, "month"),
-            count * 30
-        ))
-    }
-}
-
-impl FromStr for AgeOrTime {
-    type Err = InvalidAgeOrTime;
-
-    fn from_str(text: &str) -> Result<Self, InvalidAgeOrTime> {
-        if let Ok(age) = text.parse() {
-            return Ok(Self::Age(age));
-        }
-        match text.parse() {
-            Err(InvalidDate::Malformed) => Err(InvalidAgeOrTime::Malformed),
-            time => Ok(Self::Time(time?)),
+    /// Rejects the unit `m`, for expiry dates, where users are likely to mean months.
+    pub const fn reject_minutes(self) -> Result<(), InvalidAgeOrTime> {
+        match self {
+            Self::Age(Age { count, unit_seconds: 60 }) => Err(InvalidAgeOrTime::Minutes(count)),
+            _ => Ok(()),
         }
     }
 }
@@ -150,7 +141,7 @@ mod tests {
     const NOW: Timestamp = Timestamp::from_millis(1_798_898_400_000);
 
     fn parse(text: &str) -> AgeOrTime {
-        text.parse().unwrap()
+        AgeOrTime::parse(text, NOW, &TimeZone::UTC).unwrap()
     }
 
     #[test]
@@ -158,7 +149,7 @@ mod tests {
         let seconds = ["45s", "30m", "12h", "7d", "2w", "1y"].map(|text| parse(text).age(NOW).as_secs());
         assert_eq!(seconds, [45, 1_800, 43_200, 604_800, 1_209_600, 31_536_000]);
         for text in ["", "7", "d", "-1d", "1.5h", "1ä", "6M", "6mo", "4000000000y"] {
-            assert_eq!(text.parse::<AgeOrTime>(), Err(InvalidAgeOrTime::Malformed), "{text}");
+            assert_eq!(AgeOrTime::parse(text, NOW, &TimeZone::UTC), Err(InvalidAgeOrTime::Malformed), "{text}");
         }
     }
 
@@ -167,16 +158,47 @@ mod tests {
         for text in ["2027-01-02T13:00", "2027-01-02T14:00+01:00"] {
             assert_eq!(parse(text).start(NOW), parse("1h").start(NOW));
             assert_eq!(parse(text).age(NOW.next()).as_secs(), 3_601);
-            assert_eq!(parse(text).assumes_utc(), !text.contains('+'));
         }
         assert_eq!(parse("2w").future_start(NOW), parse("2027-01-16 14:00").future_start(NOW));
         assert_eq!(parse("100y").start(NOW), Timestamp::ZERO);
     }
 
     #[test]
-    fn period_includes_its_last_day_or_second() {
+    fn end_covers_the_last_unit_written() {
+        for text in [
+            "2027-01-02T13",
+            "2027-01-02 13:59",
+            "2027-01-02T14:59+01:00",
+            "2027-01-02T14:59[+01:00]",
+            "2027-01-02T13:59:59",
+            "20270102T1359Z",
+            "Jan 2 2027 1:59 PM",
+            "13:59",
+        ] {
+            assert_eq!(parse(text).end(NOW).next(), NOW, "{text}");
+        }
         assert_eq!(parse("2027-01-01").end(NOW).next(), NOW.start_of_day());
-        assert_eq!(parse("2027-01-02T13:59:59").future_end(NOW).next(), NOW);
+        assert_eq!(parse("2027-01-02T14:00:00Z").end(NOW).as_millis(), NOW.as_millis() + 999);
+    }
+
+    #[test]
+    fn time_without_zone_is_local() {
+        let berlin = TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap();
+        // It is 00:30 on 5 January in Berlin.
+        let now = parse("2027-01-04T23:30Z").start(NOW);
+        for (text, expected) in [
+            ("0:10", "2027-01-04T23:10Z"),
+            ("23:10Z", "2027-01-04T23:10Z"),
+            ("2027-01-04", "2027-01-03T23:00Z"),
+            ("2027-01-04 14:00", "2027-01-04T13:00Z"),
+            ("2026-07-01T14:00", "2026-07-01T12:00Z"),
+            ("2027-01-04 14:00:00.001 +02:00", "2027-01-04T12:00:00.001Z"),
+            ("2h", "2027-01-04T21:30Z"),
+        ] {
+            assert_eq!(AgeOrTime::parse(text, now, &berlin).unwrap().start(now), parse(expected).start(now), "{text}");
+        }
+        assert_eq!(AgeOrTime::parse("2026-10-25 02:30", now, &berlin), Err(InvalidDate::ClockChange.into()));
+        assert_eq!(AgeOrTime::parse("25:00", now, &berlin), Err(InvalidAgeOrTime::Malformed));
     }
 
     #[test]
@@ -193,8 +215,8 @@ mod tests {
     }
 
     #[test]
-    fn only_minutes_get_a_warning() {
-        assert_eq!(parse("3m").minutes_warning().unwrap(), "3m means 3 minutes. For 3 months, write 90d");
-        assert_eq!(parse("180s").minutes_warning(), None);
+    fn minutes_can_be_rejected() {
+        assert!(parse("3m").reject_minutes().unwrap_err().to_string().ends_with("write 180s or 90d"));
+        assert_eq!(parse("180s").reject_minutes(), Ok(()));
     }
 }

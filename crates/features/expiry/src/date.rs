@@ -5,10 +5,11 @@ use std::str::FromStr;
 
 use jiff::SignedDuration;
 use jiff::civil::{DateTime, Time};
+use jiff::tz::TimeZone;
 use types::Timestamp;
 use types::format::rounded_duration;
 
-use crate::WrittenTime;
+use crate::{AgeOrTime, InvalidAgeOrTime, WrittenTime};
 
 /// Dates are civil times, because a `jiff::Timestamp` cannot hold 9999-12-31, which certificates use for "no expiry".
 pub(crate) const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
@@ -23,6 +24,8 @@ pub struct ExpiryDate(u64);
 pub enum InvalidDate {
     #[error("the order of day, month and year is ambiguous; write YYYY-MM-DD, such as 2027-06-30")]
     Ambiguous,
+    #[error("a clock change skips or repeats that time; add an offset, such as +02:00")]
+    ClockChange,
     #[error("the year must be from 1970 to 9999")]
     OutOfRange,
     #[error("expected a valid date or time, such as 2027-06-30 or 2027-06-30T12:00:00Z")]
@@ -34,6 +37,16 @@ pub enum InvalidDate {
 }
 
 impl ExpiryDate {
+    /// Parses what a user has typed. An age counts forward, and a date alone is stored as it was written.
+    pub fn from_input(text: &str, now: Timestamp, local: &TimeZone) -> Result<Self, InvalidAgeOrTime> {
+        let when = AgeOrTime::parse(text, now, local)?;
+        when.reject_minutes()?;
+        match when {
+            AgeOrTime::Time(time) if !time.has_time => Ok(text.parse()?),
+            _ => Ok(when.future_start(now).try_into()?),
+        }
+    }
+
     pub const fn from_unix_seconds(seconds: u64) -> Result<Self, InvalidDate> {
         if seconds <= MAX_SECONDS { Ok(Self(seconds)) } else { Err(InvalidDate::OutOfRange) }
     }
@@ -60,9 +73,9 @@ impl ExpiryDate {
 impl FromStr for ExpiryDate {
     type Err = InvalidDate;
 
-    /// A date means the start of that day, and a time without an offset is in UTC.
+    /// Reads a tag, which must mean the same on every host: a date means the start of that day, and a time without an offset is in UTC.
     fn from_str(text: &str) -> Result<Self, InvalidDate> {
-        text.parse::<WrittenTime>()?.timestamp.try_into()
+        WrittenTime::parse(text, &TimeZone::UTC)?.timestamp.try_into()
     }
 }
 
@@ -156,6 +169,16 @@ mod tests {
         ] {
             assert_eq!(canonical(text).as_deref(), Ok(expected), "{text}");
         }
+    }
+
+    #[test]
+    fn typed_time_is_local_but_typed_date_is_kept() {
+        let tokyo = TimeZone::fixed(jiff::tz::offset(9));
+        let typed = |text| ExpiryDate::from_input(text, Timestamp::ZERO, &tokyo).map(|date| date.to_string());
+        assert_eq!(typed("2027-06-30").as_deref(), Ok("2027-06-30"));
+        assert_eq!(typed("2027-06-30 12:00").as_deref(), Ok("2027-06-30T03:00:00Z"));
+        assert_eq!(typed("30d").as_deref(), Ok("1970-01-31"));
+        assert_eq!(typed("3m"), Err(InvalidAgeOrTime::Minutes(3)));
     }
 
     #[test]

@@ -3,7 +3,7 @@
 //! A date is the value of an ordinary tag, so any AWS client can set it, and it may be any text. It is only a reminder:
 //! nothing rejects a request because of it. This crate has no clock.
 //!
-//! Searches accept the same dates, through [`AgeOrTime`].
+//! Every option and form field that takes a time is parsed by [`AgeOrTime::parse`].
 
 mod age_or_time;
 mod date;
@@ -57,8 +57,28 @@ impl Expiry {
     }
 }
 
+/// A tag that was meant to set an expiry date, but would not.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum InvalidTag {
+    #[error("this tag would set no expiry date: did you mean {TAG}?")]
+    Misspelled,
+    #[error("the {TAG} tag is not a date: {0}")]
+    Unreadable(InvalidDate),
+}
+
+/// Checks a tag that a user has typed.
+pub fn check_tag(key: &str, value: &str) -> Result<(), InvalidTag> {
+    if is_misspelled_tag(key) {
+        return Err(InvalidTag::Misspelled);
+    }
+    if key == TAG {
+        value.parse::<ExpiryDate>().map_err(InvalidTag::Unreadable)?;
+    }
+    Ok(())
+}
+
 /// Returns whether `key` is not [`TAG`] but was probably meant to be.
-pub fn is_misspelled_tag(key: &str) -> bool {
+fn is_misspelled_tag(key: &str) -> bool {
     let mut letters = key.bytes().filter(u8::is_ascii_alphanumeric).map(|byte| byte.to_ascii_lowercase());
     if key == TAG || !letters.by_ref().take(TAG_STEM.len()).eq(TAG_STEM.bytes()) {
         return false;
@@ -92,6 +112,7 @@ mod tests {
             "conclave:ExpirationDate",
         ] {
             assert_eq!(Expiry::from_tags([(key, "2099-01-01")]), Some(Expiry::Unreadable), "{key}");
+            assert_eq!(check_tag(key, "2099-01-01"), Err(InvalidTag::Misspelled), "{key}");
             assert!(matches!(Expiry::from_tags([(key, ""), (TAG, "2099-01-01")]), Some(Expiry::On(_))));
         }
         for key in ["conclave:expires-note", "conclave:export", "expires", "conclave", "é"] {

@@ -1,7 +1,5 @@
 //! Parses dates and times as people type them and as common tools print them.
 
-use std::str::FromStr;
-
 use jiff::civil::{Date, DateTime, Time, Weekday};
 use jiff::fmt::strtime;
 use jiff::fmt::temporal::{Pieces, TimeZoneAnnotationKind};
@@ -11,6 +9,7 @@ use types::Timestamp;
 use crate::date::{EPOCH, ExpiryDate, InvalidDate};
 
 const DAY_SECONDS: u32 = 86_400;
+const MINUTE_SECONDS: u32 = 60;
 const MAX_TEXT_BYTES: usize = 96;
 const DATE_FORMATS: [&str; 7] = ["%Y-%m-%d", "%Y/%m/%d", "%d %b %Y", "%d %B %Y", "%b %d %Y", "%B %d %Y", "%d-%b-%Y"];
 const TIME_FORMATS: [&str; 4] = ["%H:%M", "%H:%M:%S%.f", "%I:%M%p", "%I:%M:%S%p"];
@@ -20,29 +19,28 @@ const TIME_FORMATS: [&str; 4] = ["%H:%M", "%H:%M:%S%.f", "%I:%M%p", "%I:%M:%S%p"
 pub struct WrittenTime {
     pub timestamp: Timestamp,
     /// If false, `timestamp` is the start of the day.
-    pub has_time: bool,
-    /// If false, the text was read as UTC.
-    pub has_zone: bool,
-    /// The length of the second or day that was written. A day on which clocks change does not have 24 hours.
+    pub(crate) has_time: bool,
+    /// The length of the last unit that was written. A day on which clocks change does not have 24 hours.
     pub(crate) seconds: u32,
 }
 
-impl FromStr for WrittenTime {
-    type Err = InvalidDate;
-
-    fn from_str(text: &str) -> Result<Self, InvalidDate> {
+impl WrittenTime {
+    /// Parses a date with an optional time. `local` applies unless the text has a zone.
+    pub(crate) fn parse(text: &str, local: &TimeZone) -> Result<Self, InvalidDate> {
         let text = text.trim();
-        if text.len() > MAX_TEXT_BYTES {
-            return Err(InvalidDate::Malformed);
+        Parts::parse(text)?.resolve(text, local)
+    }
+
+    /// Like [`Self::parse`], but also accepts a time without a date, which means today.
+    pub(crate) fn parse_at(text: &str, now: Timestamp, local: &TimeZone) -> Result<Self, InvalidDate> {
+        let text = text.trim();
+        if !text.split_once(':').is_some_and(|(hour, _)| hour.len() <= 2 && hour.parse::<u8>().is_ok()) {
+            return Self::parse(text, local);
         }
-        if is_ambiguous(text) {
-            return Err(InvalidDate::Ambiguous);
-        }
-        let parts = match Pieces::parse(text) {
-            Ok(pieces) => Parts::from_iso(&pieces)?,
-            Err(_) => Parts::from_words(text.strip_prefix("notAfter=").unwrap_or(text))?,
-        };
-        parts.resolve()
+        let Ok(mut parts) = Parts::parse(&format!("{} {text}", EPOCH.date())) else { return Self::parse(text, local) };
+        let now = jiff::Timestamp::from_millisecond(now.as_millis().cast_signed());
+        parts.date = parts.zone.as_ref().unwrap_or(local).to_datetime(now.map_err(|_| InvalidDate::OutOfRange)?).date();
+        parts.resolve(text, local)
     }
 }
 
@@ -53,6 +51,19 @@ struct Parts {
 }
 
 impl Parts {
+    fn parse(text: &str) -> Result<Self, InvalidDate> {
+        if text.len() > MAX_TEXT_BYTES {
+            return Err(InvalidDate::Malformed);
+        }
+        if is_ambiguous(text) {
+            return Err(InvalidDate::Ambiguous);
+        }
+        match Pieces::parse(text) {
+            Ok(pieces) => Self::from_iso(&pieces),
+            Err(_) => Self::from_words(text.strip_prefix("notAfter=").unwrap_or(text)),
+        }
+    }
+
     fn from_iso(pieces: &Pieces<'_>) -> Result<Self, InvalidDate> {
         let zone = match (pieces.to_numeric_offset(), pieces.time_zone_annotation()) {
             (Some(offset), _) => Some(TimeZone::fixed(offset)),
@@ -96,21 +107,36 @@ impl Parts {
         Some(Self { date, time: None, zone: None })
     }
 
-    fn resolve(self) -> Result<WrittenTime, InvalidDate> {
+    fn resolve(self, text: &str, local: &TimeZone) -> Result<WrittenTime, InvalidDate> {
         let civil = self.date.to_datetime(self.time.unwrap_or_default());
-        let offset = self.zone.as_ref().map_or(Offset::UTC, |zone| offset_at(zone, civil));
+        if self.time.is_some() && self.zone.is_none() && local.to_ambiguous_timestamp(civil).is_ambiguous() {
+            return Err(InvalidDate::ClockChange);
+        }
+        let zone = self.zone.as_ref().unwrap_or(local);
+        let offset = offset_at(zone, civil);
         let millis = civil.duration_since(EPOCH).as_millis() - i128::from(offset.seconds()) * 1_000;
         let timestamp = Timestamp::from_millis(millis.try_into().map_err(|_| InvalidDate::OutOfRange)?);
         ExpiryDate::try_from(timestamp)?;
-        let seconds = if self.time.is_some() { 1 } else { self.day_length(offset) };
-        Ok(WrittenTime { timestamp, has_time: self.time.is_some(), has_zone: self.zone.is_some(), seconds })
+        let seconds = self.time.map_or_else(|| self.day_length(zone, offset), |time| unit_length(text, time));
+        Ok(WrittenTime { timestamp, has_time: self.time.is_some(), seconds })
     }
 
     /// Returns the number of seconds until the next midnight, given the offset at the start of the day.
-    fn day_length(&self, offset: Offset) -> u32 {
-        let next_day = self.zone.as_ref().zip(self.date.tomorrow().ok());
-        let next_offset = next_day.map_or(offset, |(zone, date)| offset_at(zone, date.into()));
+    fn day_length(&self, zone: &TimeZone, offset: Offset) -> u32 {
+        let next_offset = self.date.tomorrow().map_or(offset, |date| offset_at(zone, date.into()));
         DAY_SECONDS.saturating_add_signed(offset.seconds() - next_offset.seconds())
+    }
+}
+
+/// Returns the length in seconds of the last unit of `time` that `text` has. The parsers do not report it.
+fn unit_length(text: &str, time: Time) -> u32 {
+    let words = separate_words(text.split('[').next().unwrap_or_default());
+    let clock = words.split_whitespace().find(|word| is_time(word)).or_else(|| words.split_whitespace().nth(1));
+    let clock = clock.unwrap_or_default().split(|c: char| !c.is_ascii_digit() && c != ':').next().unwrap_or_default();
+    match clock.bytes().filter(u8::is_ascii_digit).count() {
+        ..=2 if time.minute() == 0 && !clock.contains(':') => 60 * MINUTE_SECONDS,
+        ..=4 if time.second() == 0 => MINUTE_SECONDS,
+        _ => 1,
     }
 }
 

@@ -123,6 +123,8 @@ pub(crate) const RECORDED: &[&str] = &[
     "InsufficientDataActions",
     "IsAttachable",
     "IsDefaultVersion",
+    "KeepAuthorities",
+    "KeepClientSecret",
     "KeepSeconds",
     "Key",
     "KeyId",

@@ -4,7 +4,6 @@ use crate::request::Visit;
 
 const FLASH_MESSAGES: &[(&str, &str)] = &[
     ("saved", "Changes saved."),
-    ("expiry-in-minutes", "Expiry date saved. The unit m means minutes. For months, enter days, such as 90d."),
     ("created", "Created."),
     ("deleted", "Deleted."),
     ("started", "Started. Refresh the page to see the progress."),
@@ -16,7 +15,6 @@ const FLASH_MESSAGES: &[(&str, &str)] = &[
     // Lists of secrets and keys
     ("scheduled", "Deletion scheduled. You can cancel it during the waiting period."),
     ("restored", "Deletion cancelled."),
-    ("restored-without-rotation", "Deletion cancelled. Rotation is off: turn it on again on the Rotation tab."),
     ("key-kept", "Deletion cancelled. The key is still disabled: enable it to use it again."),
     // A single secret
     ("version", "New version saved. It is now current."),

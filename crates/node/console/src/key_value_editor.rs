@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use diff::{EditedField, Part};
-use types::ApiError;
+use types::{ApiError, value_text};
 
 use crate::form::{Fields, normalize_newlines};
 use crate::request::form_error;
@@ -30,13 +30,31 @@ pub(crate) fn from_form(form: &Fields) -> Vec<(&str, Part)> {
 
 /// Builds a JSON object from the form's rows. `before` is the value that was used to prefill the rows.
 pub(crate) fn to_json(form: &Fields, before: &str) -> Result<Part, ApiError> {
-    let rows = edited_fields(form);
+    let mut rows = edited_fields(form);
     let keys: BTreeSet<&str> = rows.iter().map(|row| row.key.as_str()).filter(|key| !key.is_empty()).collect();
-    match rows.len() {
-        0 => Err(form_error("Enter a secret value.")),
-        count if keys.len() < count => Err(form_error("Each row needs a unique key.")),
-        _ => Ok(diff::edited_object(before, &rows)),
+    if rows.is_empty() {
+        return Err(form_error("Enter a secret value."));
     }
+    if keys.len() < rows.len() {
+        return Err(form_error("Each row needs a unique key."));
+    }
+    let stored = diff::editable_fields(before).unwrap_or_default();
+    for row in rows.iter_mut().filter(|row| !stored.iter().any(|field| field.text == row.text)) {
+        row.text = intended(form, &format!("The value of {}", row.key), &row.text)?;
+    }
+    let text = diff::edited_object(before, &rows);
+    match diff::lost_type(before, &text) {
+        Some(lost) => Err(form_error(format!("{lost}. To change its type, edit the secret as text."))),
+        None => Ok(text),
+    }
+}
+
+/// Returns the value that a person means by the `text` of a field, which `subject` names.
+pub(crate) fn intended(form: &Fields, subject: &str, text: &str) -> Result<Part, ApiError> {
+    let value = if form.has("keep_whitespace") { Ok(text) } else { value_text::intended(text) };
+    value.map(|value| Part::new(value.to_owned())).map_err(|unclear| {
+        form_error(format!("{subject} {unclear}. Correct it, or select “Keep whitespace around values”."))
+    })
 }
 
 /// Splits a value into rows. Returns `None` if the rows would not survive a round trip through the browser unchanged.
@@ -61,6 +79,15 @@ mod tests {
         for value in ["text", "{}"].into_iter().chain(keys).chain(values) {
             assert!(from_json(value).is_none(), "{value}");
         }
+    }
+
+    #[test]
+    fn rows_store_what_the_person_meant() {
+        let edited = |rows: &str| to_json(&Fields::parse(rows.as_bytes()).unwrap(), r#"{"on":true,"pad":" "}"#);
+        let text = edited("key=on&value=false&origin=0&key=pad&value=+&origin=1&key=pw&value=a%0D%0A").unwrap();
+        assert_eq!(text.as_str(), r#"{"on":false,"pad":" ","pw":"a"}"#);
+        assert!(edited("key=on&value=False&origin=0").unwrap_err().message.contains("is a boolean"));
+        assert!(edited("key=pw&value=a+").unwrap_err().message.contains("white space"));
     }
 
     #[test]

@@ -136,6 +136,15 @@ impl ProcessOutput {
         bail!("`{}` exited with {:?}\nstdout: {}\nstderr: {}", self.command, self.code, self.stdout, self.stderr)
     }
 
+    /// Treats a search of the audit trail as successful even if the trail has a gap, as it does after a node is lost.
+    #[must_use]
+    pub fn ignoring_audit_gaps(mut self) -> Self {
+        if self.code == Some(6) && self.stderr.contains("the audit trail does not have everything") {
+            self.code = Some(0);
+        }
+        self
+    }
+
     /// Parses stdout as JSON. Fails if the exit code is not 0.
     pub fn json(self) -> Result<Value> {
         let command = self.command.clone();

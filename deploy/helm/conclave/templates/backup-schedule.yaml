@@ -30,20 +30,18 @@ spec:
             - {{ printf "--to=%s" ($backup.to | default "/backups") | quote }}
             - --every={{ $backup.every }}
             - --keep={{ $backup.keep }}
-            {{- with $backup.full }}
-            - {{ printf "--full=%s" . | quote }}
-            {{- end }}
+            - --yes
+            {{- /* The command keeps omitted settings, so a value that was removed is passed as empty. */}}
+            - {{ printf "--full=%s" ($backup.full | default "") | quote }}
             {{- if $backup.to }}
             - --s3-addressing-style={{ $backup.s3.addressingStyle }}
             - {{ required "backup.s3.endpointUrl is required" $backup.s3.endpointUrl | printf "--endpoint-url=%s" | quote }}
-            {{- with $backup.s3.region }}
-            - {{ printf "--s3-region=%s" . | quote }}
-            {{- end }}
-            {{- with $backup.s3.credentialsSecret }}
-            - {{ printf "--credentials-secret=%s" . | quote }}
-            {{- end }}
+            - {{ printf "--s3-region=%s" ($backup.s3.region | default "") | quote }}
+            - {{ printf "--credentials-secret=%s" ($backup.s3.credentialsSecret | default "") | quote }}
             {{- if $backup.s3.caConfigMap }}
             - --s3-ca=/etc/conclave/s3-ca.pem
+            {{- else }}
+            - --s3-ca=
             {{- end }}
             {{- end }}
           {{- include "conclave.clientContainer" (dict "root" . "user" "backup") | nindent 10 }}

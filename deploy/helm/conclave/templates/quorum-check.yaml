@@ -36,6 +36,7 @@ spec:
             - --hosts={{ include "conclave.peers" . }}
             {{- if eq $hook "pre-rollback" }}
             - --hosts-only
+            - --if-serving
             {{- end }}
           {{- include "conclave.clientContainer" (dict "root" . "user" "join" "optional" true) | nindent 10 }}
       volumes:

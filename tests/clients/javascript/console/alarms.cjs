@@ -98,7 +98,7 @@ for found in logs.describe_metric_filters(logGroupName="conclave/cloudtrail", fi
     logs.delete_metric_filter(logGroupName="conclave/cloudtrail", filterName=found["filterName"])`);
   assert.equal(succeeded.filter(Boolean).length, 1);
   assert.deepEqual(arns.map((arn) => patterns.includes(arn)), succeeded);
-  conclave("alarm", "delete", "raced");
+  conclave("alarm", "delete", "--yes", "raced");
 }
 
 async function everyPresetIsAccepted() {
@@ -112,7 +112,7 @@ async function everyPresetIsAccepted() {
     await select(page, "Topic", "None: show the alarm only in the console");
     await page.send("Create alarm");
     await page.heading(`preset-${index}`).waitFor();
-    conclave("alarm", "delete", `preset-${index}`);
+    conclave("alarm", "delete", "--yes", `preset-${index}`);
   }
 }
 
@@ -146,7 +146,7 @@ async function customMetric(page) {
   assert.equal(describe(name).ActionsEnabled, false);
   await page.send("Enable actions");
   assert.equal(describe(name).ActionsEnabled, true);
-  conclave("alarm", "delete", name);
+  conclave("alarm", "delete", "--yes", name);
   await page.send("Disable actions");
   await page.sees("This alarm does not exist");
 }

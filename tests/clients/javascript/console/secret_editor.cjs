@@ -23,6 +23,7 @@ async function rows(page) {
   await password.fill("hunter2 ");
   await page.sees("Ends with a space.");
   await shots(page, "secret-editor");
+  await page.checkbox("Keep whitespace around values").check();
   await password.press("Enter");
   await page.locator('[data-name="space"]').waitFor();
   await shots(page, "secret-review");

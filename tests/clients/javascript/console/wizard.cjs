@@ -93,6 +93,7 @@ async function withHistory() {
     await hasFocus(field);
   }
   assert.equal(await page.textbox("token").inputValue(), `${CANARY} `);
+  await page.checkbox("Keep whitespace around values").check();
   // Forward does not skip validation.
   await page.textbox("Key").fill("");
   await page.goForward();
@@ -146,8 +147,9 @@ async function withoutScript() {
   await page.send("Store");
   await page.sees("The port must be a number");
   await page.textbox("Port").fill("5432");
+  await page.textbox("Password").fill(`${CANARY} `);
   await page.send("Store");
-  await page.sees("A value starts or ends with a space or a line break.");
+  await page.sees("The password begins or ends with white space");
   await page.textbox("Password").fill(CANARY);
   // A rejected submission leaves neither a secret nor a key behind.
   const keys = () => python(`print(len(kms.list_keys()["Keys"]))`);

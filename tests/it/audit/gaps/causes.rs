@@ -74,7 +74,7 @@ impl Site {
     /// Repeats a command until it succeeds.
     pub(super) fn json(&self, line: &str) -> Value {
         let command = self.command(line).args(["--output", "json"]);
-        let printed = until(line, WAIT_TIMEOUT, || Ok(command.run()?.json().ok()));
+        let printed = until(line, WAIT_TIMEOUT, || Ok(command.run()?.ignoring_audit_gaps().json().ok()));
         printed.unwrap_or_else(|error| panic!("{:?}: {error}: {:?}", self.cause, command.run()))
     }
 
@@ -131,7 +131,7 @@ impl Site {
     fn read_and_kill(&mut self, id: u64) {
         succeed(self.cluster.at(&[id], ["secret", "get", "early"]));
         // A search waits until the node's records are durable.
-        succeed(self.cluster.at(&[id], ["audit", "lookup"]));
+        self.cluster.at(&[id], ["audit", "lookup"]).run().unwrap().ignoring_audit_gaps().success().unwrap();
         self.cluster.kill(id);
     }
 
@@ -150,7 +150,7 @@ impl Site {
         self.cluster.kill(STANDBY);
         let keys = self.cluster.machine(1).data_dir().join("audit/terms");
         let before = fs::read(&keys).unwrap();
-        self.json("operator rotate-barrier");
+        assert_eq!(self.command("operator rotate-barrier").run().unwrap().code, Some(6));
         until("the trail's keys to be rewrapped", WAIT_TIMEOUT, || Ok((fs::read(&keys)? != before).then_some(())))
             .unwrap();
         self.read_and_kill(1);

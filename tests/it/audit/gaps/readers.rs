@@ -45,7 +45,10 @@ pub(super) const READERS: [(&str, Reader); 14] = [
     ("cli/src/commands/policy/replay.rs", |site, period| {
         let replay = site.command(&format!("policy replay --policy - --output json --since {}", period.age()));
         let policy = r#"{"Statement": {"Effect": "Allow", "Action": "*", "Resource": "*"}}"#;
-        Some(replay.stdin(policy).run().unwrap().json().unwrap()["complete"] == true)
+        let output = replay.stdin(policy).run().unwrap();
+        // It also exits 6 if there is no call to replay.
+        assert!(matches!(output.code, Some(0 | 6)), "{output:?}");
+        Some(!output.stderr.contains("this result is incomplete"))
     }),
     ("cli/src/commands/iam/rebinding.rs", |site, period| (period == Period::Overlapping).then(|| bind(site))),
     ("cli/src/commands/access/members.rs", |site, period| Some(remove_group(site, period.subject()))),
@@ -73,7 +76,8 @@ pub(super) const READERS: [(&str, Reader); 14] = [
 fn flag(site: &Site, line: &str) -> Option<bool> {
     let output = site.command(line).args(["--output", "json"]).run().unwrap();
     let has_warned = output.stderr.contains("this result is incomplete");
-    let complete = output.json().unwrap()["complete"].as_bool();
+    assert_eq!(output.code, Some(if has_warned { 6 } else { 0 }), "{line}: {output:?}");
+    let complete = serde_json::from_str::<serde_json::Value>(&output.stdout).unwrap()["complete"].as_bool();
     assert_eq!(complete, Some(!has_warned), "{line}");
     complete
 }
@@ -82,15 +86,17 @@ fn remove_group(site: &Site, member: &str) -> bool {
     site.json("iam create-group team");
     site.json(&format!("iam add-user-to-group {member} team"));
     let output = site.command("access remove team --yes").run().unwrap();
-    assert_eq!(output.code, Some(0), "{output:?}");
-    !output.stderr.contains("this result is incomplete")
+    let is_complete = !output.stderr.contains("this result is incomplete");
+    assert_eq!(output.code, Some(if is_complete { 0 } else { 6 }), "{output:?}");
+    is_complete
 }
 
 /// Binds a new URI, for which the command searches the whole trail.
 fn bind(site: &Site) -> bool {
     let output = site.command("iam bind-certificate spiffe://corp/new --user-name early").run().unwrap();
-    assert_eq!(output.code, Some(0), "{output:?}");
-    !output.stderr.contains("cannot tell")
+    let is_complete = !output.stderr.contains("cannot tell");
+    assert_eq!(output.code, Some(if is_complete { 0 } else { 2 }), "{output:?}");
+    is_complete
 }
 
 /// Follows the command's own searches. A warning precedes the first line.

@@ -84,12 +84,13 @@ async fn labels_metadata_and_policies_are_kept() {
     Imported::run(&restricted).expect(1, [0, 0, 0, 0, 1]).reports("binary", "fail", "ListSecretVersionIds");
     let unknown = ["AKIAUNKNOWNUNKNOWN00".to_owned(), "secret".to_owned()];
     Imported::run(&import(&cluster, &source, &unknown)).fails(1, "check the source's credentials");
-    let program = import(&cluster, &source, &reader);
+    let keyed = import(&cluster, &source, &reader).args(["--prefix", "keyed"]);
+    Imported::run(&keyed).expect(1, [0, 0, 0, 0, 1]).reports("keyed", "fail", "--kms-key-id");
+    let program = import(&cluster, &source, &reader).args(["--kms-key-id", "alias/aws/secretsmanager"]);
     let dry_run = Imported::run(&program.clone().args(["--dry-run"])).expect(0, [8, 0, 0, 1, 0]);
     dry_run.reports("public", "create", "policy is not imported");
     let first = Imported::run(&program).expect(1, [7, 0, 0, 1, 1]);
     first.reports("deleted", "skip", "scheduled for deletion");
-    first.reports("keyed", "create", "KMS key");
     first.reports("public", "create", "policy is not imported");
     first.reports("allows-unknown", "create", "policy is not imported");
     first.reports("denies-unknown", "fail", "--no-policies");

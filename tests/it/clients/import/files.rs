@@ -39,6 +39,8 @@ fn files_give_the_right_values_or_an_error() {
         ("env", &b"A=1\nB=p\xe4ss\n"[..], "line 2"),
         ("env", &unmarked_utf16[..], "UTF-8"),
         ("env", &b"A=1\nB=\"open\n"[..], "line 2"),
+        ("env", &b"A=1\nexport B=2 C=3\n"[..], "line 2"),
+        ("env", &b"A=1\nB=encrypted:BDx7Qk\n"[..], "dotenvx"),
         ("env", &b""[..], "no values"),
         ("json", &b"{\n\"a\": 1, // one\n\"b\": 2}"[..], "line 2 has a comment"),
         ("json", &br#"{"a": 1, "a": 2}"#[..], "more than once"),

@@ -144,12 +144,12 @@ async fn every_problem_is_reported() {
     let program = import(&cluster, &vault, "--versions 5 --report report.json").envs([("VAULT_TOKEN", &token)]);
 
     let first = Imported::run(&program).expect(1, [4, 0, 1, 2, 8]);
+    assert!(conclave(&cluster, "secret list --expiring 42d").run().unwrap().stdout.starts_with("expiring\t"));
     for (source, action, text) in [
         ("a b", "fail", "--replace-invalid"),
         ("bad-tag", "fail", "--drop-tags"),
         ("big", "fail", "70013 bytes"),
         ("deleted", "skip", "deleted in Vault"),
-        ("expiring", "create", "does not expire"),
         ("gaps", "create", "version 2 is not imported: it is destroyed"),
         ("hidden/", "fail", "permission denied"),
         ("no-value", "skip", "no value"),

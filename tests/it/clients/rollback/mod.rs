@@ -60,10 +60,12 @@ fn write_grant_undoes_an_import_and_a_deletion() {
     expect("secret create staging/new", CANARY, 0, &[]);
     let plan = ["+05:30", "add 1 key: OLD", "remove 1 key: NEW", "restore  staging/mail", "keep     staging/new"];
     expect(&format!("{rollback} --dry-run"), "", 0, &plan);
-    expect(&rollback, "", 2, &["pass --yes"]);
+    let refused = expect(&rollback, "", 2, &["nothing was changed"]);
+    let apply = refused.lines().find_map(|line| line.strip_prefix("To apply this plan: conclave ")).unwrap();
+    expect("secret rollback staging/ --at 1s --yes", "", 2, &["does not accept an age"]);
     expect("secret get staging/shop", "", 0, &["NEW"]);
 
-    let done = expect(&format!("{rollback} --yes"), "", 0, &["1 rolled back, 1 restored, 1 unchanged, 1 kept"]);
+    let done = expect(&apply.replace('\'', ""), "", 0, &["1 rolled back, 1 restored, 1 unchanged, 1 kept"]);
     expect("secret get staging/shop", "", 0, &["OLD"]);
     expect("secret get staging/mail", "", 0, &["OLD"]);
     expect(&rollback, "", 0, &["0 rolled back, 0 restored, 3 unchanged"]);

@@ -144,7 +144,7 @@ async fn sealed_cluster_serves_nothing_until_unsealed() {
     let patterns = [NAME.as_bytes(), key.as_slice(), digits.trim().as_bytes()];
     let before = in_memory(pids[0], &patterns);
 
-    let sealed = conclave(&cluster, &["operator", "seal"]);
+    let sealed = conclave(&cluster, &["operator", "seal", "--yes"]);
     assert!(sealed["nodes"].as_array().unwrap().iter().all(|node| node["sealed"] == true), "{sealed}");
     until_sealed(&cluster, &ids);
     for (id, pid) in ids.iter().zip(&pids) {
@@ -191,7 +191,7 @@ async fn sealed_cluster_serves_nothing_until_unsealed() {
     let why = "an operator has sealed the node".to_owned();
     assert_eq!(status, SealStatusResponse { node: 1, sealed: true, why, ..SealStatusResponse::default() });
     // Sealing again reports that each node was already sealed.
-    let again = conclave(&cluster, &["operator", "seal"]);
+    let again = conclave(&cluster, &["operator", "seal", "--yes"]);
     let nodes = again["nodes"].as_array().unwrap();
     assert_eq!(nodes.iter().map(|node| node["id"].as_u64().unwrap()).collect::<Vec<_>>(), ids, "{again}");
     assert!(nodes.iter().all(|node| node["was_sealed"] == true && node["error"].is_null()), "{again}");
@@ -219,7 +219,7 @@ async fn sealed_cluster_serves_nothing_until_unsealed() {
     }
     restart(&cluster, &ids);
     until_sealed(&cluster, &ids);
-    conclave(&cluster, &["operator", "seal"]);
+    conclave(&cluster, &["operator", "seal", "--yes"]);
     for id in &ids {
         restore_keyfile(&cluster, *id);
     }
@@ -311,7 +311,7 @@ async fn key_rotation_survives_leader_crashes() {
         cluster.settled().await.unwrap();
         // Retry, as an operator would, if the node that handled the command was killed.
         let changed = match finished.code {
-            Some(0) => serde_json::from_str(&finished.stdout).unwrap(),
+            Some(0 | 6) => serde_json::from_str(&finished.stdout).unwrap(),
             _ => conclave(&cluster, &["operator", command]),
         };
         let now = changed["revision"].as_u64().unwrap();
@@ -335,7 +335,7 @@ async fn key_rotation_survives_leader_crashes() {
     cluster.kill_9(&[away]).unwrap();
     let missed = bulk::last_segment(&cluster, leader).unwrap();
     bulk::purge(&cluster, leader, away, &missed).await.unwrap();
-    conclave(&cluster, &["operator", "rotate-barrier"]);
+    assert_eq!(cluster.conclave(["operator", "rotate-barrier"]).run().unwrap().code, Some(6));
     let log = cluster.node(away).unwrap().log;
     cluster.restart(away).unwrap();
     cluster.settled().await.unwrap();

@@ -74,7 +74,7 @@ async fn node_stays_sealed_without_peer_unseal() {
     hide_keyfile(&cluster, 3);
     restart(&cluster, &[3]);
     until_sealed(&cluster, &[3]);
-    conclave(&cluster, &["operator", "seal"]);
+    conclave(&cluster, &["operator", "seal", "--yes"]);
     restore_keyfile(&cluster, 3);
     assert!(cluster.node(3).unwrap().data_dir.join("sealed").exists());
     restart(&cluster, &[3]);
@@ -97,7 +97,7 @@ async fn removed_node_receives_no_keys() {
     assert!(given > 0);
 
     cluster.kill_9(&[3]).unwrap();
-    conclave(&cluster, &["cluster", "remove-node", "3"]);
+    conclave(&cluster, &["cluster", "remove-node", "--yes", "3"]);
     cluster.restart(3).unwrap();
     until("the peers to refuse it", WAIT_TIMEOUT, || {
         let seal = seal_statuses(&cluster).remove(&3).unwrap_or_default();

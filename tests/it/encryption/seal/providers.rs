@@ -363,5 +363,7 @@ async fn keyring_change_waits_for_reachable_members_and_names_the_others() {
     cluster.kill_9(&[slow]).unwrap();
     let output = change("rotate-root").unwrap();
     assert!(output.stderr.contains(&format!("node {slow} has not stored the new keyring")), "{}", output.stderr);
-    assert_eq!(output.json().unwrap()["pending_members"], json!([{ "id": slow, "reason": "it is not responding" }]));
+    assert_eq!(output.code, Some(6));
+    let changed: serde_json::Value = serde_json::from_str(&output.stdout).unwrap();
+    assert_eq!(changed["pending_members"], json!([{ "id": slow, "reason": "it is not responding" }]));
 }

@@ -249,7 +249,7 @@ async fn until_serving(cluster: &Cluster, id: u64) -> Result<()> {
 fn lookup(cluster: &Cluster, id: u64, filters: &[&str]) -> Result<Value> {
     let endpoint = [("CONCLAVE_ENDPOINTS", cluster.node(id)?.client_addr)];
     let arguments = ["audit", "lookup", "--max-items", "10000", "--output", "json"];
-    cluster.conclave(arguments).args(filters).envs(endpoint).run()?.json()
+    cluster.conclave(arguments).args(filters).envs(endpoint).run()?.ignoring_audit_gaps().json()
 }
 
 /// Returns the number of reads that a search has not found, if all of them are in its gaps.

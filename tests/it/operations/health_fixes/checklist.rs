@@ -23,7 +23,7 @@ const FAULTS: &[Fault] = &[
     ("audit-retention", "drops from 90 to 1", |cluster| run(cluster, "cluster config set audit.days=1")),
     ("backup-destination", "is missing or truncated", delete_the_latest_backup),
     ("backup", "reported an error", |cluster| run(cluster, "backup schedule set --to DIR/unmounted --every 5m")),
-    ("settings", "cannot apply", |cluster| run(cluster, "cluster config set audit.file.path=DIR/unmounted/audit.json")),
+    ("settings", "cannot apply", remove_the_audit_directory),
     ("next-start", "root.keyfile", delete_a_keyfile),
     ("clock", "the clock of node 2", |cluster| cluster.machine(2).set_clock_offset(3).unwrap()),
 ];
@@ -65,6 +65,13 @@ fn remove_the_only_administrator(cluster: &Cluster) {
     run(cluster, "iam attach-group-policy admins AdministratorAccess");
     assert!(names(&report(cluster), "passed").contains(&"operator-login"));
     run(cluster, "access remove alex --yes");
+}
+
+fn remove_the_audit_directory(cluster: &Cluster) {
+    let directory = cluster.dir().join("audit-files");
+    fs::create_dir(&directory).unwrap();
+    run(cluster, "cluster config set audit.file.path=DIR/audit-files/audit.json");
+    fs::rename(&directory, cluster.dir().join("moved-audit-files")).unwrap();
 }
 
 fn delete_the_latest_backup(cluster: &Cluster) {

@@ -32,7 +32,9 @@ fn secrets_under_a_doomed_key_are_reported() {
     assert_eq!(warning("schedule-deletion", &unused), "");
     assert!(health.findings().iter().all(|finding| finding["check"] != "secret-key"));
 
-    assert!(warning("schedule-deletion", &used).contains("2 secrets under this key cannot be used, and will be lost"));
+    assert!(warning("schedule-deletion", &used).contains("2 secrets under this key will be unreadable at once"));
+    assert_eq!(succeed(cluster.conclave(["secret", "get", "first"])).trim(), "value");
+    succeed(cluster.conclave(["key", "schedule-deletion", &used, "--yes"]));
     let doomed = health.expect("secret-key", "and 2 secrets with it");
     assert_eq!(doomed.json["severity"], "problem");
     let cancel = doomed.printed("secret_keys", "conclave key cancel-deletion {} --region {}").program();

@@ -30,7 +30,7 @@ fn spawn(join: &Program, token: &str) -> Child {
 
 /// Removes a node, and returns its machine with the former node's files.
 fn retire(cluster: &mut JoinedCluster, id: u64) -> Machine {
-    cluster.json(&["cluster", "remove-node", &id.to_string()]);
+    cluster.json(&["cluster", "remove-node", "--yes", &id.to_string()]);
     cluster.kill(id);
     cluster.take_machine(id)
 }

@@ -20,7 +20,7 @@ fn members_are_joined_and_replaced_by_host() {
     cluster.wait_for_voters(&[token.0, replacement.0]);
     cluster.assert_readable(replacement.0, "db", "correct horse");
 
-    cluster.json(&["cluster", "set-voters", &replacement.0.to_string()]);
+    cluster.json(&["cluster", "set-voters", "--yes", &replacement.0.to_string()]);
     assert_refused(&cluster.conclave(["cluster", "remove-node", HOST]), "is ambiguous");
     let created = cluster.json(&["cluster", "replace-node", &token.0.to_string(), "--host", "b1.invalid"]);
     assert_eq!(created["standby"], true);

@@ -168,21 +168,27 @@ fn protected_keyfile_stays_off_the_disk() {
     assert!(!copy.exists());
 
     // Later joins on this machine need no option, and are given another copy of the keyfile.
-    let mut join_again = || {
+    let mut join_again = |lacks_keyfile: bool| {
         cluster.json(&["cluster", "join-token", "revoke", &id.to_string()]);
         cluster.wait_for_join(id, "revoked");
         let token = cluster.create_token();
         id = token.0;
+        if lacks_keyfile {
+            std::fs::remove_file(&protected).unwrap();
+            let refused = cluster.join(&machine, &token.1).run().unwrap();
+            assert_eq!(refused.code, Some(1), "{refused:?}");
+            assert!(refused.stderr.contains("protected.keyfile is missing"), "{refused:?}");
+            std::fs::copy(cluster.keyfile(), &protected).unwrap();
+        }
         let joined = cluster.join(&machine, &token.1).run().unwrap();
         assert!(joined.code == Some(0) && !copy.exists(), "{joined:?}");
         joined.stderr
     };
-    assert!(!join_again().contains("warning"));
-    std::fs::remove_file(&protected).unwrap();
-    assert!(join_again().contains("protected.keyfile is missing"));
+    assert!(!join_again(false).contains("warning"));
+    join_again(true);
     let setting = format!("keyfile = \"{}\"", protected.display());
     machine.edit_config(|text| text.replace(&setting, "keyfile_credential = 'root.keyfile'"));
-    assert!(join_again().contains("systemd credential"));
+    assert!(join_again(false).contains("systemd credential"));
 
     // Only the unit receives the credential, which must not fail the check before an upgrade.
     let check = cluster.program(["server", "--check", "--config"]).args([machine.config()]);

@@ -109,7 +109,7 @@ impl Production {
     }
 
     pub(super) fn run_with(&self, line: &str, input: &str) -> Value {
-        self.command(line).stdin(input).run().unwrap().json().unwrap()
+        self.command(line).stdin(input).run().unwrap().ignoring_audit_gaps().json().unwrap()
     }
 
     pub(super) fn command(&self, line: &str) -> Program {

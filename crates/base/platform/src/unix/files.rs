@@ -36,11 +36,6 @@ pub fn mode(metadata: &Metadata) -> Option<u32> {
     Some(metadata.mode() & 0o7777)
 }
 
-/// Returns a warning if a file that is created at `path` as private may be readable by others nevertheless.
-pub const fn privacy_warning(_path: &Path) -> Option<String> {
-    None
-}
-
 /// Makes the creation, removal or renaming of a directory's entries durable.
 pub fn sync_directory(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
@@ -58,20 +53,18 @@ pub fn is_applied(options: FileOptions, metadata: &Metadata) -> bool {
         && options.group.is_none_or(|group| group == metadata.gid())
 }
 
-/// Sets the mode and ownership of a `file` that will replace the `old` one at `path`. Returns a warning for the user.
-pub fn apply(options: FileOptions, file: &File, path: &Path, old: Option<&Metadata>) -> io::Result<Option<String>> {
+/// Sets the mode and ownership of a `file` that will replace the `old` one at `path`.
+pub fn apply(options: FileOptions, file: &File, path: &Path, old: Option<&Metadata>) -> io::Result<()> {
     fchown(file, options.owner, options.group)?;
-    let warning = match old {
-        Some(old) => inherit_access(file, path, old, options)?,
-        None => None,
-    };
-    file.set_permissions(Permissions::from_mode(options.mode))?;
-    Ok(warning)
+    if let Some(old) = old {
+        inherit_access(file, path, old, options)?;
+    }
+    file.set_permissions(Permissions::from_mode(options.mode))
 }
 
 /// Gives `file` the ownership of the file at `path`, where the options do not set it, and its security label and ACL.
-/// Returns a warning if the ownership changes nevertheless.
-fn inherit_access(file: &File, path: &Path, old: &Metadata, options: FileOptions) -> io::Result<Option<String>> {
+/// Fails if the old file's readers would lose access.
+fn inherit_access(file: &File, path: &Path, old: &Metadata, options: FileOptions) -> io::Result<()> {
     let wanted = (options.owner.unwrap_or(old.uid()), options.group.unwrap_or(old.gid()));
     // In a directory such as `/tmp`, another user could have created the old file in order to receive the secret.
     let is_shared = fs::metadata(path.with_file_name("."))?.mode() & 0o002 != 0;
@@ -90,15 +83,14 @@ fn inherit_access(file: &File, path: &Path, old: &Metadata, options: FileOptions
         }
     }
     let new = file.metadata()?;
-    Ok(((new.uid(), new.gid()) != wanted).then(|| {
-        let cause = if is_trusted { "this user cannot assign it" } else { "every user can write to its directory" };
-        format!(
-            "the ownership of {} changed from {}:{} to {}:{}, because {cause}; check that its readers still have access",
-            path.display(),
-            old.uid(),
-            old.gid(),
-            new.uid(),
-            new.gid()
-        )
-    }))
+    let is_group_relevant = options.mode & 0o070 != 0;
+    if new.uid() == wanted.0 && (new.gid() == wanted.1 || !is_group_relevant) {
+        return Ok(());
+    }
+    let cause = if is_trusted { "this user cannot assign it" } else { "every user can write to its directory" };
+    Err(io::Error::other(format!(
+        "it would lose its ownership, {}:{}, because {cause}. Remove the file first, or choose another path",
+        old.uid(),
+        old.gid()
+    )))
 }

@@ -1,8 +1,9 @@
 //! Windows has no modes: a new file inherits the access control list of its directory, which is private in a user's
-//! profile.
+//! profile. Elsewhere, a private file gets a list of its own.
 
 use std::fs::{self, File, Metadata, Permissions};
 use std::path::Path;
+use std::process::Command;
 use std::time::{Duration, Instant};
 use std::{env, io, thread};
 
@@ -14,9 +15,20 @@ use crate::FileOptions;
 const RENAME_TIMEOUT: Duration = Duration::from_secs(10);
 const RENAME_INTERVAL: Duration = Duration::from_millis(50);
 const ERROR_SHARING_VIOLATION: i32 = 32;
+/// The arguments of `icacls` that leave access to the owner, the system and the administrators, as in a profile.
+const PRIVATE_ACCESS: [&str; 5] = ["/inheritance:r", "/grant:r", "*S-1-3-4:F", "*S-1-5-18:F", "*S-1-5-32-544:F"];
 
-pub fn create_new(path: &Path, _mode: u32) -> io::Result<File> {
-    File::create_new(path)
+pub fn create_new(path: &Path, mode: u32) -> io::Result<File> {
+    let file = File::create_new(path)?;
+    if mode & 0o077 == 0
+        && !is_in_profile(path)
+        && let Err(error) = make_private(path)
+    {
+        drop(file);
+        fs::remove_file(path)?;
+        return Err(error);
+    }
+    Ok(file)
 }
 
 pub fn create_private_directory(path: &Path) -> io::Result<()> {
@@ -31,17 +43,19 @@ pub const fn mode(_metadata: &Metadata) -> Option<u32> {
     None
 }
 
-pub fn privacy_warning(path: &Path) -> Option<String> {
+fn is_in_profile(path: &Path) -> bool {
     let directory = std::path::absolute(path).ok().and_then(|path| path.parent()?.canonicalize().ok());
     let profile = env::home_dir().and_then(|profile| profile.canonicalize().ok());
-    let is_in_profile = directory.zip(profile).is_some_and(|(directory, profile)| directory.starts_with(profile));
-    (!is_in_profile).then(|| {
-        format!(
-            "{} is outside your profile and inherits the permissions of its directory, so other users may be able to \
-             read it: check with `icacls`",
-            path.display()
-        )
-    })
+    directory.zip(profile).is_some_and(|(directory, profile)| directory.starts_with(profile))
+}
+
+fn make_private(path: &Path) -> io::Result<()> {
+    let windows = env::var_os("SystemRoot").unwrap_or_else(|| r"C:\Windows".into());
+    let mut icacls = Command::new(Path::new(&windows).join(r"System32\icacls.exe"));
+    if icacls.arg(std::path::absolute(path)?).args(PRIVATE_ACCESS).output()?.status.success() {
+        return Ok(());
+    }
+    Err(io::Error::other("`icacls` cannot make the file private: choose a path in your profile"))
 }
 
 /// A directory cannot be opened as a file. NTFS journals the changes to it.
@@ -67,8 +81,8 @@ pub const fn is_applied(_options: FileOptions, _metadata: &Metadata) -> bool {
     true
 }
 
-pub fn apply(_options: FileOptions, _file: &File, path: &Path, _old: Option<&Metadata>) -> io::Result<Option<String>> {
-    Ok(privacy_warning(path))
+pub const fn apply(_options: FileOptions, _file: &File, _path: &Path, _old: Option<&Metadata>) -> io::Result<()> {
+    Ok(())
 }
 
 /// Applies Git's rule for a repository: the user must own it. Access control lists are not examined.

@@ -13,7 +13,7 @@ pub enum AccountCommand {
         /// Twelve-digit account ID that has never been used [default: random].
         #[arg(long, value_name = "ID")]
         account_id: Option<String>,
-        /// Skip the confirmation prompt that appears on a terminal if the name is already in use.
+        /// Do not ask for confirmation if the name is already in use.
         #[arg(long)]
         yes: bool,
     },
@@ -30,6 +30,9 @@ pub enum AccountCommand {
         /// Number of days during which the account can be reopened (the recovery window), 7 to 90 [default: 90].
         #[arg(long, value_name = "DAYS")]
         window_in_days: Option<i64>,
+        /// Do not ask for confirmation.
+        #[arg(long)]
+        yes: bool,
     },
     /// Reopen a closed account, with all its data, during its recovery window.
     Reopen {

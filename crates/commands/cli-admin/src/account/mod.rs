@@ -13,6 +13,7 @@ use client::Client;
 use client::accounts::{Account, CloseAccountRequest, CreateAccountRequest, ListAccountsRequest, ReopenAccountRequest};
 use client::identity::Timestamp;
 use serde_json::{Value, json};
+use types::ErrorCode;
 
 use self::args::AccountCommand;
 
@@ -25,7 +26,7 @@ pub fn run(command: AccountCommand, connection: &Connection, output: Output) -> 
         match command {
             AccountCommand::Create { name, account_id, yes } => {
                 let client = connect(connection)?;
-                if !yes && prompt::is_interactive() {
+                if !yes {
                     confirm_duplicate_name(&name, &client).await?;
                 }
                 let created = client.accounts().create_account(CreateAccountRequest { name, account_id }).await?;
@@ -50,9 +51,16 @@ pub fn run(command: AccountCommand, connection: &Connection, output: Output) -> 
                     |out| listed.iter().try_for_each(|account| line(out, account)),
                 )
             }
-            AccountCommand::Close { account, window_in_days } => {
+            AccountCommand::Close { account, window_in_days, yes } => {
                 let client = connect(connection)?;
                 let account_id = resolve_account_id(account, &client).await?;
+                if !yes {
+                    let question = format!(
+                        "All users of account {account_id} lose access now, and its data is destroyed after the \
+                         recovery window."
+                    );
+                    prompt::confirm(&question, "close")?;
+                }
                 let request = CloseAccountRequest { account_id, window_in_days };
                 show(client.accounts().close_account(request).await?.account, output)
             }
@@ -68,7 +76,11 @@ pub fn run(command: AccountCommand, connection: &Connection, output: Output) -> 
 
 /// Asks for confirmation if an open account has this name, since an earlier attempt may have succeeded.
 async fn confirm_duplicate_name(name: &str, client: &Client) -> anyhow::Result<()> {
-    let listed = list(client).await?;
+    let listed = match list(client).await {
+        // Creating an account does not require permission to list them.
+        Err(error) if error.code() == Some(ErrorCode::AccessDenied) => return Ok(()),
+        listed => listed?,
+    };
     match listed.iter().find(|account| account.name == name && account.status == OPEN) {
         Some(there) => prompt::confirm(&format!("Account {} is already named {name}.", there.account_id), "create"),
         None => Ok(()),

@@ -4,6 +4,7 @@ pub mod args;
 pub(crate) mod keyring;
 pub(crate) mod rescue;
 mod schedule;
+mod schedule_changes;
 pub(crate) mod store;
 
 use std::collections::BTreeSet;
@@ -104,8 +105,12 @@ async fn create(client: &Client, destination: Option<BackupDestination>, output:
         note(&text);
         return Ok(());
     };
+    let reserve = match destination {
+        BackupDestination::Directory(_) => local_node::installed_reserve()?,
+        _ => storage::space::Reserve::default(),
+    };
     let StoredBackup { name, header, sum } =
-        destination.put(with_progress(chunk_stream(backup), &progress), None, &local_node::installed_reserve()).await?;
+        destination.put(with_progress(chunk_stream(backup), &progress), None, &reserve).await?;
     drop(progress);
     let created = CreatedBackup { name: name.to_string(), header, bytes: sum.bytes };
     let took = began.elapsed();
@@ -356,8 +361,8 @@ async fn rewrap(client: &Client, file: &Path, output: Output) -> anyhow::Result<
     let chunks = backup.rewrapped(keyring)?.map(|chunk| chunk.map(Bytes::from).map_err(|error| error.to_string()));
     let progress = Progress::start();
     progress.phase("rewriting the backup");
-    let sum =
-        replace(file, with_progress(stream::iter(chunks).boxed(), &progress), &local_node::installed_reserve()).await?;
+    let sum = replace(file, with_progress(stream::iter(chunks).boxed(), &progress), &local_node::installed_reserve()?)
+        .await?;
     drop(progress);
     let json = json!({ "file": file.display().to_string(), "bytes": sum.bytes, "opens_with": opens_with });
     output.print(&json, |out| {

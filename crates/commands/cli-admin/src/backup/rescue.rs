@@ -93,8 +93,7 @@ pub(super) async fn create(
         return Ok(());
     };
     // `dir` may be the disk of another machine, so a node that is installed here takes precedence.
-    let reserve = local_node::reserve_of(&local_node::installed_data_dir()).or_else(|| local_node::reserve_of(dir));
-    let reserve = reserve.unwrap_or_default();
+    let reserve = local_node::first_known_reserve([&local_node::installed_data_dir(), dir]);
     let chunks = with_progress(stream::iter(writer.map(|chunk| Ok(Bytes::from(chunk)))).boxed(), &progress);
     let bytes = destination.put_as(Some(name.clone()), chunks, Some(barrier), &reserve).await?.sum.bytes;
     drop(progress);

@@ -1,15 +1,13 @@
 //! `conclave backup schedule`: scheduled backups.
 
 use std::io::{self, Write};
-use std::time::Duration;
 
 use clap::Subcommand;
 use cli::commands::connect;
 use cli::connection::Connection;
-use cli::input;
 use cli::output::format::{format_timestamp, span};
 use cli::output::{Output, note};
-use cli::values::parse_duration;
+use cli::prompt;
 use client::Client;
 use client::backups::{
     BackupSchedule, BackupStatus, DescribeBackupsRequest, DescribeBackupsResponse, MadeBackup,
@@ -19,7 +17,7 @@ use serde_json::{Value, json};
 use types::Timestamp;
 use types::format::{counted, size};
 
-use super::store::S3Args;
+use super::schedule_changes::ScheduleChanges;
 
 const NO_SCHEDULE: &str = "no backups are scheduled: run `conclave backup schedule set`";
 const KEY_CUSTODY_NOTE: &str = "keep a copy of the unseal keys and any storage credentials outside this cluster: you will need them to read \
@@ -29,27 +27,14 @@ const KEY_CUSTODY_NOTE: &str = "keep a copy of the unseal keys and any storage c
 pub enum ScheduleCommand {
     /// Set the backup destination and schedule.
     ///
-    /// The first backup starts immediately.
+    /// The first backup starts immediately. If a schedule exists, omitted options keep their values, and an empty value
+    /// removes a setting.
     Set {
-        /// Directory shared by all nodes, such as a network mount, or `s3://bucket/prefix`.
-        #[arg(long, value_name = "DIR|s3://...")]
-        to: String,
-        /// Cron schedule for full backups, in UTC. For example, `cron(30 2 * * ? *)` and `30 2 * * *` both mean 02:30
-        /// daily.
-        #[arg(long, value_name = "EXPRESSION", required_unless_present = "every")]
-        full: Option<String>,
-        /// Maximum interval between backups, such as 5m or 12h. With --full, the backups taken between full backups are
-        /// incremental.
-        #[arg(long, value_name = "TIME", value_parser = parse_duration)]
-        every: Option<Duration>,
-        /// Retention period. For backups older than one day, only the last full backup of each day is retained.
-        #[arg(long, value_name = "TIME", value_parser = parse_duration, default_value = "30d")]
-        keep: Duration,
-        /// Secret that holds the S3 credentials, as JSON with `access_key_id` and `secret_access_key`.
-        #[arg(long, value_name = "ID")]
-        credentials_secret: Option<String>,
         #[command(flatten)]
-        s3: S3Args,
+        changes: Box<ScheduleChanges>,
+        /// Do not ask for confirmation if a shorter --keep deletes backups.
+        #[arg(long)]
+        yes: bool,
         #[command(flatten)]
         connection: Connection,
     },
@@ -67,20 +52,17 @@ pub enum ScheduleCommand {
 
 pub(super) async fn run(command: ScheduleCommand, output: Output) -> anyhow::Result<()> {
     match command {
-        ScheduleCommand::Set { to, full, every, keep, credentials_secret, s3, connection } => {
-            let S3Args { endpoint_url, s3_region, s3_ca, s3_addressing_style } = s3;
-            let schedule = BackupSchedule {
-                place: to,
-                endpoint_url,
-                region: s3_region,
-                virtual_hosted: s3_addressing_style.as_deref() == Some("virtual"),
-                certificate_authorities: s3_ca.as_deref().map(input::read_certificates).transpose()?,
-                credentials_secret,
-                full,
-                every_seconds: every.map(|every| every.as_secs()),
-                keep_seconds: keep.as_secs(),
-            };
+        ScheduleCommand::Set { changes, yes, connection } => {
             let client = connect(&connection)?;
+            let stored = client.backups().describe_backups(DescribeBackupsRequest {}).await?.schedule;
+            let schedule = changes.apply_to(stored.clone())?;
+            let is_shortened = stored
+                .is_some_and(|stored| stored.place == schedule.place && stored.keep_seconds > schedule.keep_seconds);
+            if is_shortened && !yes {
+                let question =
+                    format!("Backups older than {} will be deleted permanently.", span(schedule.keep_seconds));
+                prompt::confirm(&question, "delete")?;
+            }
             client.backups().set_backup_schedule(SetBackupScheduleRequest { schedule: Some(schedule) }).await?;
             show(&client, output).await?;
             note(KEY_CUSTODY_NOTE);

@@ -14,7 +14,7 @@ use types::report::Usage;
 
 /// Options that locate an object store, for both commands and the schedule.
 #[derive(Clone, Debug, Default, Args)]
-pub struct S3Args {
+pub(super) struct S3Args {
     /// Endpoint URL of an S3-compatible store.
     #[arg(long, value_name = "URL")]
     pub(super) endpoint_url: Option<String>,
@@ -22,7 +22,7 @@ pub struct S3Args {
     #[arg(long, value_name = "R")]
     pub(super) s3_region: Option<String>,
     /// CA certificates for verifying the S3 endpoint (PEM).
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = cli::input::path_or_empty())]
     pub(super) s3_ca: Option<PathBuf>,
     /// Put the bucket name in the URL path or in the host name.
     #[arg(long, value_name = "STYLE", value_parser = ["path", "virtual"])]

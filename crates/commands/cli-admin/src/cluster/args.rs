@@ -67,6 +67,9 @@ pub enum ClusterCommand {
         /// Client address of the node; the standard port is 7400.
         #[arg(long, value_name = "HOST:PORT")]
         client_addr: String,
+        /// Do not ask for confirmation if the client address is unreachable from here.
+        #[arg(long)]
+        yes: bool,
         #[command(flatten)]
         connection: Connection,
     },
@@ -77,8 +80,7 @@ pub enum ClusterCommand {
     RemoveNode {
         /// ID or host of the node.
         node: NodeRef,
-        /// Skip the confirmation prompt. The prompt appears on a terminal if the removal would leave only one node, or
-        /// if the node is not a cluster member.
+        /// Do not ask for confirmation.
         #[arg(long)]
         yes: bool,
         #[command(flatten)]
@@ -117,7 +119,7 @@ pub enum ClusterCommand {
     /// Also rotates any secret whose password the database rejects, through its master secret if it has one. Exits 1
     /// with the manual steps if a password still does not work or could not be tested.
     Resume {
-        /// Skip the confirmation prompt. The prompt appears on a terminal if any scheduled deletions are due.
+        /// Do not ask for confirmation if scheduled deletions are due.
         #[arg(long)]
         yes: bool,
         #[command(flatten)]

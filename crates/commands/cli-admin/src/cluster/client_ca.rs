@@ -7,7 +7,7 @@ use cli::commands::connect;
 use cli::connection::Connection;
 use cli::input::read_certificates;
 use cli::output::format::{date, day};
-use cli::output::{Output, Table, warn};
+use cli::output::{Output, Table};
 use cli::prompt;
 use client::{Client, ClientAuthority};
 use net::pki;
@@ -118,15 +118,14 @@ async fn remove(args: &RemoveArgs, output: Output) -> anyhow::Result<()> {
     // Removing the caller's CA closes the connection, so it comes last.
     cas.sort_by_key(|ca| has_signed(ca, &own));
     let removes_own = cas.last().is_some_and(|ca| has_signed(ca, &own));
-    if removes_own {
-        warn(
-            "this removes the CA of your own certificate, which will stop working. `conclave operator renew-root` \
-             issues root's certificate from the operator directory's current CA",
-        );
-    }
     if !args.yes && !cas.is_empty() && (removes_own || args.certificate.is_none()) {
         let names: Vec<_> = cas.iter().map(|ca| describe(ca)).collect();
-        prompt::confirm(&format!("The clients of these CAs will be rejected:\n  {}", names.join("\n  ")), "remove")?;
+        let mut question = format!("The clients of these CAs will be rejected:\n  {}", names.join("\n  "));
+        if removes_own {
+            question += "\nThat includes your own certificate. `conclave operator renew-root` issues root's certificate \
+                         from the operator directory's current CA.";
+        }
+        prompt::confirm(&question, "remove")?;
     }
     apply(&client, &cas, false, output).await
 }

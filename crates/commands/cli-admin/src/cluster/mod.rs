@@ -20,6 +20,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use anyhow::Context;
 use cli::commands::{block_on, connect};
 use cli::connection::Connection;
 use cli::operator_dir::OperatorDir;
@@ -64,8 +65,8 @@ pub fn run(command: ClusterCommand, output: Output) -> anyhow::Result<()> {
             ClusterCommand::JoinToken(command) => join_tokens::run(command, output).await,
             ClusterCommand::ReplaceNode { node, token } => join_tokens::replace(&node, token, output).await,
             ClusterCommand::SetVoters(args) => set_voters::run(&args, output).await,
-            ClusterCommand::AddNode { id, peer_addr, client_addr, connection } => {
-                check_client_address(id, &client_addr, &connection).await?;
+            ClusterCommand::AddNode { id, peer_addr, client_addr, yes, connection } => {
+                check_client_address(id, &client_addr, yes, &connection).await?;
                 let client = connect(&connection)?;
                 let added = client.add_node(id, &peer_addr, &client_addr).await;
                 let voters = diagnose_failure(added, &client).await?;
@@ -75,12 +76,12 @@ pub fn run(command: ClusterCommand, output: Output) -> anyhow::Result<()> {
             ClusterCommand::RemoveNode { node, yes, connection } => {
                 let client = connect(&connection)?;
                 let id = node.resolve(&client).await?;
-                let was_member = confirm_removal(id, !yes && prompt::is_interactive(), &client).await?;
+                let was_member = confirm_removal(id, yes, &client).await?;
                 // Ask first, because the only endpoint may be the node that is removed.
                 let same_cluster = check_operator_dir(&client, &connection).await;
                 let voters = diagnose_failure(remove_node(id, &client, output).await, &client).await?;
-                let env = remove_from_env_file(id, &connection, same_cluster);
                 cli::commands::login::members::refresh(&client, &connection).await;
+                let env = remove_from_env_file(id, &connection, same_cluster)?;
                 output.print(&json!({ "voters": voters, "was_member": was_member }), |out| {
                     if was_member == Some(false) {
                         writeln!(out, "node {id} was not a member; its ID can no longer be used")?;
@@ -187,12 +188,11 @@ fn no_quorum(voters: &[NodeStatus], without_quorum: &[u64]) -> Option<String> {
 
 /// Checks that the node responds at the client address that the cluster and `operator unseal` will use.
 ///
-/// An address that is unreachable from here may still work for clients, so that case only warns, or asks for
-/// confirmation on a terminal.
+/// An address that is unreachable from here may still work for clients, so that case asks for confirmation.
 ///
 /// # Errors
 /// Fails if a different node or service responds.
-async fn check_client_address(id: u64, address: &str, connection: &Connection) -> anyhow::Result<()> {
+async fn check_client_address(id: u64, address: &str, yes: bool, connection: &Connection) -> anyhow::Result<()> {
     let deadline = Instant::now() + STARTUP_TIMEOUT;
     let is_foreign = |reason: &str| TlsFailure::from_description(reason) == Some(TlsFailure::UnknownServerIssuer);
     let mut response = seal::node_at(address, connection).await?;
@@ -209,61 +209,63 @@ async fn check_client_address(id: u64, address: &str, connection: &Connection) -
             "--client-addr {address} does not present a server certificate from this cluster: is it the peer port? \
              Nothing was changed"
         ),
-        Err(reason) => {
-            let text = format!("cannot reach node {id} at --client-addr {address} from here: {reason}");
-            if prompt::is_interactive() {
-                return prompt::confirm(&format!("{text}. A member's addresses cannot be changed later."), "add");
-            }
-            warn(&text);
-            Ok(())
-        }
+        Err(_) if yes => Ok(()),
+        Err(reason) => prompt::confirm(
+            &format!("Node {id} is unreachable from here at --client-addr {address}, which clients will use: {reason}"),
+            "add",
+        ),
     }
 }
 
-/// Returns whether the node is a member. If `confirm` is set, prompts for confirmation before retiring an unused ID or
-/// reducing the cluster to a single node.
+/// Asks unless `yes` is set, and returns whether the node is a member.
 ///
 /// Returns `None` if membership is unknown: the caller may be allowed to remove nodes but not to read the cluster
 /// status.
-async fn confirm_removal(id: u64, confirm: bool, client: &Client) -> anyhow::Result<Option<bool>> {
-    let nodes = match client.cluster_status().await {
-        Ok(status) => status.nodes,
-        Err(error) if confirm => return Err(error.into()),
-        Err(_) => return Ok(None),
-    };
-    let is_member = nodes.iter().any(|node| node.id == id);
-    if nodes.iter().any(|node| node.id == id && node.facts.as_ref().is_none_or(|facts| facts.sealed)) {
-        warn(&format!(
-            "node {id} is not serving, so removing it leaves a gap in the audit trail. Keep its disk: joining that \
-             machine again closes the gap"
-        ));
+async fn confirm_removal(id: u64, yes: bool, client: &Client) -> anyhow::Result<Option<bool>> {
+    let nodes = client.cluster_status().await.ok().map(|status| status.nodes);
+    if !yes {
+        prompt::confirm(&removal_prompt(id, nodes.as_deref()), "remove")?;
     }
-    match removal_prompt(id, is_member, nodes.len()) {
-        Some(question) if confirm => prompt::confirm(&question, "remove")?,
-        _ => {}
-    }
-    Ok(Some(is_member))
+    Ok(nodes.map(|nodes| nodes.iter().any(|node| node.id == id)))
 }
 
-/// Returns the confirmation prompt for a removal, if it needs one.
-fn removal_prompt(id: u64, is_member: bool, members: usize) -> Option<String> {
-    if !is_member {
-        return Some(format!(
+fn removal_prompt(id: u64, members: Option<&[NodeStatus]>) -> String {
+    let mut lines = vec![format!("This removes node {id} permanently. Its ID can never be used again.")];
+    let Some(members) = members else { return lines.concat() };
+    let Some(node) = members.iter().find(|node| node.id == id) else {
+        return format!(
             "Node {id} is not a member. If you remove it anyway, its ID can never be used again and any certificate \
              issued for it will be rejected."
-        ));
+        );
+    };
+    if node.facts.as_ref().is_none_or(|facts| facts.sealed) {
+        lines.push(
+            "It is not serving, so removing it leaves a gap in the audit trail. Keep its disk: joining that machine \
+             again closes the gap."
+                .to_owned(),
+        );
     }
-    (members == 2).then(|| SINGLE_NODE_WARNING.to_owned())
+    if members.len() == 2 {
+        lines.push(SINGLE_NODE_WARNING.to_owned());
+    }
+    lines.join("\n")
 }
 
 /// Removes a node from the operator's `env` file, if one exists next to the CA file. Returns the path of the `env`
 /// file.
-fn remove_from_env_file(id: u64, connection: &Connection, same_cluster: anyhow::Result<()>) -> Option<PathBuf> {
-    let ca = connection.ca.as_deref()?;
-    let noted = same_cluster.and_then(|()| operator::mark_node_removed(ca, NodeId(id)));
-    noted.unwrap_or_else(|error| {
-        warn(&format!("cannot remove node {id} from the operator directory: {error:#}"));
-        None
+fn remove_from_env_file(
+    id: u64,
+    connection: &Connection,
+    same_cluster: anyhow::Result<()>,
+) -> anyhow::Result<Option<PathBuf>> {
+    let Some(ca) = connection.ca.as_deref() else { return Ok(None) };
+    // A drill uses the operator directory of the production cluster, which must keep its nodes.
+    if let Err(error) = same_cluster {
+        warn(&format!("node {id} stays in the operator directory: {error:#}"));
+        return Ok(None);
+    }
+    operator::mark_node_removed(ca, NodeId(id)).with_context(|| {
+        format!("node {id} was removed, but the operator directory still lists it. Fix that, and run the command again")
     })
 }
 
@@ -491,10 +493,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn risky_removal_requires_confirmation() {
-        assert!(removal_prompt(8, false, 3).unwrap().contains("its ID can never be used again"));
-        assert_eq!(removal_prompt(2, true, 2).as_deref(), Some(SINGLE_NODE_WARNING));
-        assert_eq!(removal_prompt(2, true, 3), None);
+    fn removal_prompt_names_each_risk() {
+        let node = |id, facts| NodeStatus { id, address: String::new(), facts };
+        let nodes = [node(1, Some(facts(false))), node(2, None), node(3, Some(facts(false)))];
+        assert!(removal_prompt(8, Some(&nodes)).contains("is not a member"));
+        assert!(removal_prompt(2, Some(&nodes)).contains("gap in the audit trail"));
+        assert!(removal_prompt(1, Some(&nodes[..2])).contains("leaves a single node"));
+        assert_eq!(removal_prompt(1, Some(&nodes)), removal_prompt(1, None));
     }
 
     fn facts(sealed: bool) -> NodeFacts {

@@ -6,7 +6,8 @@ use anyhow::{bail, ensure};
 use clap::Args;
 use cli::commands::connect;
 use cli::connection::Connection;
-use cli::output::{Output, warn};
+use cli::error::Incomplete;
+use cli::output::Output;
 use cli::tls_failure::TlsFailure;
 use client::{Client, NodeStatus, Why};
 use serde_json::json;
@@ -22,9 +23,12 @@ pub struct RestartCheckArgs {
     /// Comma-separated hosts that will run a node afterward. Fails if a voter is on any other host.
     #[arg(long, value_name = "HOSTS", value_delimiter = ',')]
     hosts: Vec<String>,
-    /// Check only --hosts, as before a rollback. Accepts unhealthy voters, and a cluster in which no node responds.
+    /// Check only --hosts, as before a rollback. Accepts unhealthy voters, and exits 6 if no node responds.
     #[arg(long, requires = "hosts")]
     hosts_only: bool,
+    /// Succeed if no node responds, because a rollback may be the only way to start them again.
+    #[arg(long, requires = "hosts_only")]
+    if_serving: bool,
     /// Succeed if the CA file does not exist, as before a deployment's first installation.
     #[arg(long)]
     if_installed: bool,
@@ -41,7 +45,7 @@ pub(super) async fn run(args: &RestartCheckArgs, output: Output) -> anyhow::Resu
     }
     let client = connect(&args.connection)?;
     if args.hosts_only {
-        return run_hosts_only(&client, &args.hosts, output).await;
+        return run_hosts_only(&client, args, output).await;
     }
     let mut cluster = client.cluster_health().await?;
     let committed = cluster.status.nodes.iter().filter_map(|node| Some(node.facts.as_ref()?.committed)).max();
@@ -59,17 +63,16 @@ pub(super) async fn run(args: &RestartCheckArgs, output: Output) -> anyhow::Resu
     output.print(&json!({ "voters": ids }), |out| writeln!(out, "all voters are serving: {ids:?}"))
 }
 
-async fn run_hosts_only(client: &Client, hosts: &[String], output: Output) -> anyhow::Result<()> {
+async fn run_hosts_only(client: &Client, args: &RestartCheckArgs, output: Output) -> anyhow::Result<()> {
     let voters = match client.cluster_health().await {
         Ok(cluster) => voters_of(&cluster),
-        // The rollback may be the only way to start the nodes again.
         Err(error) if is_outage(&error) => {
-            warn(&format!("the voters' hosts were not checked: {error}"));
+            ensure!(args.if_serving, Incomplete(format!("the voters' hosts were not checked: {error}")));
             return output.print(&json!({ "voters": [] }), |out| writeln!(out, "no node is serving"));
         }
         Err(error) => return Err(error.into()),
     };
-    check_hosts(&voters, hosts)?;
+    check_hosts(&voters, &args.hosts)?;
     let ids: Vec<u64> = voters.iter().map(|node| node.id).collect();
     output.print(&json!({ "voters": ids }), |out| writeln!(out, "all voters keep their hosts: {ids:?}"))
 }

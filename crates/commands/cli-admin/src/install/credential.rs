@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
 use clap::Args;
-use cli::output::{Output, warn};
+use cli::output::Output;
 use files::Access;
 use files::ownership::effective_uid;
 use key_service::{KeyfileKey, Keyring, ProviderKind};
@@ -29,8 +29,6 @@ const RUNNING_DIR: &str = "/run/credentials/conclave.service";
 const EXIT_CREDENTIALS: &str = "243";
 const REMEDY: &str = "Run `conclave operator protect-keyfile` as root. Unless the node is running, add `--keyfile \
                       OPERATOR_DIR/root.keyfile`";
-const NO_TPM: &str = "this machine has no TPM, so systemd encrypted the keyfile with a key in /var/lib/systemd. That \
-                      protects copies of the node's directories, but not a stolen system disk or an image of the machine";
 
 #[derive(Debug, Args)]
 pub struct ProtectKeyfileArgs {
@@ -127,9 +125,6 @@ pub(super) fn store(key: &[u8], data_dir: &Path) -> anyhow::Result<()> {
     let drop_in = format!("[Service]\nLoadCredentialEncrypted={PROTECTED_KEYFILE}\n");
     files::replace(&Path::new(DROP_IN_DIR).join("protect-keyfile.conf"), Access::Public, drop_in.as_bytes())?;
     systemctl(&["daemon-reload"]).context("`systemctl daemon-reload` failed")?;
-    if !has_tpm() {
-        warn(NO_TPM);
-    }
     Ok(())
 }
 

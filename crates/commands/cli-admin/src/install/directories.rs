@@ -7,7 +7,6 @@ use std::process::Command;
 use std::{env, fs};
 
 use anyhow::Context;
-use cli::output::warn;
 use consensus::{IncompleteDirs, is_incomplete_dir};
 use files::ownership::{effective_uid, user};
 use rustix::fs::{Access, access};
@@ -137,13 +136,18 @@ impl Owner {
             .with_context(|| format!("cannot change the owner of {}", path.display()))
     }
 
-    /// Hands over the files that `--no-copy` leaves in place. A failure is not fatal, because the medium may be read-only.
-    pub(crate) fn take_keys(self, keys: &ExternalKeys) {
+    /// Hands over the files that `--no-copy` leaves in place.
+    pub(crate) fn take_keys(self, keys: &ExternalKeys) -> anyhow::Result<()> {
         for path in [keys.keyfile_path(), keys.pin_file.as_deref()].into_iter().flatten() {
-            if let Err(error) = self.take(path) {
-                warn(&format!("{error:#}. The node stays sealed until user {} owns that file", user(self.user)));
+            // The medium may be read-only.
+            if fs::metadata(path).is_ok_and(|found| found.uid() == self.user) {
+                continue;
             }
+            self.take(path).with_context(|| {
+                format!("the node would stay sealed. Give the file to user {}, or omit --no-copy", user(self.user))
+            })?;
         }
+        Ok(())
     }
 
     /// Like [`Self::take`], including the contents of a directory.

@@ -8,6 +8,7 @@ use cli::operator_dir::OperatorDir;
 use cli::output::warn;
 use files::Access;
 use files::ownership::user;
+use platform::hardening::has_tpm;
 use server::{KeyfileSource, PROTECTED_KEYFILE, is_on_data_disk};
 use zeroize::Zeroizing;
 
@@ -147,6 +148,10 @@ fn check_systemd(node: &NodeArgs) -> anyhow::Result<()> {
     let version = systemctl(&["--version"])?;
     let release: Option<u32> = version.split_whitespace().nth(1).and_then(|number| number.parse().ok());
     ensure!(release >= Some(MIN_SYSTEMD), "it needs systemd {MIN_SYSTEMD} or later. Pass a directory instead");
+    ensure!(
+        has_tpm(),
+        "this machine has no TPM, so a stolen system disk would decrypt the keyfile. Pass a directory on another device"
+    );
     Ok(())
 }
 

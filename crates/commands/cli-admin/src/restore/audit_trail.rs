@@ -109,7 +109,7 @@ impl AuditRestore {
     /// Fails if the records will not fit on the file system of `data_dir`.
     pub(super) fn check_space(&self, data_dir: &Path) -> anyhow::Result<()> {
         // A drill may share its disk with the installed node.
-        let Ok(space) = local_node::installed_reserve().budget(data_dir) else { return Ok(()) };
+        let Ok(space) = local_node::installed_reserve()?.budget(data_dir) else { return Ok(()) };
         let needed = self.bytes().saturating_mul(DISK_PERCENT) / 100;
         anyhow::ensure!(
             needed == 0 || space.missing_for(needed) == 0,

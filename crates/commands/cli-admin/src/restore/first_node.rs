@@ -227,7 +227,7 @@ impl RestoredCluster {
                 store.store(keyfile)?;
                 report_source(keyfile, dir, data_dir)?;
             }
-            None => directories::Owner::of(data_dir).take_keys(&external),
+            None => directories::Owner::of(data_dir).take_keys(&external)?,
         }
         Ok(RestoredNode { node, config: dir.join("conclave.toml"), data_dir: data_dir.to_owned(), audit })
     }

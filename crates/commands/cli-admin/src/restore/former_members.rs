@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use axum::body::Bytes;
 use backup_store::BackupName;
-use cli::output::warn;
 use consensus::{Finding, PriorMembership, Surveyor, trusted_authorities};
 use futures_util::future::join_all;
 use http::Request;
@@ -14,7 +13,6 @@ use state::{AuthorityRole, State};
 use types::ClusterId;
 
 use super::decrypt::{RestoreInputs, shared_barrier};
-use super::selection::Position;
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -47,40 +45,42 @@ pub(super) async fn ensure_stopped(
     Ok(silent)
 }
 
-/// Warns about old members that have newer data than the newest backup. Returns `last`, raised to the highest epoch that
-/// any of them reports.
-pub(super) async fn survey(states: &RestoreInputs, prior: &PriorMembership, mut last: Position) -> Position {
+/// Fails if an old member has, or may have, newer data than the newest backup.
+pub(super) async fn ensure_none_is_newer(states: &RestoreInputs, prior: &PriorMembership) -> anyhow::Result<()> {
     let newest = states.newest();
     let surveyor = shared_barrier(&states.unsealed).ok();
     let surveyor =
         surveyor.and_then(|barrier| Surveyor::with_temporary_certificate(barrier, prior.next_id(), &newest.state));
     // A backup from a release without a node CA cannot authenticate to peers.
-    let Some(surveyor) = surveyor else { return last };
+    let Some(surveyor) = surveyor else { return Ok(()) };
     let mut surveys = Vec::new();
     for (id, member) in prior.members() {
         surveys.push(surveyor.survey(id, &member.peer_address));
     }
+    let mut newer = Vec::new();
     for ((_, member), finding) in prior.members().zip(join_all(surveys).await) {
         let at = &member.peer_address;
         let index = newest.header.index;
         let found = match finding {
-            Finding::Survivor(survivor) if !survivor.has_quorum && survivor.last.index > index => {
+            Finding::Survivor(survivor) if survivor.last.index > index => {
                 format!("node {} at {at} has a newer log than the backup", survivor.node)
             }
-            Finding::LaterEpoch { epoch, is_proven, .. } => {
-                last.0 = if is_proven { last.0.max(epoch.epoch) } else { last.0 };
+            Finding::LaterEpoch { epoch, .. } => {
                 format!("the node at {at} was restored or recovered on {epoch}, which the backup does not include")
             }
             Finding::Sealed => format!("the node at {at} is sealed and may have a newer log than the backup"),
             Finding::Unknown(reason) => format!("the node at {at} may have a newer log than the backup ({reason})"),
             Finding::Survivor(_) | Finding::Unreachable(_) | Finding::NoData => continue,
         };
-        warn(&format!(
-            "{found}. A restore loses all changes made after the backup. To keep them, stop that \
-             node and run `conclave cluster recover` on it instead"
-        ));
+        newer.push(found);
     }
-    last
+    anyhow::ensure!(
+        newer.is_empty(),
+        "{}. A restore would lose all changes made after the backup, so nothing was written. To keep them, stop that \
+         node and run `conclave cluster recover` on its machine. To discard them, stop it and restore again",
+        newer.join(", and ")
+    );
+    Ok(())
 }
 
 /// Returns whether a node is ready to serve requests, or `None` if it does not respond.

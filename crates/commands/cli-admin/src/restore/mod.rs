@@ -6,7 +6,7 @@
 //! 3. Select the audit files next to the backups.
 //! 4. Summarize what is and is not restored, and apply `--revoke-credentials`.
 //! 5. Determine the client CAs to trust.
-//! 6. Check that no member of the old cluster is still serving, except for a drill or a clone.
+//! 6. Check that no member of the old cluster is still serving or has newer data, except for a drill or a clone.
 //! 7. Write the first node of the next epoch to its configuration and data directories, and import the audit files.
 
 pub mod args;
@@ -25,10 +25,14 @@ pub(crate) mod summary;
 #[cfg(test)]
 mod tests;
 
+use std::time::{Duration, UNIX_EPOCH};
+
 use anyhow::Context;
 use cli::error::Inconclusive;
+use cli::output::format::date;
 use cli::output::progress::Progress;
-use cli::output::{Output, warn};
+use cli::output::{Output, note, warn};
+use cli::repeat;
 use consensus::Clock;
 use serde_json::json;
 use server::SystemClock;
@@ -80,6 +84,11 @@ async fn restore(args: &RestoreArgs, output: Output) -> anyhow::Result<()> {
         summary.blockers = Box::pin(prepare(args, &sources, &states, state)).await?.blockers;
         summary.audit = Some(states.audit.check()?);
         let printed = output.print(&summary.json(), |out| summary.write(out));
+        if summary.blockers.is_empty() && !args.hosts.is_empty() && output != Output::Json {
+            let at = args.at.map(|at| date(UNIX_EPOCH + Duration::from_millis(at.as_millis())));
+            let command = repeat::command_without("--check", at.as_deref().map(|at| ("--at", at)));
+            note(&format!("to apply this plan, run `{command}`"));
+        }
         // A closed pipe must not hide the verdict.
         return if summary.blockers.is_empty() {
             printed
@@ -145,9 +154,11 @@ async fn prepare(
     } else {
         let cluster = states.newest().header.cluster;
         let prior = states.prior()?;
-        let silent = former_members::ensure_stopped(cluster, &prior, &state, &clients.trusted).await;
-        let last = Box::pin(former_members::survey(states, &prior, sources.last())).await;
-        (RestoredCluster::next_epoch(states, state, last, clients, args)?, silent)
+        let silent = match former_members::ensure_stopped(cluster, &prior, &state, &clients.trusted).await {
+            Ok(silent) => Box::pin(former_members::ensure_none_is_newer(states, &prior)).await.map(|()| silent),
+            serving => serving,
+        };
+        (RestoredCluster::next_epoch(states, state, sources.last(), clients, args)?, silent)
     };
     restored.check(args)?;
     let directories = first_node::check_directories(args).and_then(|()| states.audit.check_space(&args.data_dir));

@@ -2,7 +2,8 @@
 
 use std::io::{self, Write};
 
-use cli::output::{Output, warn};
+use cli::error::Incomplete;
+use cli::output::Output;
 use key_service::Share;
 use proto::cluster::v1 as pb;
 use serde_json::{Value, json};
@@ -23,6 +24,11 @@ pub(crate) fn write_shares(out: &mut dyn Write, shares: &[&str]) -> io::Result<(
 }
 
 pub(super) fn changed(changed: &pb::ChangeKeyringResponse, output: Output) -> anyhow::Result<()> {
+    print_change(changed, output)?;
+    ensure_complete(changed)
+}
+
+pub(super) fn print_change(changed: &pb::ChangeKeyringResponse, output: Output) -> anyhow::Result<()> {
     let providers: Vec<Value> = changed.providers.iter().map(provider_json).collect();
     let json = json!({
         "revision": changed.revision,
@@ -44,20 +50,26 @@ pub(super) fn changed(changed: &pb::ChangeKeyringResponse, output: Output) -> an
             writeln!(out, "revoked all sessions in all accounts")?;
         }
         write_retained_backups(out, changed)
-    })?;
+    })
+}
+
+/// Fails with [`Incomplete`] if a member still has the old keys.
+fn ensure_complete(changed: &pb::ChangeKeyringResponse) -> anyhow::Result<()> {
+    let mut gaps = Vec::new();
     for pb::PendingMember { id, reason } in &changed.uncompacted_members {
-        warn(&format!(
+        gaps.push(format!(
             "the log of node {id} may still hold the new barrier key encrypted with the old one: {reason}. If the node \
              is down, run the command again when it is back"
         ));
     }
     for pb::PendingMember { id, reason } in &changed.pending_members {
-        warn(&format!(
+        gaps.push(format!(
             "node {id} has not stored the new keyring, because {reason}. It unseals with its old keyring until it has \
              caught up. Before you destroy an old key or shares, check that `conclave cluster health` reports no problem \
              for it"
         ));
     }
+    anyhow::ensure!(gaps.is_empty(), Incomplete(format!("the keyring was changed, but:\n  {}", gaps.join("\n  "))));
     Ok(())
 }
 

@@ -294,7 +294,7 @@ async fn rekey(
         provider_text(&new)
     );
     prompt::set_interrupt_message(both_count.clone())?;
-    display::changed(&changed, output)?;
+    display::print_change(&changed, output)?;
     drop(changed);
 
     let wanted = usize::from(threshold);

@@ -40,14 +40,15 @@ pub(super) async fn collect(options: &ConnectionOptions, connection: &Connection
 }
 
 async fn run(name: &str, words: &str, options: &ConnectionOptions) -> Part {
-    let ConnectionOptions { cluster, endpoints, ca, cert, key, region } = options;
+    let ConnectionOptions { cluster, endpoints, ca, cert, key, region, project, no_project } = options;
     let texts = [("--cluster", cluster), ("--endpoints", endpoints), ("--region", region)];
     let texts = texts.map(|(flag, value)| (flag, value.as_ref().map(OsStr::new)));
-    let paths =
-        [("--ca", ca), ("--cert", cert), ("--key", key)].map(|(flag, path)| (flag, path.as_ref().map(OsStr::new)));
+    let paths = [("--ca", ca), ("--cert", cert), ("--key", key), ("--project", project)]
+        .map(|(flag, path)| (flag, path.as_ref().map(OsStr::new)));
     let given = texts.into_iter().chain(paths).filter_map(|(flag, value)| Some([OsStr::new(flag), value?]));
     let mut command = Command::new(platform::process::executable());
     command.args(words.split(' ')).args(["--output", "json"]).args(given.flatten());
+    command.args(no_project.then_some("--no-project"));
     Part::from_command(&format!("cluster/{name}.json"), &format!("conclave {words}"), &mut command).await
 }
 

@@ -71,7 +71,7 @@ pub fn run(args: &SupportBundleArgs, output: Output) -> anyhow::Result<()> {
         return Ok(out.write_all(&bytes).and_then(|()| out.flush())?);
     }
     let data_dir = args.config.as_deref().and_then(local_node::configured_data_dir);
-    let reserve = data_dir.and_then(|dir| local_node::reserve_of(&dir)).unwrap_or_else(local_node::installed_reserve);
+    let reserve = local_node::first_known_reserve(data_dir.into_iter().chain([local_node::installed_data_dir()]));
     reserve
         .require_unreserved(&args.out, bytes.len() as u64)
         .with_context(|| format!("cannot write {path}; choose another disk, or pass `--out -`"))?;

@@ -153,7 +153,7 @@ fn system(data_dir: Option<&Path>) -> String {
     let mut text = format!("{cpus} CPUs, {}\n", std::env::consts::ARCH);
     if let Some(dir) = data_dir
         && let Ok(Space { free, total, free_inodes }) = Space::of(dir)
-        && let Ok(Budget { reserve, .. }) = local_node::reserve_of(dir).unwrap_or_default().budget(dir)
+        && let Ok(Budget { reserve, .. }) = local_node::first_known_reserve([dir]).budget(dir)
     {
         let inodes = free_inodes.map(|inodes| format!(", {inodes} inodes free")).unwrap_or_default();
         text += &format!("data directory: {free} of {total} bytes free, {reserve} reserved{inodes}\n");

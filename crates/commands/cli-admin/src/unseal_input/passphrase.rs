@@ -57,9 +57,10 @@ pub(crate) fn new_passphrase() -> anyhow::Result<Zeroizing<Vec<u8>>> {
         "expected the new passphrase but found a share: remove the empty lines between the shares. Nothing was \
          changed"
     );
-    if let Some(addition) = invisible_character_warning(&typed) {
-        warn(addition);
-    }
+    anyhow::ensure!(
+        typed.trim().len() == typed.len(),
+        "the new passphrase begins or ends with a space: remove it. Nothing was changed"
+    );
     if io::stdin().is_terminal() {
         let again = line("Repeat the passphrase: ")?;
         anyhow::ensure!(

@@ -17,8 +17,8 @@ use types::shell::quoted;
 use super::login::session::Session;
 use super::{block_on, connect_in};
 use crate::connection::aws::{ACCESS_KEY_ID, AccessKey};
-use crate::connection::warnings::{warn_certificate_validity, warn_ignored_env};
-use crate::connection::web_identity::{ROLE_ARN, ROLE_SESSION_NAME, TOKEN_FILE, WebIdentity};
+use crate::connection::warnings::warn_certificate_validity;
+use crate::connection::web_identity::{ROLE_ARN, ROLE_SESSION_NAME, TOKEN_FILE, Token, WebIdentity};
 use crate::connection::{Caller, Connection, ConnectionOptions, Environment};
 use crate::output::{Output, warn};
 
@@ -76,7 +76,7 @@ fn serve(mut config: Config, options: ConnectionOptions, output: Output) -> anyh
     if let Some(warning) = platform::Limitation::Memory.warning() {
         warn(warning);
     }
-    warn_about_aws_token(&config);
+    refuse_other_aws_token(&config)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let result = runtime.block_on(async {
         let mut interrupt = signal(SignalKind::interrupt())?;
@@ -103,16 +103,18 @@ fn serve(mut config: Config, options: ConnectionOptions, output: Output) -> anyh
 }
 
 /// AWS's agent takes its token from this variable, so programs that were set up for it may send that token.
-fn warn_about_aws_token(config: &Config) {
+fn refuse_other_aws_token(config: &Config) -> Result<(), Usage> {
     let names_token_file = |value: &String| {
         value.strip_prefix("file://").is_some_and(|path| config.token_file == std::path::Path::new(path))
     };
     if Environment::from_process().text("AWS_TOKEN").is_some_and(|value| !names_token_file(&value)) {
-        warn(&format!(
-            "AWS_TOKEN is ignored: programs must send the token in {}. To use another file, set `token_file`",
+        return Err(Usage(format!(
+            "AWS_TOKEN names another token than the one in {}, which programs must send. Unset it, or set `token_file` \
+             to its file",
             config.token_file.display()
-        ));
+        )));
     }
+    Ok(())
 }
 
 /// Fills in the options that the command line omits. The environment supplies the rest.
@@ -121,26 +123,26 @@ fn with_config(options: ConnectionOptions, config: &Config) -> ConnectionOptions
         return options;
     }
     ConnectionOptions {
-        cluster: None,
         endpoints: options.endpoints.or_else(|| Some(config.endpoints.join(","))),
         ca: options.ca.or_else(|| config.ca.clone()),
         cert: options.cert.or_else(|| config.certificate.clone()),
         key: options.key.or_else(|| config.key.clone()),
         region: options.region.or_else(|| config.region.clone()),
+        ..options
     }
 }
 
 /// Creates the agent's client. Unlike other commands, the agent uses the session of `conclave login` only if it has no
 /// credentials of its own, so that a person's login cannot change a service's identity.
 fn connect(connection: &Connection, config: &Config) -> anyhow::Result<Client> {
-    warn_ignored_env(connection);
     let environment = Environment::from_process();
     let session_name = config.role_session_name.clone().or_else(|| environment.text(ROLE_SESSION_NAME));
     let role_session_name = session_name.unwrap_or_else(|| DEFAULT_SESSION_NAME.to_owned());
     if let Some(token_file) = web_identity_token_file(connection, config, environment) {
         let role_arn = config.role_arn.clone().or_else(|| environment.text(ROLE_ARN));
         ensure!(role_arn.is_some(), Usage(format!("a web identity token needs a role: set `role_arn` or {ROLE_ARN}")));
-        let connection = connection.clone().with_web_identity(WebIdentity { token_file, role_arn, role_session_name });
+        let identity = WebIdentity { token: Token::File(token_file), role_arn, role_session_name };
+        let connection = connection.clone().with_web_identity(identity);
         return connect_in(None, &connection, |builder| builder);
     }
     warn_certificate_validity(connection);

@@ -10,7 +10,9 @@ use super::login::session::{self, Session};
 use super::login::{identity_mismatch, members, renewal};
 use crate::connection::aws::AccessKey;
 use crate::connection::freshness::FreshnessArgs;
-use crate::connection::warnings::{warn_certificate_validity, warn_ignored_env};
+use crate::connection::job_token::JobToken;
+use crate::connection::warnings::warn_certificate_validity;
+use crate::connection::web_identity::{Token, describe_claims};
 use crate::connection::{Caller, Connection};
 use crate::error::{self, Credential};
 use crate::input::{read_certificates, read_key_pair, read_token};
@@ -27,10 +29,11 @@ pub(crate) fn connect_for(connection: &Connection, freshness: FreshnessArgs) -> 
 }
 
 fn build_client(connection: &Connection, consistency: Consistency) -> anyhow::Result<Client> {
-    warn_ignored_env(connection);
     warn_certificate_validity(connection);
     let session = Session::of(connection)?;
-    identity_mismatch::warn_on_mismatch(connection);
+    if session.is_none() {
+        identity_mismatch::ensure_one_identity(connection)?;
+    }
     print_renewal_warnings();
     let client = connect_in(session.as_ref(), connection, |builder| builder.consistency(consistency))?;
     members::start_refresh(&client, connection);
@@ -78,11 +81,19 @@ fn connect_as_caller(builder: Builder, connection: &Connection) -> anyhow::Resul
         Caller::Certificate { cert, key } => (Credential::Certificate, with_certificate(builder, cert, key)?),
         Caller::AccessKey(key) => {
             let credential = if key.session_token.is_some() { Credential::SessionToken } else { Credential::AccessKey };
-            (credential, with_access_key(builder, key).ok_or_else(|| session::no_session_error(connection))?)
+            (
+                credential,
+                with_access_key(builder, key, connection).ok_or_else(|| session::no_session_error(connection))?,
+            )
         }
-        Caller::WebIdentity { token_file, role_arn, role_session_name } => {
+        Caller::WebIdentity { token: Token::Job(job), role_arn, role_session_name } => {
+            let job = job.clone();
+            let builder = builder.web_identity_from(role_arn, role_session_name, move || fetch_job_token(job.clone()));
+            (Credential::WebIdentity { claims: None }, builder)
+        }
+        Caller::WebIdentity { token: Token::File(token_file), role_arn, role_session_name } => {
             let token = Zeroizing::new(read_token(token_file).map_err(|error| Usage(format!("{error:#}")))?);
-            let claims = crate::connection::web_identity::describe_claims(&token);
+            let claims = describe_claims(&token);
             (Credential::WebIdentity { claims }, builder.web_identity(role_arn, role_session_name, token_file))
         }
     };
@@ -90,10 +101,17 @@ fn connect_as_caller(builder: Builder, connection: &Connection) -> anyhow::Resul
     Ok(builder.connect().map_err(usage)?)
 }
 
+async fn fetch_job_token(job: JobToken) -> anyhow::Result<String> {
+    let token = job.fetch().await?;
+    error::set_credential(Credential::WebIdentity { claims: describe_claims(&token) });
+    Ok(token.to_string())
+}
+
 /// Returns `None` if the key's secret is unavailable.
-fn with_access_key(builder: Builder, key: &AccessKey) -> Option<Builder> {
+fn with_access_key(builder: Builder, key: &AccessKey, connection: &Connection) -> Option<Builder> {
     if key.profile.is_some() {
-        return Some(builder.credential_provider(renewal::provider_behind_profile(key).or_else(|| key.provider())?));
+        let provider = renewal::provider_behind_profile(key).or_else(|| key.provider(connection.target()))?;
+        return Some(builder.credential_provider(provider));
     }
     let token = key.session_token.as_ref().map(|token| token.as_str());
     Some(builder.access_key(&key.id, key.secret.as_ref()?.as_str(), token))

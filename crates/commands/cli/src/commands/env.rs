@@ -8,8 +8,8 @@ use http::uri::Authority;
 use types::report::Usage;
 use types::shell::quoted;
 
-use crate::connection::Environment;
 use crate::connection::sourced_env::SOURCED_ENDPOINTS;
+use crate::connection::{CLUSTER, Environment};
 use crate::output::Output;
 
 /// These override `AWS_ENDPOINT_URL`, so they must follow it if they are set.
@@ -30,12 +30,12 @@ pub fn run(endpoints: &str, syntax: Syntax, output: Output) -> anyhow::Result<()
     output.print(&variables, |out| match syntax {
         Syntax::Shell => {
             variables.iter().try_for_each(|(name, value)| writeln!(out, "export {name}={}", quoted(value)))?;
-            writeln!(out, "unset {SOURCED_ENDPOINTS}")
+            writeln!(out, "unset {SOURCED_ENDPOINTS} {CLUSTER}")
         }
         Syntax::Powershell => {
             let script = Format::PowerShell.write(variables.iter().map(|(name, value)| (*name, value.as_str())));
             out.write_all(script.map_err(std::io::Error::other)?.as_bytes())?;
-            writeln!(out, "$env:{SOURCED_ENDPOINTS} = $null")
+            writeln!(out, "$env:{SOURCED_ENDPOINTS} = $null\n$env:{CLUSTER} = $null")
         }
     })
 }

@@ -101,8 +101,7 @@ pub fn run(args: &ExportArgs, output: Output) -> anyhow::Result<()> {
         ExportFormat::Docker => as_variables(args, &secrets, Format::Docker),
     }?;
     let Some(path) = &args.out else { return print_document(&text) };
-    let Written { is_changed, warning } = inject::file::replace(path, text.as_bytes(), FileOptions::default())?;
-    warning.as_deref().into_iter().for_each(warn);
+    let Written { is_changed } = inject::file::replace(path, text.as_bytes(), FileOptions::default())?;
     let json = json!({ "Path": path.to_string_lossy(), "Changed": is_changed, "Count": secrets.len() });
     output.print_done(&json, &format!("{}: {}", path.display(), if is_changed { "written" } else { "unchanged" }), "")
 }
@@ -150,8 +149,10 @@ fn to_variables(args: &ExportArgs, secrets: &[Secret]) -> anyhow::Result<Vec<Var
     for message in variables::traffic_warnings(&variables, naming.system).iter() {
         warn(message);
     }
-    for message in variables::reference_warnings(&variables) {
-        warn(&message);
+    for Variable { name, value, origin } in &variables {
+        if let Some(problem) = env_file::reference_warning(value) {
+            anyhow::bail!("{name} from {origin} {problem}");
+        }
     }
     Ok(variables)
 }

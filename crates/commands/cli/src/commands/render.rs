@@ -61,14 +61,13 @@ pub fn run(args: &RenderArgs, output: Output) -> anyhow::Result<()> {
         let client = connect(&args.connection)?;
         let snapshot = Snapshot::new(&client);
         let Some(path) = args.out.as_ref().filter(|_| !args.check) else {
-            return print(&template.render(&snapshot).await?, args.check, output);
+            return print(&template.render(&snapshot, args.out.as_deref()).await?, args.check, output);
         };
         let options = FileOptions { mode: args.mode.unwrap_or(0o600), owner: args.owner, group: args.group };
         let file = RenderedFile { id: 0, template_path: args.template.clone(), template, path: path.clone(), options };
         let mut group = FileGroup::new(file, reload);
         let written = group.write(&snapshot).await.map_err(|failure| failure.error)?;
         drop(snapshot);
-        written.iter().filter_map(|written| written.warning.as_deref()).for_each(warn);
         let is_changed = written.iter().any(|written| written.is_changed);
         let json = json!({ "Path": path.to_string_lossy(), "Changed": is_changed, "Secrets": group.secrets() });
         let sentence = format!("{}: {}", path.display(), if is_changed { "written" } else { "unchanged" });
@@ -94,10 +93,7 @@ fn print(rendered: &Rendered, only_secrets: bool, output: Output) -> anyhow::Res
 /// Keeps the file up to date until SIGINT or SIGTERM.
 async fn keep_current(client: Client, group: FileGroup, path: &Path) -> anyhow::Result<()> {
     let report = |_, event: Event| match event {
-        Event::Written(written) if written.is_changed => {
-            note(&format!("{}: written", path.display()));
-            written.warning.as_deref().into_iter().for_each(warn);
-        }
+        Event::Written(written) if written.is_changed => note(&format!("{}: written", path.display())),
         Event::Failed(_, error) => {
             warn(&stdio::escape(&format!("{error:#}; retrying")));
             suggest_grant(&error);

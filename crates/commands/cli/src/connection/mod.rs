@@ -1,22 +1,20 @@
 //! Resolves a command's target cluster and the caller's credentials.
 //!
-//! The cluster comes from the first of these sources that specifies one:
-//!
-//! 1. `--cluster`, a cluster saved by `conclave login`;
-//! 2. `--endpoints` or `CONCLAVE_ENDPOINTS`;
-//! 3. `CONCLAVE_CLUSTER`, also a saved cluster;
-//! 4. the endpoint that the AWS tools use in this shell;
-//! 5. the only saved cluster.
-//!
-//! Command-line options always override individual settings. Without a certificate, the caller uses the access key that
-//! `aws` would use, and without that, the web identity in the AWS variables.
+//! `choice` decides between a saved login and the shell's settings, and this module reads the chosen one. Options
+//! override individual settings. Without a certificate, the caller uses the access key that `aws` would use, and without
+//! that, a web identity.
 
 pub mod aws;
+pub(crate) mod choice;
 pub(crate) mod freshness;
+pub(crate) mod job_token;
 pub mod nodes;
+pub(crate) mod project;
 pub(crate) mod renewal;
 pub mod saved_clusters;
 pub mod sourced_env;
+#[cfg(test)]
+pub(crate) mod testing;
 pub(crate) mod warnings;
 pub(crate) mod web_identity;
 
@@ -28,13 +26,17 @@ use clap::builder::{OsStringValueParser, TypedValueParser};
 use clap::{ArgMatches, Args, Command, Error, FromArgMatches};
 use types::report::Usage;
 
-use self::aws::AccessKey;
+use self::aws::{AccessKey, Target};
+use self::choice::{Choice, Facts, Source};
 use self::saved_clusters::SavedCluster;
-use self::web_identity::WebIdentity;
+use self::web_identity::{Token, WebIdentity};
 
-const CLUSTER: &str = "CONCLAVE_CLUSTER";
-const ENDPOINTS: &str = "CONCLAVE_ENDPOINTS";
-const CA: &str = "CONCLAVE_CA";
+pub(crate) const CLUSTER: &str = "CONCLAVE_CLUSTER";
+pub(crate) const ENDPOINTS: &str = "CONCLAVE_ENDPOINTS";
+pub(crate) const CA: &str = "CONCLAVE_CA";
+pub(crate) const ENVIRONMENT: &str = "CONCLAVE_ENVIRONMENT";
+/// Unlike `AWS_REGION`, which is often meant for AWS, this overrides the region of a saved login.
+pub(crate) const OWN_REGION: &str = "CONCLAVE_REGION";
 const CERTIFICATE: &str = "CONCLAVE_CERT";
 const KEY: &str = "CONCLAVE_KEY";
 const REGION: &str = "AWS_REGION";
@@ -60,9 +62,15 @@ pub struct ConnectionOptions {
     /// Private key of the client certificate (PEM) [env: CONCLAVE_KEY].
     #[arg(long, global = true, value_name = "FILE", help_heading = HEADING, value_parser = path())]
     pub key: Option<PathBuf>,
-    /// Region [env: AWS_REGION] [default: the cluster's default region].
+    /// Region [env: CONCLAVE_REGION] [default: the saved login's, or without one AWS_REGION, or the cluster's default].
     #[arg(long, global = true, value_name = "R", help_heading = HEADING)]
     pub region: Option<String>,
+    /// Project file, or the directory that has it [default: the nearest .conclave.toml].
+    #[arg(long, global = true, value_name = "PATH", help_heading = HEADING)]
+    pub project: Option<PathBuf>,
+    /// Do not read a project file.
+    #[arg(long, global = true, conflicts_with = "project", help_heading = HEADING)]
+    pub no_project: bool,
 }
 
 /// Parses a path, allowing an empty one, which is treated as unset.
@@ -71,7 +79,13 @@ fn path() -> impl TypedValueParser<Value = PathBuf> {
 }
 
 impl ConnectionOptions {
-    fn without_empty(self) -> Self {
+    pub(crate) fn has_certificate(&self, environment: Environment<'_>) -> bool {
+        let mut options = [&self.cert, &self.key].into_iter().flatten();
+        options.any(|path| !path.as_os_str().is_empty())
+            || [CERTIFICATE, KEY].iter().any(|name| environment.path(name).is_some())
+    }
+
+    pub(crate) fn without_empty(self) -> Self {
         let text = |text: Option<String>| text.filter(|text| !text.is_empty());
         let path = |path: Option<PathBuf>| path.filter(|path| !path.as_os_str().is_empty());
         Self {
@@ -81,6 +95,7 @@ impl ConnectionOptions {
             cert: path(self.cert),
             key: path(self.key),
             region: text(self.region),
+            ..self
         }
     }
 }
@@ -134,10 +149,8 @@ pub struct Details {
     pub(crate) access_key: Option<AccessKey>,
     /// Used when the caller has neither a certificate nor an access key.
     pub(crate) web_identity: Option<WebIdentity>,
-    /// Warning about an ignored setting that may point to a different cluster.
-    pub(crate) ignored_setting: Option<String>,
-    /// Warning that the environment overrides the saved cluster's region.
-    pub(crate) overridden_region: Option<String>,
+    /// Whether the certificate comes from a variable, so that no option or saved login has chosen the identity.
+    pub(crate) has_inherited_certificate: bool,
     /// Why settings are missing, if the reason is more specific than "not provided".
     pub(crate) problem: Option<String>,
 }
@@ -155,44 +168,30 @@ pub(crate) struct CertificateConnection<'a> {
 pub(crate) enum Caller<'a> {
     Certificate { cert: &'a Path, key: &'a Path },
     AccessKey(&'a AccessKey),
-    WebIdentity { token_file: &'a Path, role_arn: &'a str, role_session_name: &'a str },
+    WebIdentity { token: &'a Token, role_arn: &'a str, role_session_name: &'a str },
 }
 
 impl Connection {
-    /// Resolves the connection from the options, the environment and the saved clusters.
+    /// Resolves the connection. If that fails, it has no settings, and reports why when they are requested.
     pub fn find(options: ConnectionOptions, environment: Environment<'_>) -> Self {
-        let options = options.without_empty();
-        if let Some(name) = options.cluster.clone() {
-            return Self::remembered(&name, options, environment);
+        match choice::choose(&options, None, &Facts::collect(&options, environment)) {
+            Ok(choice) => Self::of(&choice, options, environment),
+            Err(problem) => Self::default().with(|details| details.problem = Some(problem)),
         }
-        let named = environment.text(CLUSTER);
-        let is_by_option = options.endpoints.is_some();
-        let given = Self::from_options(options.clone(), environment);
-        match (&given.endpoints, named) {
-            (Some(_), Some(name)) if !is_by_option && environment.text(ENDPOINTS).is_some() => {
-                let ignored_setting = format!(
-                    "{CLUSTER}={name} is ignored because {ENDPOINTS} is set: unset the latter, or pass --cluster \
-                     {name}"
-                );
-                given.with(|details| details.ignored_setting = Some(ignored_setting))
-            }
-            (Some(_), None) => given,
-            (Some(_), Some(_)) if is_by_option => given,
-            (_, Some(name)) => Self::remembered(&name, options, environment),
-            (None, None) => match saved_clusters::names(environment).as_slice() {
-                [] => given,
-                [only] => {
-                    let warning = given.details.problem.map(|problem| format!("using the cluster {only}: {problem}"));
-                    Self::remembered(only, options, environment).with(|details| details.ignored_setting = warning)
-                }
-                several => {
-                    let several = several.join(", ");
-                    let problem =
-                        format!("several clusters are saved ({several}): select one with --cluster or {CLUSTER}");
-                    given.with(|details| details.problem = Some(problem))
-                }
-            },
+    }
+
+    /// Reads the settings and credentials of the chosen source.
+    pub(crate) fn of(choice: &Choice, options: ConnectionOptions, environment: Environment<'_>) -> Self {
+        let options = ConnectionOptions { region: choice.region.clone(), ..options };
+        match &choice.source {
+            Source::Login { name, saved, .. } => Self::from_saved(name, (**saved).clone(), options, environment),
+            Source::Shell => Self::from_options(options, environment),
         }
+    }
+
+    /// Returns what a `credential_process` is told about the cluster.
+    pub(crate) fn target(&self) -> Target {
+        Target { endpoints: self.endpoints.clone(), ca: self.ca.clone() }
     }
 
     fn with(mut self, change: impl FnOnce(&mut Details)) -> Self {
@@ -225,13 +224,14 @@ impl Connection {
     /// cluster that the caller is logging in to, whose previous session is not a source of credentials.
     pub(crate) fn from_options(options: ConnectionOptions, environment: Environment<'_>) -> Self {
         let options = options.without_empty();
+        let has_inherited_certificate = options.cert.is_none() && environment.path(CERTIFICATE).is_some();
         let given = Self {
             endpoints: options.endpoints.or_else(|| sourced_env::endpoints(environment)),
             ca: options.ca.or_else(|| environment.path(CA)),
             cert: options.cert.or_else(|| environment.path(CERTIFICATE)),
             key: options.key.or_else(|| environment.path(KEY)),
             region: options.region.or_else(|| environment.text(REGION)),
-            ..Self::default()
+            details: Box::new(Details { has_inherited_certificate, ..Details::default() }),
         };
         let is_own_login = options.cluster.is_some_and(|name| aws::uses_login_of(&name, environment));
         given.with_aws_settings(is_own_login, environment)
@@ -243,11 +243,9 @@ impl Connection {
         if self.cert.is_some() || self.key.is_some() {
             return self;
         }
-        let needs_key = |endpoint: Option<&str>| !is_own_login && (self.endpoints.is_some() || endpoint.is_some());
-        let settings = match aws::Settings::resolve(environment, needs_key) {
+        let settings = match aws::Settings::resolve(environment, (!is_own_login).then(|| self.target())) {
             Ok(settings) => settings,
             Err(problem) => {
-                // Keep the endpoint, or the command would fall back to a saved cluster instead of failing.
                 let endpoints = self.endpoints.or_else(|| aws::endpoint_from_env(environment));
                 let ca = self.ca.or_else(|| environment.path(aws::CA_BUNDLE));
                 return Self { endpoints, ca, ..self }.with(|details| details.problem = Some(problem));
@@ -257,22 +255,17 @@ impl Connection {
         // A profile without an endpoint is intended for AWS itself, so its errors are not the reason that no cluster
         // was found.
         let access_key = settings.access_key;
-        let problem = settings.problem.filter(|_| endpoints.is_some());
         let web_identity = settings.web_identity;
+        let lacks_token = access_key.is_none() && web_identity.is_none();
+        let has_role = environment.text(web_identity::ROLE_ARN).is_some();
+        let job_problem = (lacks_token && has_role).then(|| job_token::missing_declaration(environment)).flatten();
+        let problem = job_problem.or(settings.problem).filter(|_| endpoints.is_some());
         Self {
             endpoints,
             ca: self.ca.or(settings.ca),
             region: self.region.or(settings.region),
             details: Box::new(Details { access_key, web_identity, problem, ..*self.details }),
             ..self
-        }
-    }
-
-    fn remembered(name: &str, options: ConnectionOptions, environment: Environment<'_>) -> Self {
-        let name = &saved_clusters::resolve_name(name, environment);
-        match saved_clusters::find(name, environment) {
-            Ok(cluster) => Self::from_saved(name, cluster, options, environment),
-            Err(problem) => Self::default().with_cluster_name(name).with(|details| details.problem = Some(problem)),
         }
     }
 
@@ -284,7 +277,11 @@ impl Connection {
         environment: Environment<'_>,
     ) -> Self {
         let options = options.without_empty();
-        let (access_key, problem) = match cluster.access_key(environment) {
+        let target = Target {
+            endpoints: options.endpoints.or_else(|| Some(cluster.endpoints.clone())),
+            ca: options.ca.or_else(|| Some(saved_clusters::trusted_ca(name, cluster.ca.clone(), environment))),
+        };
+        let (access_key, problem) = match cluster.access_key(&target, environment) {
             Ok(_) if cluster.user.is_some() => {
                 (None, Some(format!("no active password session: run `conclave login --cluster {name}`")))
             }
@@ -294,29 +291,15 @@ impl Connection {
             Ok(access_key) => (access_key, None),
             Err(problem) => (None, Some(problem)),
         };
-        let overridden_region = match (&options.region, environment.text(REGION), &cluster.region) {
-            (None, Some(used), Some(saved)) if used != *saved => Some(format!(
-                "{REGION} selects the region {used}, but the cluster {name} was saved with {saved}: unset it, or \
-                 choose with --region"
-            )),
-            _ => None,
-        };
-        let region = options.region.or_else(|| environment.text(REGION)).or(cluster.region);
         let web_identity = WebIdentity::from_env(environment).filter(|_| problem.is_none());
-        let details = Details {
-            cluster: Some(name.to_owned()),
-            access_key,
-            web_identity,
-            ignored_setting: None,
-            overridden_region,
-            problem,
-        };
+        let details =
+            Details { cluster: Some(name.to_owned()), access_key, web_identity, problem, ..Details::default() };
         Self {
-            endpoints: options.endpoints.or(Some(cluster.endpoints)),
-            ca: options.ca.or_else(|| Some(saved_clusters::trusted_ca(name, cluster.ca, environment))),
+            endpoints: target.endpoints,
+            ca: target.ca,
             cert: options.cert.or(cluster.cert),
             key: options.key.or(cluster.key),
-            region,
+            region: options.region.or(cluster.region),
             details: Box::new(details),
         }
     }
@@ -363,18 +346,15 @@ impl Connection {
         match (&self.cert, &self.key, &*self.details) {
             (Some(cert), Some(key), _) => Ok(Caller::Certificate { cert, key }),
             (None, None, Details { access_key: Some(access_key), .. }) => Ok(Caller::AccessKey(access_key)),
-            (
-                None,
-                None,
-                Details { web_identity: Some(WebIdentity { token_file, role_arn, role_session_name }), .. },
-            ) => {
+            (None, None, Details { web_identity: Some(WebIdentity { token, role_arn, role_session_name }), .. }) => {
                 let missing = || Usage(format!("a web identity token needs a role: set {}", web_identity::ROLE_ARN));
                 let role_arn = role_arn.as_deref().ok_or_else(missing)?;
-                Ok(Caller::WebIdentity { token_file, role_arn, role_session_name })
+                Ok(Caller::WebIdentity { token, role_arn, role_session_name })
             }
             (None, None, Details { problem: None, .. }) => Err(Usage(format!(
                 "no credentials found: set a client certificate ({CERTIFICATE} and {KEY}), an AWS access key ({} and \
-                 {}) or a web identity ({} and {}), or run `conclave login --user NAME` or `conclave login --sso`",
+                 {}) or a web identity ({} and {}), or run `conclave login --user NAME` or `conclave login --sso`. \
+                 A program inherits the credential of `conclave run` only with --no-isolate",
                 aws::ACCESS_KEY_ID,
                 aws::SECRET_ACCESS_KEY,
                 web_identity::TOKEN_FILE,
@@ -401,8 +381,7 @@ impl Connection {
             }
             None => {
                 "Run the `conclave login` line from an administrator or the console. For a cluster of your own, \
-                 source the file written by `conclave dev` or `conclave init` with `. DIR/env`, or save it with \
-                 `conclave login --cluster NAME`"
+                 source the file written by `conclave dev` or `conclave init` with `. DIR/env`"
             }
         };
         Usage(format!("{} {verb} not set. {advice}", missing.join(" and ")))
@@ -465,66 +444,44 @@ pub(crate) mod tests {
         fn connection(&self, options: ConnectionOptions) -> Connection {
             self.with(|environment| Connection::find(options, environment))
         }
-
-        fn remember(&self, name: &str, endpoints: &str) {
-            let text =
-                format!("endpoints = '{endpoints}'\nca = '/{name}/ca'\ncert = '/{name}/cert'\nkey = '/{name}/key'\n");
-            self.file(&format!(".config/conclave/clusters/{name}.toml"), &text);
-        }
     }
 
     const DEV: [(&str, &str); 4] =
         [(ENDPOINTS, "dev:1"), (CA, "/dev/ca"), (CERTIFICATE, "/dev/cert"), (KEY, "/dev/key")];
 
     #[test]
-    fn cluster_sources_follow_precedence() {
-        let endpoints = |home: &Home, options: ConnectionOptions| home.connection(options).endpoints;
-        let none = ConnectionOptions::default;
-        let prod = || ConnectionOptions { cluster: Some("prod".to_owned()), ..none() };
-
-        let home = Home::new(&[]);
-        assert_eq!(endpoints(&home, none()), None);
-        home.remember("prod", "prod:1");
-        assert_eq!(endpoints(&home, none()).as_deref(), Some("prod:1"));
-        home.remember("test", "test:1");
-        let reason = home.connection(none()).endpoints_and_ca().unwrap_err().to_string();
-        assert!(reason.contains("(prod, test): select one with --cluster"), "{reason}");
-        assert_eq!(endpoints(&home, prod()).as_deref(), Some("prod:1"));
-
-        let home = Home::new(&[&DEV[..], &[(CLUSTER, "prod")]].concat());
-        home.remember("prod", "prod:1");
-        let connection = home.connection(none());
-        assert_eq!(connection.endpoints.as_deref(), Some("dev:1"));
-        assert!(connection.details.ignored_setting.unwrap().contains("--cluster prod"));
-        let connection = home.connection(prod());
-        assert_eq!(connection.require_certificate().unwrap().cert, Path::new("/prod/cert"));
-        let elsewhere = ConnectionOptions { endpoints: Some("prod:2".to_owned()), ..prod() };
-        assert_eq!(endpoints(&home, elsewhere).as_deref(), Some("prod:2"));
-
-        let home = Home::new(&[(CLUSTER, "prod"), (ENDPOINTS, ""), ("AWS_ENDPOINT_URL", "https://aws:1")]);
-        home.remember("prod", "prod:1");
-        assert_eq!(endpoints(&home, none()).as_deref(), Some("prod:1"));
-        let by_address = ConnectionOptions { cluster: Some("prod:1".to_owned()), ..none() };
-        assert_eq!(home.connection(by_address).details.cluster.as_deref(), Some("prod"));
-        let other = ConnectionOptions { cluster: Some("prdo".to_owned()), ..none() };
-        let reason = home.connection(other).endpoints_and_ca().unwrap_err().to_string();
-        assert!(reason.contains("prdo") && reason.contains("prod"), "{reason}");
+    fn saved_login_brings_its_identity_and_region() {
+        let home = Home::new(&[&DEV[..], &[(CLUSTER, "dev"), (REGION, "us")]].concat());
+        home.file(
+            ".config/conclave/clusters/dev.toml",
+            "endpoints = 'dev:1'\nca = '/ca'\ncert = '/saved/cert'\nkey = '/saved/key'\nregion = 'eu'\n",
+        );
+        for (line, endpoints, cert, region) in [
+            ("", "dev:1", "/saved/cert", "eu"),
+            ("--cert /own --region ap", "dev:1", "/own", "ap"),
+            ("--cluster dev --endpoints drill:1", "drill:1", "/saved/cert", "eu"),
+            ("--endpoints other:1", "other:1", "/dev/cert", "us"),
+        ] {
+            let connection = home.connection(testing::options(line));
+            assert_eq!(connection.endpoints.as_deref(), Some(endpoints), "{line}");
+            assert_eq!(connection.cert.as_deref(), Some(Path::new(cert)), "{line}");
+            assert_eq!(connection.region.as_deref(), Some(region), "{line}");
+        }
     }
 
     #[test]
-    fn variable_overrides_the_saved_region_with_a_warning() {
-        for (variable, option, region, warns) in [
-            ("us", None, "us", true),
-            ("eu", None, "eu", false),
-            ("", None, "eu", false),
-            ("us", Some("us"), "us", false),
+    fn job_needs_a_role_and_a_declared_token() {
+        let role = (web_identity::ROLE_ARN, "arn");
+        let token = (job_token::ID_TOKEN, "token");
+        for (variables, expected) in [
+            ([role, token], "WebIdentity"),
+            ([("GITLAB_CI", "true"), token], "no credentials found"),
+            ([("GITLAB_CI", "true"), role], "id_tokens"),
+            ([("GITHUB_ACTIONS", "true"), role], "id-token: write"),
         ] {
-            let home = Home::new(&[(REGION, variable)]);
-            home.file(".config/conclave/clusters/prod.toml", "endpoints = 'prod:1'\nca = '/ca'\nregion = 'eu'\n");
-            let connection =
-                home.connection(ConnectionOptions { region: option.map(str::to_owned), ..Default::default() });
-            assert_eq!(connection.region.as_deref(), Some(region));
-            assert_eq!(connection.details.overridden_region.is_some(), warns);
+            let connection = Home::new(&[&DEV[..2], &variables].concat()).connection(ConnectionOptions::default());
+            let caller = connection.caller().map_or_else(|it| it.0, |it| format!("{it:?}"));
+            assert!(caller.contains(expected), "{caller}");
         }
     }
 

@@ -15,7 +15,7 @@ use proto::cluster::v1::seal_client::SealClient;
 use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 
-use crate::connection::warnings::{warn_certificate_validity, warn_ignored_env};
+use crate::connection::warnings::warn_certificate_validity;
 use crate::connection::{CertificateConnection, Connection};
 use crate::error::from_status;
 use crate::input::{read_certificates, read_key_pair};
@@ -99,7 +99,6 @@ impl Nodes {
     pub fn accepting(connection: &Connection, fingerprints: Vec<String>) -> anyhow::Result<Self> {
         let CertificateConnection { endpoints, ca, cert, key } = connection.require_certificate()?;
         let (chain, key) = read_key_pair(cert, key)?;
-        warn_ignored_env(connection);
         warn_certificate_validity(connection);
         let tls = outdated_server::client_config(&read_certificates(ca)?, (&chain, &key), fingerprints)?;
         let dial = move |address: &str| Ok(net::connect::client_channel(address, tls.clone())?);

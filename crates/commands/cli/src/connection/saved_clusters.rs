@@ -4,6 +4,7 @@
 //! therefore takes effect immediately. Earlier releases reject unknown keys, so the copy of the CA and the known members
 //! are in files of their own.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::fs;
 use std::io::{self, ErrorKind};
@@ -15,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use types::edit_distance;
 
 use super::Environment;
-use super::aws::{self, AccessKey};
+use super::aws::{self, AccessKey, Target};
 
 pub(crate) const MAX_NAME_BYTES: usize = 64;
 const CA_EXTENSION: &str = "pem";
@@ -92,7 +93,8 @@ impl SavedCluster {
 
     /// Returns whether one of the comma-separated `endpoints` is saved.
     pub(crate) fn lists_any(&self, endpoints: &str) -> bool {
-        self.addresses().any(|own| endpoints.split(',').any(|address| address.trim() == own))
+        let is_listed = |address: &str| self.addresses().any(|own| bare(own).eq_ignore_ascii_case(bare(address)));
+        endpoints.split(',').any(is_listed)
     }
 
     /// Returns whether the caller logs in without a certificate or an access key.
@@ -108,9 +110,13 @@ impl SavedCluster {
     ///
     /// # Errors
     /// Fails if the AWS profile no longer exists.
-    pub(crate) fn access_key(&self, environment: Environment<'_>) -> Result<Option<AccessKey>, String> {
+    pub(crate) fn access_key(
+        &self,
+        target: &Target,
+        environment: Environment<'_>,
+    ) -> Result<Option<AccessKey>, String> {
         if let Some(profile) = &self.aws_profile {
-            return aws::profile_access_key(profile, environment).map(Some);
+            return aws::profile_access_key(profile, target, environment).map(Some);
         }
         let Some(id) = &self.access_key_id else { return Ok(None) };
         let in_environment = aws::access_key_from_env(environment).filter(|key| key.id == *id);
@@ -119,18 +125,75 @@ impl SavedCluster {
     }
 }
 
+/// Returns `HOST:PORT` without the URL syntax that a user may have typed around it.
+fn bare(address: &str) -> &str {
+    address.trim().trim_start_matches("https://").trim_end_matches('/')
+}
+
+/// All saved clusters by name, each with the error if its file is unreadable.
+#[derive(Debug)]
+pub(crate) struct SavedLogins(pub(super) BTreeMap<String, Result<SavedCluster, String>>);
+
+impl SavedLogins {
+    pub(crate) fn load(environment: Environment<'_>) -> Self {
+        let load = |name: String| look_up(&name, environment).transpose().map(|saved| (name, saved));
+        Self(names(environment).into_iter().filter(|name| check_name(name).is_ok()).filter_map(load).collect())
+    }
+
+    pub(crate) fn names(&self) -> Vec<&str> {
+        self.0.keys().map(String::as_str).collect()
+    }
+
+    /// Lists the clusters whose files are readable.
+    pub(crate) fn readable(&self) -> impl Iterator<Item = (&str, &SavedCluster)> {
+        self.0.iter().filter_map(|(name, saved)| Some((name.as_str(), saved.as_ref().ok()?)))
+    }
+
+    /// Returns whether `given` is the name or the address of a saved cluster.
+    pub(crate) fn has(&self, given: &str) -> bool {
+        self.0.contains_key(self.resolve_name(given))
+    }
+
+    /// Returns the name that `given` stands for. The console does not know the names, and refers to a cluster by address.
+    pub(crate) fn resolve_name<'a>(&'a self, given: &'a str) -> &'a str {
+        let addresses = format!("{given},{given}:{}", access::DEFAULT_PORT);
+        let matching: Vec<_> = self.readable().filter(|(_, saved)| saved.lists_any(&addresses)).collect();
+        match matching[..] {
+            [(only, _)] if !self.0.contains_key(given) => only,
+            _ => given,
+        }
+    }
+
+    /// # Errors
+    /// Fails on an invalid name or an unreadable file.
+    pub(crate) fn look_up(&self, name: &str) -> Result<Option<&SavedCluster>, String> {
+        check_name(name)?;
+        self.0.get(name).map(|saved| saved.as_ref().map_err(Clone::clone)).transpose()
+    }
+
+    /// Like [`Self::look_up`], but also fails if the name is unknown.
+    pub(crate) fn find(&self, name: &str) -> Result<&SavedCluster, String> {
+        self.look_up(name)?.ok_or_else(|| unknown_name(name, &self.names()))
+    }
+}
+
 /// Returns the directory for the user's settings and sessions, such as `~/.config/conclave`.
 pub(crate) fn directory(environment: Environment<'_>) -> Option<PathBuf> {
     Some(platform::System::CURRENT.config_directory(|name| environment.path(name))?.join("conclave"))
 }
 
-fn file(name: &str, environment: Environment<'_>) -> Result<PathBuf, String> {
+fn check_name(name: &str) -> Result<(), String> {
     let is_name = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
     if name.is_empty() || name.len() > MAX_NAME_BYTES || name.starts_with('.') || !name.bytes().all(is_name) {
         return Err(format!(
             "a cluster name must be 1 to {MAX_NAME_BYTES} letters, digits, `-`, `_` or `.`, and must not start with `.`"
         ));
     }
+    Ok(())
+}
+
+fn file(name: &str, environment: Environment<'_>) -> Result<PathBuf, String> {
+    check_name(name)?;
     let directory = directory(environment).ok_or(platform::System::CURRENT.no_config_directory())?;
     Ok(directory.join("clusters").join(format!("{name}.toml")))
 }
@@ -178,6 +241,11 @@ fn read_ca(path: &Path) -> anyhow::Result<Vec<u8>> {
     if text.contains("PRIVATE KEY") { Ok(pki::certificates(&text)?.concat().into_bytes()) } else { Ok(bytes) }
 }
 
+/// Returns whether two files have a CA in common.
+pub(crate) fn share_a_ca(one: &Path, other: &Path) -> bool {
+    read_ca(one).is_ok_and(|one| read_ca(other).is_ok_and(|other| share_a_key(&one, &other)))
+}
+
 fn share_a_key(one: &[u8], other: &[u8]) -> bool {
     let keys = |pem: &[u8]| {
         let certificates = types::pem::certificates(pem).unwrap_or_default();
@@ -196,35 +264,26 @@ pub fn names(environment: Environment<'_>) -> Vec<String> {
     names
 }
 
-/// Returns the name that `given` stands for. The console does not know the names, and refers to a cluster by address.
-pub(crate) fn resolve_name(given: &str, environment: Environment<'_>) -> String {
-    if matches!(look_up(given, environment), Ok(Some(_))) {
-        return given.to_owned();
-    }
-    let addresses = format!("{given},{given}:{}", access::DEFAULT_PORT);
-    let mut matching = names(environment);
-    matching.retain(|name| find(name, environment).is_ok_and(|cluster| cluster.lists_any(&addresses)));
-    match &matching[..] {
-        [only] => only.clone(),
-        _ => given.to_owned(),
-    }
-}
-
 /// Loads a saved cluster.
 ///
 /// # Errors
 /// Fails if the name is unknown. The error suggests the names of the saved clusters.
 pub fn find(name: &str, environment: Environment<'_>) -> Result<SavedCluster, String> {
-    look_up(name, environment)?.ok_or_else(|| {
-        let names = names(environment);
-        let near = names.iter().find(|known| edit_distance::edit_distance(name, known) <= 2);
-        let others = match (near, names.as_slice()) {
-            (Some(near), _) => format!(": did you mean {near}?"),
-            (None, []) => ".".to_owned(),
-            (None, names) => format!(" (saved clusters: {}).", names.join(", ")),
-        };
-        format!("no cluster named {name} is saved{others} Save it with `conclave login --cluster {name}`")
-    })
+    let unknown = || unknown_name(name, &names(environment).iter().map(String::as_str).collect::<Vec<_>>());
+    look_up(name, environment)?.ok_or_else(unknown)
+}
+
+fn unknown_name(name: &str, names: &[&str]) -> String {
+    let near = names.iter().find(|known| edit_distance::edit_distance(name, known) <= 2);
+    let others = match (near, names) {
+        (Some(near), _) => format!(": did you mean {near}?"),
+        (None, []) => ".".to_owned(),
+        (None, names) => format!(" (saved clusters: {}).", names.join(", ")),
+    };
+    format!(
+        "no cluster named {name} is saved{others} To save it, add `--cluster {name}` to the `conclave login` line from \
+         an administrator or the console"
+    )
 }
 
 /// Loads a saved cluster, if it exists.

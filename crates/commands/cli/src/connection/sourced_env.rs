@@ -20,7 +20,7 @@ pub(super) fn endpoints(environment: Environment<'_>) -> Option<String> {
 }
 
 /// Returns whether the access key in the environment is the cluster's.
-pub(super) fn has_set_access_key(environment: Environment<'_>) -> bool {
+pub(crate) fn has_set_access_key(environment: Environment<'_>) -> bool {
     // Outside an operator directory, a file of that name may hold any key.
     OperatorDir::containing(environment.path(CA).as_deref()).is_some()
         && environment.text(ACCESS_KEY_ID).is_some_and(|id| read(ACCESS_KEY_ID, environment) == Some(id))

@@ -9,18 +9,6 @@ use files::validity::invalidity_message;
 use super::Connection;
 use crate::output::warn;
 
-/// Warns once per process if an environment variable points to a different cluster or region.
-pub(crate) fn warn_ignored_env(connection: &Connection) {
-    static WARNED: Once = Once::new();
-    static WARNED_OF_REGION: Once = Once::new();
-    if let Some(ignored_setting) = &connection.details.ignored_setting {
-        WARNED.call_once(|| warn(ignored_setting));
-    }
-    if let Some(overridden_region) = &connection.details.overridden_region {
-        WARNED_OF_REGION.call_once(|| warn(overridden_region));
-    }
-}
-
 /// Warns once per process if the client certificate has expired or is not yet valid. Nodes reject such a certificate
 /// with a TLS alert, but the alert is often lost and the client only sees a closed connection.
 pub(crate) fn warn_certificate_validity(connection: &Connection) {

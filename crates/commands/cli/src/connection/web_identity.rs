@@ -1,4 +1,4 @@
-//! Web identity: a role that is assumed with the OIDC token in a file, such as a Kubernetes service account token.
+//! Web identity: a role that is assumed with an OIDC token, such as a Kubernetes service account's or a CI job's.
 
 use std::path::PathBuf;
 
@@ -7,6 +7,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::Value;
 
 use super::Environment;
+use super::job_token::JobToken;
 use crate::output::stdio;
 
 pub(crate) const TOKEN_FILE: &str = "AWS_WEB_IDENTITY_TOKEN_FILE";
@@ -16,8 +17,14 @@ pub(crate) const ROLE_SESSION_NAME: &str = "AWS_ROLE_SESSION_NAME";
 pub(crate) const DEFAULT_SESSION_NAME: &str = "conclave-cli";
 
 #[derive(Clone, Debug)]
+pub(crate) enum Token {
+    File(PathBuf),
+    Job(JobToken),
+}
+
+#[derive(Clone, Debug)]
 pub(crate) struct WebIdentity {
-    pub(crate) token_file: PathBuf,
+    pub(crate) token: Token,
     /// Required, but its absence is an error only if the caller has no other credentials.
     pub(crate) role_arn: Option<String>,
     pub(crate) role_session_name: String,
@@ -25,9 +32,15 @@ pub(crate) struct WebIdentity {
 
 impl WebIdentity {
     pub(super) fn from_env(environment: Environment<'_>) -> Option<Self> {
+        let role_arn = environment.text(ROLE_ARN);
+        let token = match environment.path(TOKEN_FILE) {
+            Some(file) => Token::File(file),
+            // A job may have a token for other services, so only the role says that it is meant for the cluster.
+            None => Token::Job(JobToken::from_env(environment).filter(|_| role_arn.is_some())?),
+        };
         Some(Self {
-            token_file: environment.path(TOKEN_FILE)?,
-            role_arn: environment.text(ROLE_ARN),
+            token,
+            role_arn,
             role_session_name: environment.text(ROLE_SESSION_NAME).unwrap_or_else(|| DEFAULT_SESSION_NAME.to_owned()),
         })
     }

@@ -14,7 +14,6 @@ use types::limits;
 use types::text::strip_byte_order_mark;
 
 use super::json::diagnose_json;
-use crate::output::warn;
 use crate::prompt;
 
 /// Path that means stdin.
@@ -80,7 +79,7 @@ fn checked_policy(text: &str, charset: Charset) -> anyhow::Result<String> {
     }
     // Inside a string, a lookalike character is valid JSON but silently prevents a statement from matching.
     if let Some(c) = policy.chars().find(|c| !c.is_ascii() && lookalike(*c).is_some()) {
-        warn(&format!("check the policy: {}", locate(c)));
+        anyhow::bail!("{}. If you mean that character, write it as \\u{:04x}", locate(c), u32::from(c));
     }
     Ok(policy)
 }
@@ -152,6 +151,14 @@ mod tests {
     const POLICY: &str = "{\"Statement\": {\n  \"Effect\": \"Deny\", \"Action\": \"*\", \"Resource\": \"*\"}}\r\n";
 
     #[test]
+    fn lookalike_character_must_be_escaped() {
+        let error = checked_policy(&POLICY.replace("Deny", "Deny\u{a0}"), Charset::Latin1).unwrap_err().to_string();
+        assert!(error.starts_with("line 2 has a no-break space"), "{error}");
+        assert!(error.ends_with("\\u00a0"), "{error}");
+        checked_policy(&POLICY.replace("Deny", "Deny\\u00a0"), Charset::Latin1).unwrap();
+    }
+
+    #[test]
     fn reads_policy_from_any_source() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("a policy.json");
@@ -200,6 +207,8 @@ mod tests {
         let wide = POLICY.replace("Deny", "\u{ff24}eny");
         let error = format!("{:#}", policy_from_argument(&wide).unwrap_err());
         assert!(error.contains("line 2 has a full-width character (U+FF24)"), "{error}");
-        assert_eq!(checked_policy(&wide, Charset::Unicode).unwrap(), wide);
+        let greek = POLICY.replace("Deny", "\u{3bb}");
+        assert!(policy_from_argument(&greek).is_err());
+        assert_eq!(checked_policy(&greek, Charset::Unicode).unwrap(), greek);
     }
 }

@@ -1,7 +1,4 @@
 //! Reads a secret value from stdin, a file or a prompt.
-//!
-//! Values are stored byte for byte. Bytes that an editor or shell may have added trigger a warning but are not removed
-//! automatically.
 
 use std::fs::File;
 use std::io::{self, IsTerminal, Read};
@@ -9,20 +6,19 @@ use std::path::PathBuf;
 
 use anyhow::Context;
 use clap::Args;
-use client::{ErrorCode, Refusal};
+use client::ErrorCode;
 use types::report::Usage;
-use types::text::BYTE_ORDER_MARK;
-use types::{Plaintext, limits};
+use types::{Plaintext, limits, value_text};
 use zeroize::Zeroizing;
 
-use crate::output::warn;
+use crate::error::refused;
 use crate::prompt;
 
 const VALUE_IN_ARGUMENTS_MESSAGE: &str = "a value on the command line is refused, because it would be visible in the process list and saved in the shell \
      history: pass it on stdin, with --from-file FILE, or at the prompt";
 const UTF16: &str = "the value is UTF-16 text, which few programs expect in a password: save it as UTF-8, or pass --binary to store \
      the bytes as they are";
-/// Leaves room for line breaks that `--trim` removes from a value of the maximum size.
+/// Leaves room for the line breaks that are removed from a value of the maximum size.
 const READ_BYTES: usize = limits::SECRET_VALUE_BYTES + 64;
 
 /// Names a source that held no bytes.
@@ -33,13 +29,16 @@ pub(crate) struct EmptyValue(String);
 /// Options for reading a value from stdin, a file or a hidden prompt.
 #[derive(Debug, Args)]
 pub struct ValueArgs {
-    /// Read the value verbatim from a file, or `-` for stdin [default: stdin, or a prompt on a terminal].
+    /// Read the value from a file, or `-` for stdin [default: stdin, or a prompt on a terminal].
     #[arg(long, value_name = "FILE")]
     pub(crate) from_file: Option<PathBuf>,
     /// Store the value as binary.
     #[arg(long)]
     pub(crate) binary: bool,
-    /// Remove trailing line breaks and blank lines, such as those added by `echo` and editors.
+    /// Store text unchanged [default: remove a byte-order mark, and the line ending of a one-line value].
+    #[arg(long, conflicts_with_all = ["binary", "trim"])]
+    pub(crate) exact: bool,
+    /// Remove the final line ending from a value of several lines too.
     #[arg(long, conflicts_with = "binary")]
     pub(crate) trim: bool,
     #[command(flatten)]
@@ -67,7 +66,7 @@ impl InlineValueArgs {
 /// Reads the value from the source that `args` selects.
 ///
 /// # Errors
-/// Returns [`Usage`] if the value was passed as an argument or is UTF-16 text. No error includes any part of the value.
+/// Returns [`Usage`] if the value was passed as an argument, or if it is unclear which text was meant. No error includes any part of the value.
 pub(crate) fn read(args: &ValueArgs) -> anyhow::Result<Plaintext> {
     refuse_on_command_line(&args.refused)?;
     let file = args.from_file.as_deref().filter(|path| path.as_os_str() != "-");
@@ -84,15 +83,9 @@ pub(crate) fn read(args: &ValueArgs) -> anyhow::Result<Plaintext> {
         }
         None => (read_bounded(io::stdin().lock()).context("cannot read the value from stdin")?, "stdin".to_owned()),
     };
-    let value = if args.trim { Plaintext::copy_from(without_line_end(value.expose_secret())) } else { value };
+    let value = if args.binary { value } else { as_text(value.expose_secret(), args)? };
     anyhow::ensure!(!value.is_empty(), EmptyValue(source));
     anyhow::ensure!(value.len() <= limits::SECRET_VALUE_BYTES, too_large());
-    if !args.binary {
-        if is_utf16(value.expose_secret()) {
-            return Err(Usage(UTF16.to_owned()).into());
-        }
-        invisible_byte_warnings(value.expose_secret()).for_each(warn);
-    }
     Ok(value)
 }
 
@@ -113,44 +106,25 @@ fn read_bounded(source: impl Read) -> anyhow::Result<Plaintext> {
 
 /// Has the error code with which the cluster would reject the value.
 fn too_large() -> client::Error {
-    let code = ErrorCode::Validation;
-    let message = format!("the value exceeds the limit of {} bytes", limits::SECRET_VALUE_BYTES);
-    client::Error::Refused(Refusal { code: Some(code), reason: code.aws_name().to_owned(), message, request_id: None })
+    refused(ErrorCode::Validation, format!("the value exceeds the limit of {} bytes", limits::SECRET_VALUE_BYTES))
 }
 
-/// Removes the final line break and any blank lines after it. Keeps trailing spaces on the last line.
-fn without_line_end(value: &[u8]) -> &[u8] {
-    let (content, blank) = value.split_at(value.trim_ascii_end().len());
-    let spaces = blank.iter().take_while(|byte| !b"\r\n".contains(byte)).count();
-    &value[..content.len() + spaces]
+fn as_text(bytes: &[u8], args: &ValueArgs) -> Result<Plaintext, Usage> {
+    let not_text = if is_utf16(bytes) { UTF16 } else { "the value is not UTF-8 text; use --binary" };
+    let mut text = str::from_utf8(bytes).map_err(|_| Usage(not_text.to_owned()))?;
+    if !args.exact {
+        text = value_text::intended(text).map_err(|unclear| {
+            Usage(format!("the value {unclear}. Correct it, or pass --exact to store it unchanged"))
+        })?;
+    }
+    if args.trim {
+        text = value_text::without_line_end(text);
+    }
+    Ok(Plaintext::copy_from(text.as_bytes()))
 }
 
 fn is_utf16(value: &[u8]) -> bool {
     value.starts_with(b"\xff\xfe") || value.starts_with(b"\xfe\xff")
-}
-
-/// Returns warnings about invisible bytes that the user probably did not intend to store.
-fn invisible_byte_warnings(value: &[u8]) -> impl Iterator<Item = &'static str> {
-    let line = without_line_end(value);
-    let found = [
-        (
-            line.len() < value.len() && !line.contains(&b'\n'),
-            "the value ends with a newline, which will be stored; pass --trim to remove it",
-        ),
-        (
-            !line.contains(&b'\n') && line.trim_ascii().len() < line.len(),
-            "the value begins or ends with a space, which will be stored",
-        ),
-        (
-            value.starts_with(BYTE_ORDER_MARK.as_bytes()),
-            "the value begins with a byte-order mark, which will be stored; save the file as UTF-8 without one",
-        ),
-        (
-            value.contains(&0),
-            "the value contains NUL characters, which will be stored; it may be UTF-16 without a byte-order mark",
-        ),
-    ];
-    found.into_iter().filter(|(is_there, _)| *is_there).map(|(_, warning)| warning)
 }
 
 #[cfg(test)]
@@ -166,7 +140,8 @@ mod tests {
             std::fs::write(&file, "é".repeat(limits::SECRET_VALUE_BYTES / 2) + excess).unwrap();
             read(&ValueArgs {
                 from_file: Some(file.path().into()),
-                trim: true,
+                exact: false,
+                trim: false,
                 binary: false,
                 refused: InlineValueArgs::default(),
             })
@@ -178,48 +153,34 @@ mod tests {
     }
 
     #[test]
-    fn value_is_unchanged_unless_trimmed() {
+    fn options_decide_what_is_stored() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("value");
-        let read = |value: &[u8], trim, binary| {
+        let read = |value: &[u8], option| {
             std::fs::write(&path, value).unwrap();
-            let args = ValueArgs { from_file: Some(path.clone()), trim, binary, refused: InlineValueArgs::default() };
+            let [binary, exact, trim] = ["binary", "exact", "trim"].map(|name| name == option);
+            let args =
+                ValueArgs { from_file: Some(path.clone()), binary, exact, trim, refused: InlineValueArgs::default() };
             read(&args).map(|value| value.expose_secret().to_vec())
         };
-        for (value, trimmed) in [
-            (&b"pw\n"[..], &b"pw"[..]),
-            (b"pw\r\n", b"pw"),
-            (b"pw\n\n", b"pw"),
-            (b"a\n\nb\r\n \r\n", b"a\n\nb"),
-            (b" pw \r", b" pw "),
-            (b"\xef\xbb\xbfpw", b"\xef\xbb\xbfpw"),
+        let utf16 = &b"\xff\xfep\0w\0"[..];
+        for (value, option, stored) in [
+            (&b"\xef\xbb\xbfpw\r\n"[..], "", &b"pw"[..]),
+            (b"a\nb\n", "", b"a\nb\n"),
+            (b"a\nb\n", "trim", b"a\nb"),
+            (b"\xef\xbb\xbf p\0w\r\n", "exact", b"\xef\xbb\xbf p\0w\r\n"),
+            (utf16, "binary", utf16),
         ] {
-            assert_eq!(read(value, false, false).unwrap(), value);
-            assert_eq!(read(value, true, false).unwrap(), trimmed, "{value:?}");
+            assert_eq!(read(value, option).unwrap(), stored, "{value:?} {option}");
         }
-        let utf16 = b"\xff\xfep\0w\0";
-        assert_eq!(read(utf16, false, true).unwrap(), utf16);
-        let refused = read(utf16, false, false).unwrap_err();
-        assert!(refused.is::<Usage>() && refused.to_string().contains("UTF-16"), "{refused}");
-        for (value, trim) in [(&b""[..], false), (b"\n", true)] {
-            let refused = read(value, trim, false).unwrap_err().to_string();
+        for (value, cause) in [(utf16, "UTF-16"), (b"pw \n", "--exact"), (b"p\0w\0", "NUL"), (b"\xe4", "--binary")] {
+            let refused = read(value, "").unwrap_err().downcast::<Usage>().unwrap();
+            assert!(refused.to_string().contains(cause), "{refused}");
+        }
+        for value in [&b""[..], b"\n"] {
+            let refused = read(value, "").unwrap_err().to_string();
             assert!(refused.starts_with(&format!("{} is empty", path.display())), "{refused}");
         }
-    }
-
-    #[test]
-    fn warns_only_about_invisible_bytes() {
-        let warned =
-            |value: &[u8]| invisible_byte_warnings(value).map(|warning| warning.contains("--trim")).collect::<Vec<_>>();
-        for value in [&b"pw"[..], b"p w", b"-----BEGIN\nkey\n", b"{\n}\n"] {
-            assert_eq!(warned(value), [false; 0], "{value:?}");
-        }
-        for value in [&b"pw\n"[..], b"pw\r\n", b"pw\r", b"pw\n\n", b"\n"] {
-            assert_eq!(warned(value), [true], "{value:?}");
-        }
-        assert_eq!(warned(b"\xef\xbb\xbfpw\n"), [true, false]);
-        assert_eq!(warned(b"pw "), [false]);
-        assert_eq!(warned(b"p\0w\0"), [false]);
     }
 
     #[test]

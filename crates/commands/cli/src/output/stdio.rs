@@ -2,7 +2,7 @@
 //!
 //! Descriptions, tags, labels and error messages are written by other users, and a terminal would execute any control
 //! sequences in them. All text therefore passes through [`Escaped`], which writes control characters as JSON escapes
-//! (`\n`, `\u001b`), so JSON documents keep their meaning. Only [`raw_stdout`] is exempt.
+//! (`\n`, `\u001b`), so JSON documents keep their meaning. Only [`raw_stdout`] and `raw_stderr` are exempt.
 #![expect(clippy::disallowed_methods, reason = "this module is the only access point for the standard streams")]
 
 use std::fmt::{self, Write as _};
@@ -59,6 +59,11 @@ pub fn stderr() -> Escaped<StderrLock<'static>> {
 /// Returns standard output without escaping, for secret values, backups and output that contains no user-supplied text.
 pub fn raw_stdout() -> StdoutLock<'static> {
     io::stdout().lock()
+}
+
+/// Returns stderr without escaping, for the commands that a CI runner reads there.
+pub(crate) fn raw_stderr() -> StderrLock<'static> {
+    io::stderr().lock()
 }
 
 pub fn stdout_is_terminal() -> bool {

@@ -9,6 +9,7 @@ use std::io::{self, BufRead, IsTerminal, Write};
 
 use anyhow::Context;
 use clap::{ArgAction, Args};
+use types::report::Usage;
 use zeroize::{Zeroize, Zeroizing};
 
 use crate::output::stdio;
@@ -83,17 +84,21 @@ fn read_utf8_line(source: impl BufRead) -> anyhow::Result<Option<Zeroizing<Strin
     Ok(Some(line))
 }
 
-/// Returns whether stdin, stdout and stderr are all terminals. Checking all three ensures that scripts are never
-/// prompted, even if they run from a terminal and capture the output.
+/// Returns whether stdin, stdout and stderr are all terminals. It decides whether to ask a question that a script
+/// may skip, such as the preview of a change that can be rolled back.
 pub fn is_interactive() -> bool {
     io::stdin().is_terminal() && stdio::stdout_is_terminal() && stdio::stderr_is_terminal()
 }
 
-/// Asks an interactive user to confirm by typing `word`, and fails on any other input. Non-interactive runs proceed
-/// without asking.
+/// Asks the user to confirm by typing `word`, and fails on any other input. Callers skip it if `--yes` is given.
+///
+/// # Errors
+/// Returns [`Usage`] if stdin is not a terminal, because piped input is data and not an answer.
 pub fn confirm(question: &str, word: &str) -> anyhow::Result<()> {
-    if !is_interactive() {
-        return Ok(());
+    if !io::stdin().is_terminal() {
+        let message =
+            format!("{question}\nNothing was changed, because there is no terminal to ask. Pass --yes to confirm");
+        return Err(Usage(message).into());
     }
     write_prompt(&format!("{question}\nType `{word}` to continue: "))?;
     let typed = read_utf8_line(io::stdin().lock())?;

@@ -39,7 +39,7 @@ pub struct Selection<'a> {
     /// Versions without a label are added, newest first, until a secret has this many. Labeled ones are always read.
     pub versions: usize,
     pub includes_policies: bool,
-    /// Whether the user chose a KMS key, so that the source's key needs no warning.
+    /// Whether the user chose a KMS key, to replace the source's.
     pub has_new_key: bool,
 }
 
@@ -109,7 +109,14 @@ impl SecretsManager {
         if described.deleted_date.is_some() {
             return Ok(Entry::skipped(name, "it is scheduled for deletion in the source"));
         }
-        let mut warnings = described.warnings(selection);
+        if let Some(key) = described.custom_key().filter(|_| !selection.has_new_key) {
+            let advice = "choose a key with --kms-key-id, which can be alias/aws/secretsmanager";
+            return Ok(Entry::failed(
+                name,
+                format!("its KMS key {key} may limit its readers, and cannot be imported: {advice}"),
+            ));
+        }
+        let mut warnings = described.warnings();
         let Description { arn, description, tags, version_ids_to_stages, .. } = described;
         let mut labeled = version_ids_to_stages.unwrap_or_default();
         labeled.retain(|_, labels| !labels.is_empty());
@@ -352,14 +359,13 @@ struct Description {
 }
 
 impl Description {
+    fn custom_key(&self) -> Option<&str> {
+        self.kms_key_id.as_deref().filter(|key| !key.ends_with("alias/aws/secretsmanager"))
+    }
+
     /// Describes the settings that cannot be imported.
-    fn warnings(&self, selection: Selection<'_>) -> Vec<String> {
-        let is_custom = |key: &&String| !selection.has_new_key && !key.ends_with("alias/aws/secretsmanager");
-        let key = self.kms_key_id.as_ref().filter(is_custom);
+    fn warnings(&self) -> Vec<String> {
         let warnings = [
-            key.map(|key| {
-                format!("the KMS key {key} is not imported: new secrets use the default key or --kms-key-id")
-            }),
             (self.rotation_enabled == Some(true)).then(|| {
                 "rotation is not imported, so this copy becomes stale when the source next rotates the secret"
                     .to_owned()
@@ -410,9 +416,8 @@ mod tests {
             "PrimaryRegion": "eu-west-1",
         });
         let described: Description = serde_json::from_value(described).unwrap();
-        let selection = Selection { prefix: "", versions: 1, includes_policies: true, has_new_key: false };
-        assert_eq!(described.warnings(selection).len(), 4);
-        assert_eq!(described.warnings(Selection { has_new_key: true, ..selection }).len(), 3);
+        assert_eq!(described.warnings().len(), 3);
+        assert_eq!(described.custom_key(), Some("alias/app"));
     }
 
     #[test]

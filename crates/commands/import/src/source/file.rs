@@ -15,6 +15,8 @@ use crate::value::compact;
 /// The names of the key and value fields in a list of pairs, as Infisical's CLI and API write them.
 const PAIR_FIELDS: [(&str, &str); 2] = [("key", "value"), ("secretKey", "secretValue")];
 const ENCRYPTED: &str = "it is encrypted with sops: import the output of `sops -d --output-type json` instead";
+const CONSUL: &str = "it is from `consul kv export`, whose values are base64: decode them with `jq 'map({key, value: \
+                      (.value | @base64d)})'` first";
 
 /// The keys and values in a file.
 #[derive(Debug)]
@@ -46,19 +48,16 @@ impl Document {
     pub fn from_dotenv(text: &str) -> anyhow::Result<Self> {
         let mut pairs: Vec<Pair> = Vec::new();
         let mut positions = HashMap::new();
+        ensure!(!text.lines().any(|line| line.starts_with("sops_mac=")), ENCRYPTED);
         for entry in env_file::assignments(text)? {
-            let warnings = env_file::storage_warnings(&entry);
             let is_reference = entry.is_reference();
             let env_file::Entry { name, value, line, .. } = entry;
-            ensure!(name != "sops_mac", ENCRYPTED);
             let position = *positions.entry(name.clone()).or_insert(pairs.len());
-            let warning = (!warnings.is_empty()).then(|| format!("{name} {}", warnings.join("; it ")));
-            let pair = Pair { key: name, json: quote(&value), is_reference, warning };
+            let pair = Pair { key: name, json: quote(&value), is_reference, warning: None };
             match pairs.get_mut(position) {
                 Some(earlier) if earlier.json == pair.json => {}
                 Some(earlier) => {
                     let warning = format!("{} is set more than once: line {line} overrides earlier values", pair.key);
-                    let warning = pair.warning.iter().fold(warning, |first, second| format!("{first}; {second}"));
                     *earlier = Pair { warning: Some(warning), ..pair };
                 }
                 None => pairs.push(pair),
@@ -139,9 +138,10 @@ impl Pair {
     fn from_json(key: &str, field: Field<'_>) -> anyhow::Result<Self> {
         field.text().with_context(|| format!("the key {key:?}"))?;
         // Every string in a nested value starts after a quote.
-        let foreign = field.raw().split('"').find_map(env_file::foreign_value);
-        let warning = foreign.map(|what| format!("{key} {}", env_file::Warning::Foreign(what)));
-        let warning = warning.or_else(|| Some(format!("{key} {}", env_file::reference_warning(field.raw())?)));
+        if let Some(what) = compact(field.raw()).split('"').find_map(env_file::foreign_value) {
+            bail!("the key {key:?} has {what} rather than a value: decrypt or resolve it with that tool first");
+        }
+        let warning = env_file::reference_warning(field.raw()).map(|warning| format!("{key} {warning}"));
         Ok(Self { key: key.to_owned(), json: compact(field.raw()), is_reference: false, warning })
     }
 
@@ -149,11 +149,8 @@ impl Pair {
         let object = JsonObject::parse(element.get())?;
         match PAIR_FIELDS.iter().find_map(|(key, value)| object.get(key).zip(object.get(value))) {
             Some((key, value)) if key.raw().starts_with('"') => {
-                let pair = Self::from_json(&key.text()?, value)?;
-                let is_consul = object.get("flags").is_some();
-                let encoded = is_consul
-                    .then(|| format!("{} looks like base64 from `consul kv export`: decode it first", pair.key));
-                Ok(Self { warning: encoded.or(pair.warning), ..pair })
+                ensure!(object.get("flags").is_none(), CONSUL);
+                Self::from_json(&key.text()?, value)
             }
             _ => bail!("it does not have the form {{\"key\": NAME, \"value\": VALUE}}"),
         }
@@ -221,13 +218,13 @@ mod tests {
     }
 
     #[test]
-    fn ciphertext_and_references_of_other_tools_are_reported() {
+    fn ciphertext_and_references_of_other_tools_are_rejected() {
         for (document, tool) in [
             (Document::from_dotenv("A=1\nA=encrypted:BQx7"), "dotenvx"),
             (Document::from_json(r#"{"db": {"password": "EJ[1:a:b:c]"}}"#), "ejson"),
             (Document::from_json(r#"[{"key": "app/pw", "flags": 0, "value": "czNjcmV0"}]"#), "consul"),
         ] {
-            assert!(document.unwrap().into_secret("app").warnings[0].contains(tool), "{tool}");
+            assert!(format!("{:#}", document.unwrap_err()).contains(tool), "{tool}");
         }
     }
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow, ensure};
 use bytes::Bytes;
+use expiry::ExpiryDate;
 use futures_util::{StreamExt, stream};
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode};
 use jiff::Timestamp;
@@ -283,12 +284,18 @@ impl<'v> Engine<'v> {
             return Ok(Entry::skipped(name, format!("its current version, {number}, is {}", current.metadata.state())));
         };
         let mut warnings = Vec::new();
-        if !deletion_time.is_empty() {
-            warnings.push(format!("Vault deletes the value at {deletion_time}, but the imported copy does not expire"));
-        }
+        let expiry = match deletion_time.parse::<ExpiryDate>() {
+            _ if deletion_time.is_empty() => None,
+            Ok(date) => Some(date.to_string()),
+            Err(error) => return Ok(Entry::failed(name, format!("its deletion time in Vault is invalid: {error}"))),
+        };
         let mut history = self.read_older(name, &prefix, *number, versions.saturating_sub(1), &mut warnings).await?;
         history.push(newest);
-        let tags = current.metadata.custom_metadata.unwrap_or_default().into_iter().collect();
+        let mut tags = current.metadata.custom_metadata.unwrap_or_default();
+        if let Some(date) = expiry {
+            tags.entry(expiry::TAG.to_owned()).or_insert(date);
+        }
+        let tags = tags.into_iter().collect();
         let secret = Secret { history, tags, lineage: Lineage::Versioned(prefix), ..Secret::default() };
         Ok(Entry::new(name, secret, warnings))
     }

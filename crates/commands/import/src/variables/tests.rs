@@ -26,7 +26,7 @@ const KEYS: [&str; 16] = [
     "UID",
 ];
 const JSON_KEYS: [&str; 5] = ["a b", "db/host", "größe", "", "a=b"];
-const VALUES: [&str; 16] = [
+const VALUES: [&str; 15] = [
     "hunter2",
     "80",
     "1.10",
@@ -42,7 +42,6 @@ const VALUES: [&str; 16] = [
     "\n",
     "'$\"\\",
     "é#",
-    "conclave://db",
 ];
 
 /// A file's variables.
@@ -121,8 +120,8 @@ fn document(file: &File, is_json: bool) -> Document {
         return Document::from_json(&format!("{{{}}}", file.iter().map(field).collect::<Vec<_>>().join(",\n")))
             .unwrap();
     }
-    let lines: Vec<String> =
-        file.iter().map(|(key, value)| format!("{key}={}\n", format!("{value:?}").replace('$', "\\$"))).collect();
+    let escaped = |value: &str| value.replace('\\', r"\\").replace('"', r#"\""#).replace('$', r"\$");
+    let lines: Vec<String> = file.iter().map(|(key, value)| format!("{key}=\"{}\"\n", escaped(value))).collect();
     Document::from_dotenv(&lines.concat()).unwrap()
 }
 

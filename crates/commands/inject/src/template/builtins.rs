@@ -86,10 +86,12 @@ fn strict(
         if matches!(input, Input::Text) {
             ensure_single_pattern(&arguments)?;
         }
-        if let (Input::Text, [first, ..]) = (input, &mut arguments[..])
-            && first.kind() != ValueKind::String
-        {
-            *first = printer.text(first)?.into();
+        if let (Input::Text, [first, ..]) = (input, &mut arguments[..]) {
+            *first = if first.kind() == ValueKind::String {
+                printer.filter_input(first)
+            } else {
+                printer.text(first)?.into()
+            };
         }
         function.call(state, &arguments)
     }

@@ -4,7 +4,6 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use minijinja::value::{Rest, ValueKind};
 use minijinja::{Environment, Error, ErrorKind, State, Value};
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use types::text::strip_byte_order_mark;
 
 use super::printer::Printer;
@@ -12,9 +11,6 @@ use super::value::{Json, prefer_text};
 
 /// The kind of this crate's own errors, whose details never quote a value.
 pub(super) const UNREPRESENTABLE: ErrorKind = ErrorKind::BadSerialization;
-
-/// Everything except the unreserved characters of RFC 3986. Jinja's filter keeps `/`, which breaks a password in a URL.
-const URL_ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 /// The filter that replaces the `~` operator.
 pub(super) const CONCAT: &str = "~";
@@ -40,18 +36,21 @@ pub(super) const ENCODERS: [(&str, Filter); 7] = [
 pub(super) fn register(environment: &mut Environment<'_>, printer: &Printer) {
     for (name, encode) in ENCODERS {
         let printer = printer.clone();
-        environment.add_filter(name, move |value: &Value| encode(&printer, value));
+        environment.add_filter(name, move |value: &Value| {
+            encode(&printer, &printer.filter_input(value)).inspect(|text| printer.slots().add_filtered(text))
+        });
     }
     let [joiner, concatenator, decoder, formatter] = [(); 4].map(|()| printer.clone());
     environment.add_filter("join", move |value: &Value, separator: Rest<Value>| join(&joiner, value, &separator));
     environment.add_filter(CONCAT, move |state: &mut State<'_, '_>, operands: Rest<Value>| {
         // The formatter tells a missing key from the result of `x if false`.
-        let text =
-            |value: &Value| if value.is_undefined() { state.format(value.clone()) } else { concatenator.text(value) };
+        let text = |value: &Value| {
+            if value.is_undefined() { state.format(value.clone()) } else { concatenator.inserted(value) }
+        };
         operands.iter().map(text).collect::<Result<String, _>>()
     });
     environment.add_filter(ITERABLE, iterable);
-    environment.add_filter("b64decode", move |value: &Value| b64decode(&decoder.text(value)?));
+    environment.add_filter("b64decode", move |value: &Value| b64decode(&decoder, value));
     environment.set_formatter(move |out, _state, value| Ok(out.write_str(&formatter.output(value)?)?));
 }
 
@@ -63,9 +62,14 @@ fn iterable(value: &Value) -> Result<Value, Error> {
     }
 }
 
-fn b64decode(text: &str) -> Result<Value, Error> {
+fn b64decode(printer: &Printer, value: &Value) -> Result<Value, Error> {
+    let text = printer.text(&printer.filter_input(value))?;
     let decoded = BASE64.decode(text.split_ascii_whitespace().collect::<String>());
-    decoded.map(Value::from_bytes).map_err(|_| Error::new(UNREPRESENTABLE, "the value is not valid base64"))
+    let decoded = decoded.map_err(|_| Error::new(UNREPRESENTABLE, "the value is not valid base64"))?;
+    if let Ok(text) = str::from_utf8(&decoded) {
+        printer.slots().add_secret(text);
+    }
+    Ok(Value::from_bytes(decoded))
 }
 
 fn sh(printer: &Printer, value: &Value) -> Result<String, Error> {
@@ -95,7 +99,7 @@ fn nested_json(printer: &Printer, value: &Value, depth: usize) -> Result<String,
         _ if depth > MAX_DEPTH => Err(Error::new(UNREPRESENTABLE, "the value is nested too deeply")),
         ValueKind::Map => Ok(format!("{{{}}}", list(&field)?)),
         ValueKind::Seq | ValueKind::Iterable => Ok(format!("[{}]", list(&nested)?)),
-        ValueKind::String | ValueKind::Bytes => Ok(json_string(&printer.text(value)?)),
+        ValueKind::String | ValueKind::Bytes => Ok(json_string(&printer.text(&printer.filter_input(value))?)),
         _ => printer.text(value),
     }
 }
@@ -124,10 +128,12 @@ fn join(printer: &Printer, value: &Value, separator: &[Value]) -> Result<String,
     if value.is_undefined() {
         return Err(ErrorKind::UndefinedError.into());
     }
-    let elements = iterable(value)?.try_iter()?.map(|element| printer.text(&element)).collect::<Result<Vec<_>, _>>()?;
+    let elements =
+        iterable(value)?.try_iter()?.map(|element| printer.inserted(&element)).collect::<Result<Vec<_>, _>>()?;
     Ok(elements.join(&separator.first().map(|separator| printer.text(separator)).transpose()?.unwrap_or_default()))
 }
 
+/// Replaces the built-in filter, which keeps `/` and so breaks a password in a URL.
 fn urlencode(printer: &Printer, value: &Value) -> Result<String, Error> {
-    Ok(utf8_percent_encode(&printer.text(value)?, URL_ESCAPED).to_string())
+    Ok(env_file::urlencode(&printer.text(value)?).to_string())
 }

@@ -4,6 +4,8 @@ mod builtins;
 mod filters;
 mod printer;
 mod rewrite;
+mod slots;
+mod syntax;
 #[cfg(test)]
 mod tests;
 mod value;
@@ -24,12 +26,15 @@ use tokio::runtime::Handle;
 use zeroize::Zeroizing;
 
 use self::printer::Printer;
+use self::slots::Pass;
+use self::syntax::Syntax;
 use crate::{Reference, Source, fetch, json, variables};
 
 /// Maximum number of instructions that one rendering may execute.
 const MAX_INSTRUCTIONS: u64 = 10_000_000;
 /// Maximum number of secrets that one template may read.
 const MAX_SECRETS: usize = 10_000;
+const UNTRACEABLE: &str = "cannot percent-encode a value in a URL of this template: apply the urlencode filter to it";
 
 /// A template with valid syntax.
 #[derive(Clone, Debug)]
@@ -92,6 +97,8 @@ struct Reads {
     values: BTreeMap<Source, SecretValue>,
     /// The cause of a failed `secret()` call, kept intact so that callers can inspect it.
     failure: Option<anyhow::Error>,
+    /// Set after the first rendering. The name of any other secret would come from a placeholder.
+    is_complete: bool,
 }
 
 /// The key that a template most recently failed to find, and the message for it.
@@ -115,21 +122,24 @@ impl Template {
         Ok(template)
     }
 
-    /// Renders the template with secrets from the cluster.
-    pub async fn render(&self, snapshot: &Snapshot) -> anyhow::Result<Rendered> {
+    /// Renders the template with secrets from the cluster. `path` is the file that the output is for.
+    pub async fn render(&self, snapshot: &Snapshot, path: Option<&Path>) -> anyhow::Result<Rendered> {
         let template = self.clone();
+        let path = path.map(Path::to_owned);
         let snapshot = snapshot.clone();
         let runtime = Handle::current();
         let read = move |source: &Source| runtime.block_on(snapshot.read(source));
-        tokio::task::spawn_blocking(move || template.render_with(read)).await?
+        tokio::task::spawn_blocking(move || template.render_with(path.as_deref(), read)).await?
     }
 
     /// Renders the template, calling `read` once for each secret that it uses.
     ///
     /// # Errors
-    /// Fails with the template's name and line if a secret, key or variable is missing.
-    pub fn render_with(
+    /// Fails with the template's name and line if a secret, key or variable is missing, or if a value would not
+    /// survive in a file that `path` or the template's name marks as JSON or YAML.
+    fn render_with(
         &self,
+        path: Option<&Path>,
         read: impl Fn(&Source) -> anyhow::Result<SecretValue> + Send + Sync + 'static,
     ) -> anyhow::Result<Rendered> {
         let reads = Arc::new(Mutex::new(Reads::default()));
@@ -150,18 +160,54 @@ impl Template {
                 })
             }
         });
-        let result = self.evaluate(&environment);
-        let Reads { values, failure } = std::mem::take(&mut *reads.lock());
-        match result {
-            Ok(text) => Ok(Rendered {
-                content: printer.finish(&text).context(self.name.clone())?,
-                sources: values.into_keys().collect(),
-            }),
-            Err(error) => {
+        let render = || {
+            let result = self.evaluate(&environment);
+            let failure = reads.lock().failure.take();
+            let text = result.map_err(|error| {
                 let cause = failure.unwrap_or_else(|| anyhow!(self.explain(&error, &missing)));
-                Err(cause.context(self.location(&error)))
-            }
+                cause.context(self.location(&error))
+            })?;
+            reads.lock().is_complete = true;
+            anyhow::Ok(text)
+        };
+        let syntax = path.and_then(|path| Syntax::of(path, 1)).or_else(|| Syntax::of(Path::new(&self.name), 2));
+        let content = self.render_intact(render, syntax, &printer)?;
+        let sources = std::mem::take(&mut reads.lock().values).into_keys().collect();
+        Ok(Rendered { content, sources })
+    }
+
+    /// Calls `render` up to three times: once for each [`Pass`].
+    fn render_intact(
+        &self,
+        render: impl Fn() -> anyhow::Result<Zeroizing<String>>,
+        syntax: Option<Syntax>,
+        printer: &Printer,
+    ) -> anyhow::Result<Zeroizing<Vec<u8>>> {
+        let outline_for = |pass| {
+            printer.slots().start(pass);
+            let outline = render()?;
+            printer.slots().find_credentials(&outline);
+            anyhow::Ok(outline)
+        };
+        let mut text = render()?;
+        let mut content = printer.finish(&text).context(self.name.clone())?;
+        let mut outline = None;
+        if !printer.slots().is_empty() {
+            // The outline differs from the output if the template inspects a text that has a placeholder.
+            outline = outline_for(Pass::Outline).ok().filter(|outline| printer.slots().fill(outline) == text);
         }
+        if printer.slots().has_credentials() {
+            outline.context(UNTRACEABLE).context(self.name.clone())?;
+            let encoded = outline_for(Pass::EncodedOutline)?;
+            text = printer.slots().fill(&encoded);
+            content = text.as_bytes().to_vec().into();
+            outline = Some(encoded);
+        }
+        let slots = printer.slots();
+        if let Some(syntax) = syntax.filter(|_| slots.has_unfiltered) {
+            syntax.check(&text, outline.as_deref().map(String::as_str), &slots).context(self.name.clone())?;
+        }
+        Ok(content)
     }
 
     fn evaluate<'t>(&'t self, environment: &'t Environment<'t>) -> Result<Zeroizing<String>, Error> {
@@ -207,6 +253,7 @@ impl Reads {
         let Reference { source, key } = reference.parse().map_err(|error| anyhow!("invalid reference: {error}"))?;
         let name = &source.secret_id;
         if !self.values.contains_key(&source) {
+            ensure!(!self.is_complete, "the template reads other secrets when it is rendered again");
             ensure!(self.values.len() < MAX_SECRETS, "a template can read at most {MAX_SECRETS} secrets");
             self.values.insert(source.clone(), read(&source).with_context(|| format!("cannot read {name}"))?);
         }
@@ -221,7 +268,7 @@ impl Reads {
                     value::read(&converter.field(field, 0))
                 })
             }
-            None if is_raw && secret.expose_str().is_some() => Ok(variables::text(name, secret)?.into()),
+            None if is_raw && secret.expose_str().is_some() => Ok(printer.string(variables::text(name, secret)?)),
             None => converter.secret(secret),
         }
     }

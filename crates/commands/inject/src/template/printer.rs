@@ -7,10 +7,11 @@ use std::sync::Arc;
 use anyhow::ensure;
 use minijinja::value::ValueKind;
 use minijinja::{Error, ErrorKind, Value};
-use parking_lot::Mutex;
+use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use zeroize::Zeroizing;
 
 use super::filters::UNREPRESENTABLE;
+use super::slots::Slots;
 use super::value::Json;
 
 const BINARY: &str = "a binary value must be the template's only output, or go through the b64 filter";
@@ -27,6 +28,7 @@ struct Memory {
     spellings: BTreeMap<u64, Option<Zeroizing<String>>>,
     /// The binary values that were printed.
     binary: Vec<Value>,
+    slots: Slots,
 }
 
 impl Printer {
@@ -58,6 +60,36 @@ impl Printer {
         }
     }
 
+    pub(super) fn slots(&self) -> MappedMutexGuard<'_, Slots> {
+        MutexGuard::map(self.0.lock(), |memory| &mut memory.slots)
+    }
+
+    /// Returns a string from a secret.
+    pub(super) fn string(&self, text: &str) -> Value {
+        self.slots().add_secret(text);
+        Value::from(text)
+    }
+
+    /// Returns the text of a value that becomes part of a longer text.
+    pub(super) fn inserted(&self, value: &Value) -> Result<String, Error> {
+        let text = self.text(value)?;
+        if value.downcast_object_ref::<Json>().is_some() {
+            self.slots().has_unfiltered = true;
+        }
+        let is_text = matches!(value.kind(), ValueKind::String | ValueKind::Bytes);
+        Ok(if is_text && !value.is_safe() { self.slots().insert(&Zeroizing::new(text)) } else { text })
+    }
+
+    /// Returns a filter's input without placeholders, which the filter would destroy.
+    pub(super) fn filter_input(&self, value: &Value) -> Value {
+        let Some(text) = value.as_str().filter(|_| value.kind() == ValueKind::String && !value.is_safe()) else {
+            return value.clone();
+        };
+        let mut slots = self.slots();
+        slots.find_credentials(text);
+        Value::from(slots.fill(text).as_str())
+    }
+
     /// Returns the text for `{{ value }}`.
     pub(super) fn output(&self, value: &Value) -> Result<String, Error> {
         match value.kind() {
@@ -65,9 +97,9 @@ impl Printer {
             ValueKind::Undefined => Ok(String::new()),
             ValueKind::Bytes => {
                 self.0.lock().binary.push(value.clone());
-                Ok(value.to_string())
+                if is_utf8(value) { self.inserted(value) } else { Ok(value.to_string()) }
             }
-            _ => self.text(value),
+            _ => self.inserted(value),
         }
     }
 

@@ -15,7 +15,7 @@ fn render(text: &str) -> Result<String, String> {
         "binary" => Ok(SecretValue::binary([0xff])),
         _ => Err(anyhow!("not found")),
     };
-    let rendered = Template::parse("t.html", text).and_then(|template| template.render_with(read));
+    let rendered = Template::parse("t.html", text).and_then(|template| template.render_with(None, read));
     rendered
         .map(|rendered| {
             String::from_utf8(rendered.content.to_vec()).unwrap_or_else(|binary| format!("{:x?}", binary.as_bytes()))
@@ -111,7 +111,7 @@ fn each_secret_is_read_once() {
     let read =
         move |_: &Source| Ok(SecretValue::string(format!(r#"{{"a":{}}}"#, reads.fetch_add(1, Ordering::SeqCst))));
     let template = Template::parse("t", "{{ secret('s').a }}{{ secret('s#a') }}").unwrap();
-    let rendered = template.render_with(read).unwrap();
+    let rendered = template.render_with(None, read).unwrap();
     assert_eq!((&rendered.content[..], rendered.sources), (&b"00"[..], vec![Source::current("s")]));
 }
 
@@ -176,4 +176,56 @@ fn text_is_not_taken_for_a_list() {
         assert!(error.starts_with("t.html:2: ") && error.contains(message), "{error}");
     }
     assert_eq!(render("{% for c in 'ab' | list %}{{ c }},{% endfor %}").as_deref(), Ok("a,b,"));
+}
+
+/// Renders a template for the file `path`, with `pw` as the only secret.
+fn render_password(path: &str, text: &str, password: &'static str) -> Result<String, String> {
+    let template = Template::parse("t.j2", &format!("{{% set pw = secret('pw', raw=true) %}}{text}")).unwrap();
+    let rendered = template.render_with(Some(Path::new(path)), move |_| Ok(SecretValue::string(password)));
+    Ok(String::from_utf8(rendered.map_err(|error| format!("{error:#}"))?.content.to_vec()).unwrap())
+}
+
+#[test]
+fn password_in_a_url_is_encoded_once() {
+    // The result of Python's `urllib.parse.quote`.
+    let url = "pg://shop:a%2Fb%22c%20%23d%40e@db";
+    for (text, expected) in [
+        ("pg://shop:{{ pw }}@db", url.to_owned()),
+        ("pg://shop:{{ pw | trim }}@db", url.to_owned()),
+        ("pg://shop:{{ pw | urlencode }}@db", url.to_owned()),
+        ("{% set encoded = pw | urlencode %}pg://shop:{{ encoded }}@db", url.to_owned()),
+        ("{% macro url(pw) %}pg://shop:{{ pw }}@db{% endmacro %}{{ url(pw) }}", url.to_owned()),
+        ("{{ ('pg://shop:' ~ pw ~ '@db') | json }}", format!("\"{url}\"")),
+        ("{{ pw }} pg://shop:{{ pw }}@db", format!("a/b\"c #d@e {url}")),
+        ("pg://shop:{{ pw | safe }}@db", "pg://shop:a/b\"c #d@e@db".to_owned()),
+    ] {
+        assert_eq!(render_password("app.conf", text, "a/b\"c #d@e"), Ok(expected), "{text}");
+    }
+}
+
+#[test]
+fn value_survives_json_and_yaml_or_the_filter_is_named() {
+    for (path, text, intact, damaged) in [
+        ("app.json", r#"{"pw": "{{ pw }}"}"#, &["a #b'c", "007"][..], &["a\"b", r"a\nb", r#"a", "admin": "b"#][..]),
+        ("app.json", r#"{"port": {{ pw }}}"#, &["5432", "true"], &["word", "[1]", "1.10"]),
+        (
+            "app.yaml",
+            "pw: {{ pw }}\n",
+            &["a/b\"c", "5432"],
+            &["a #b", "a: b", "[a]", "!a", "&a", "'a'", "a ", "007", "no", "1e3"],
+        ),
+        ("app.yml", "a: 1\n---\npw: !Ref '{{ pw }}'\n", &["a #b", "007"], &["a'b", "a''b", "a\n  b"]),
+        ("app.yaml", "pw: {{ pw }}\nagain: {{ pw | yaml }}\n", &["a/b"], &["a #b"]),
+        ("app.yaml", "pw: |\n  {{ pw | indent(2) }}\n", &["a: b\n#c"], &[]),
+        ("app.yaml", "url: pg://shop:{{ pw }}@db\n", &["a: #b"], &[]),
+        ("app.yaml", "{{ pw }}\n", &["a: b"], &["a: b: c"]),
+    ] {
+        for password in intact {
+            assert!(render_password(path, text, password).is_ok(), "{text}: {password}");
+        }
+        for password in damaged {
+            let error = render_password(path, text, password).unwrap_err();
+            assert!(error.contains(if path == "app.json" { "| json" } else { "| yaml" }), "{text}: {error}");
+        }
+    }
 }

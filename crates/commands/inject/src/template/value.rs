@@ -33,7 +33,7 @@ impl Converter<'_> {
         }
         let object = JsonObject::detect(text)
             .map_err(|error| anyhow!("{}: {error} (pass raw=true if it is plain text)", self.secret))?;
-        Ok(object.map_or_else(|| Value::from(text), |object| self.object(text, &object, 0)))
+        Ok(object.map_or_else(|| self.printer.string(text), |object| self.object(text, &object, 0)))
     }
 
     pub(super) fn field(&self, field: Field<'_>, depth: usize) -> Value {
@@ -41,7 +41,7 @@ impl Converter<'_> {
         if raw.starts_with('"') {
             // An invalid value fails the template only if it is used.
             let invalid = |error| Value::from(Error::new(UNREPRESENTABLE, format!("{}: {error}", self.secret)));
-            field.text().map_or_else(invalid, |text| Value::from(text.as_str()))
+            field.text().map_or_else(invalid, |text| self.printer.string(&text))
         } else if let Ok(boolean) = raw.parse::<bool>() {
             Value::from(boolean)
         } else if let Some(integer) = raw.parse::<i128>().ok().filter(|integer| integer.to_string() == raw) {

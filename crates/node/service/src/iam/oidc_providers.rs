@@ -88,12 +88,16 @@ changes! {
     /// Sets or clears the Kubernetes API server that reviews an identity provider's tokens.
     UpdateOpenIDConnectProviderTokenReview(UpdateOpenIDConnectProviderTokenReviewInput => IdentityRequest<Option<ApiServerParams>>)
         -> () = update_open_id_connect_provider_token_review, change = |request, ctx| {
-            let provider = provider(&request.entity, ctx)?.facts.arn.clone();
+            let known = provider(&request.entity, ctx)?;
+            let provider = known.facts.arn.clone();
             let requested: &Option<ApiServerParams> = request;
             let review = requested.as_ref().map(|requested| TokenReview {
                 server: requested.server.clone(),
                 credential: seal_credential(ctx.barrier, &provider, &requested.credential),
-                authorities: requested.authorities.clone(),
+                authorities: match &known.review {
+                    Some(stored) if requested.keeps_authorities => stored.authorities.clone(),
+                    _ => requested.authorities.clone(),
+                },
             });
             Ok(IdentityChange::ReviewTokens { provider, review })
         };
@@ -106,7 +110,7 @@ changes! {
             if params.is_some() {
                 check_issuer_allowed(known, ctx)?;
             }
-            let client = params.as_ref().map(|params| sso_client(ctx.barrier, &provider, params));
+            let client = params.as_ref().map(|params| sso_client(ctx.barrier, known, params)).transpose()?;
             Ok(IdentityChange::ConfigureSso { provider, client })
         };
     TagOpenIDConnectProvider(TagOpenIDConnectProviderInput => IdentityRequest<Vec<Tag>>) -> ()
@@ -142,14 +146,24 @@ fn check_issuer_allowed(provider: &OidcProvider, ctx: &RequestContext<'_>) -> Re
     checked.map_err(|error| ApiError::new(ErrorCode::InvalidInput, error.message))
 }
 
-fn sso_client(barrier: &Barrier, arn: &str, params: &SsoParams) -> SsoClient {
-    let seal = |secret: &Plaintext| barrier.seal(SealedKind::SsoClientSecret, arn.as_bytes(), secret.expose_secret());
-    SsoClient {
+fn sso_client(barrier: &Barrier, provider: &OidcProvider, params: &SsoParams) -> Result<SsoClient, ApiError> {
+    let arn = provider.facts.arn.as_bytes();
+    let seal = |secret: &Plaintext| barrier.seal(SealedKind::SsoClientSecret, arn, secret.expose_secret());
+    let stored = provider.sso.as_ref().map(|sso| &sso.client);
+    let client_secret = match stored.filter(|stored| params.keeps_client_secret && stored.client_secret.is_some()) {
+        Some(stored) if stored.client_id != params.client_id => {
+            let message = "The stored client secret belongs to another client ID. Replace or remove the secret too.";
+            return Err(ApiError::new(ErrorCode::InvalidInput, message));
+        }
+        Some(stored) => stored.client_secret.clone(),
+        None => params.client_secret.as_ref().map(|secret| seal(secret).into()),
+    };
+    Ok(SsoClient {
         client_id: params.client_id.clone(),
-        client_secret: params.client_secret.as_ref().map(|secret| seal(secret).into()),
+        client_secret,
         name_claim: params.name_claim.clone(),
         scopes: params.scopes.clone(),
-    }
+    })
 }
 
 fn new_provider(request: &NewProviderParams) -> IdentityChange {

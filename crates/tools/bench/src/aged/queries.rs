@@ -47,7 +47,10 @@ fn lookups(site: &Site, report: &mut Report<'_>) -> Result<()> {
         ("--resource, rare", format!("--resource {}", secret_name(RARE_SECRETS[0]))),
     ] {
         report.row(&format!("audit lookup {name}"), INDEXED, site.node.pid(), |probe| {
-            ensure!(!probe.run(&site.node.cli(&format!("audit lookup {options}")))?.is_empty(), "it found nothing");
+            ensure!(
+                !probe.run(&site.node.cli(&format!("audit lookup --max-items 100 {options}")))?.is_empty(),
+                "it found nothing"
+            );
             Ok(())
         })?;
     }

@@ -13,6 +13,8 @@ use toml::{Table, Value};
 use types::report::Usage;
 use zeroize::Zeroizing;
 
+use super::update::Overrides;
+
 /// The path that stands for stdin.
 const STDIN: &str = "-";
 /// The maximum size of a setting that is read from stdin.
@@ -72,7 +74,7 @@ pub(super) fn unset(names: Vec<String>) -> anyhow::Result<UpdateSettingsRequest>
     Ok(UpdateSettingsRequest { unset: names, ..UpdateSettingsRequest::default() })
 }
 
-pub(super) fn import(file: &Path) -> anyhow::Result<UpdateSettingsRequest> {
+pub(super) fn import(file: &Path) -> anyhow::Result<(UpdateSettingsRequest, Overrides)> {
     let table = files::read_text(file).and_then(|text| files::parse_toml::<Table>(&text));
     let table = table.map_err(|error| Usage(format!("{}: {error:#}", file.display())))?;
     let mut entries = Vec::new();
@@ -109,7 +111,7 @@ pub(super) fn import(file: &Path) -> anyhow::Result<UpdateSettingsRequest> {
     let replaced = SettingKey::ALL.iter().filter(|key| sections.contains(key.section()) && !key.changes_only_by_name());
     request.unset = replaced.map(|key| key.name.to_owned()).collect();
     note(&format!("importing {}", sections.iter().map(|it| format!("[{it}]")).collect::<Vec<_>>().join(", ")));
-    Ok(request)
+    Ok((request, if is_node_file { Overrides::Expect } else { Overrides::Refuse }))
 }
 
 fn flatten<'a>(name: String, value: &'a Value, entries: &mut Vec<(String, &'a Value)>) {
@@ -197,7 +199,7 @@ mod tests {
         let node = "[node]\nid = 1\n[cluster]\nid = 'x'\nregions = ['a']\n[audit]\ndays = 5\n";
         let text = format!("{node}[notify]\nallow_hosts = ['a']\nsigning_key_file = '{}'\n", key.display());
         std::fs::write(&file, text).unwrap();
-        let request = import(&file).unwrap();
+        let (request, _) = import(&file).unwrap();
         assert_eq!(Vec::from_iter(sections(&request)), ["notify"]);
         assert_eq!(request.contents[0].setting_content, "contents");
         assert!(request.unset.contains(&"notify.ca".to_owned()));
@@ -207,7 +209,7 @@ mod tests {
 
         let known = "[usage]\ncurrency = 'EUR'\n[metrics]\n[peer.dial]\n2 = 'a:1'\n";
         std::fs::write(&file, known).unwrap();
-        assert_eq!(import(&file).unwrap().values.len(), 1);
+        assert_eq!(import(&file).unwrap().0.values.len(), 1);
         std::fs::write(&file, format!("{known}[audits.file]\npath = 'a'")).unwrap();
         assert!(import(&file).unwrap_err().to_string().starts_with("audits is not a cluster setting"));
     }

@@ -2,22 +2,20 @@
 
 mod change;
 mod show;
+mod update;
 
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use anyhow::Context;
 use clap::{Args, Subcommand};
 use cli::commands::connect;
 use cli::connection::Connection;
-use cli::output::{Output, note, warn};
+use cli::output::{Output, warn};
 use client::Client;
 use client::settings::{DescribeSettingsRequest, DescribeSettingsResponse, UpdateSettingsRequest};
-use serde_json::json;
 
-/// How long a change waits for the nodes to apply it.
-const APPLY_TIMEOUT: Duration = Duration::from_secs(20);
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
+use self::update::Overrides;
+
 /// How long other commands wait for the settings.
 const WARNING_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -38,6 +36,9 @@ pub enum ConfigCommand {
     /// Keys and values are those of conclave.toml, as in `audit.file.path=/var/log/conclave/audit.json` or
     /// `oidc.allow_hosts='["login.example.com"]'`. For a key that refers to a file, pass the path of a local file, or `-`
     /// for stdin: the cluster stores the contents. All settings of one command change together.
+    ///
+    /// Fails and changes nothing if a node's file overrides a setting, or a node cannot apply it. Exits 6 if a node has
+    /// not applied the change yet.
     Set {
         /// Settings to change. A single setting can also be written as KEY VALUE.
         #[arg(required = true, value_name = "KEY=VALUE")]
@@ -75,18 +76,18 @@ pub struct ChangeOptions {
 }
 
 pub(crate) async fn run(command: ConfigCommand, output: Output) -> anyhow::Result<()> {
-    let (request, options) = match command {
+    let ((request, overrides), options) = match command {
         ConfigCommand::Get { setting, connection } => {
             let keys = change::reported_keys(setting.as_deref())?;
             let described = describe(&connect(&connection)?).await?;
             return show::print(&described, &keys, output);
         }
-        ConfigCommand::Set { settings, options } => (change::set(&settings)?, options),
-        ConfigCommand::Unset { keys, options } => (change::unset(keys)?, options),
+        ConfigCommand::Set { settings, options } => ((change::set(&settings)?, Overrides::Refuse), options),
+        ConfigCommand::Unset { keys, options } => ((change::unset(keys)?, Overrides::Refuse), options),
         ConfigCommand::Import { file, options } => (change::import(&file)?, options),
     };
     let request = UpdateSettingsRequest { revision: options.if_revision, ..request };
-    update(&connect(&options.connection)?, request, output).await
+    update::run(&connect(&options.connection)?, request, overrides, output).await
 }
 
 /// Warns about settings that differ between nodes or that a node cannot apply. This is only advice, so a failure
@@ -101,48 +102,4 @@ pub(super) async fn warn_about_problems(client: &Client) {
 
 async fn describe(client: &Client) -> Result<DescribeSettingsResponse, client::Error> {
     client.settings().describe_settings(DescribeSettingsRequest {}).await
-}
-
-async fn update(client: &Client, request: UpdateSettingsRequest, output: Output) -> anyhow::Result<()> {
-    let sections = change::sections(&request);
-    let revision = client.settings().update_settings(request).await?.revision;
-    let applied = wait_until_applied(client, revision).await;
-    let warnings = match &applied {
-        Ok(described) => [
-            show::overrides(described, &sections),
-            show::problems(described),
-            show::lagging(described),
-            show::reductions(described),
-        ]
-        .concat(),
-        Err(error) => vec![format!("{error:#}")],
-    };
-    let notes = applied.map(|described| show::notes(&described, &sections)).unwrap_or_default();
-    output.print(&json!({ "revision": revision, "warnings": warnings, "notes": notes }), |out| {
-        writeln!(out, "the cluster settings are at revision {revision}")
-    })?;
-    for text in &notes {
-        note(text);
-    }
-    for warning in warnings.iter() {
-        warn(warning);
-    }
-    Ok(())
-}
-
-/// Returns the description once every reachable node has applied `revision`, or after a timeout.
-async fn wait_until_applied(client: &Client, revision: u64) -> anyhow::Result<DescribeSettingsResponse> {
-    let deadline = Instant::now() + APPLY_TIMEOUT;
-    loop {
-        let described = describe(client).await.context(
-            "the change was saved, but this command cannot check whether \
-            the nodes have applied the change",
-        )?;
-        let is_applied =
-            described.revision >= revision && described.nodes.iter().all(|node| node.status != show::PENDING);
-        if is_applied || Instant::now() >= deadline {
-            return Ok(described);
-        }
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
 }

@@ -7,11 +7,10 @@ use cli::output::{Output, Table, warn};
 use client::settings::{DescribeSettingsResponse, DescribedSetting, NodeSettings, RetentionReduction};
 use proto::from_wire_time;
 use serde_json::{Value, json};
-use types::format::node_list;
 
 /// Values of [`NodeSettings::status`].
 pub(super) const PENDING: &str = "pending";
-const UNAVAILABLE: &str = "unavailable";
+pub(super) const UNAVAILABLE: &str = "unavailable";
 
 /// A value and the nodes on which it is in effect.
 struct Row<'a> {
@@ -123,20 +122,4 @@ fn reduction_json(reduction: &RetentionReduction) -> Value {
 
 fn due_time(reduction: &RetentionReduction) -> String {
     reduction.due_time.as_ref().and_then(from_wire_time).map(format_timestamp).unwrap_or_default()
-}
-
-/// Describes which of `sections` are overridden by configuration files.
-pub(super) fn overrides(described: &DescribeSettingsResponse, sections: &BTreeSet<&str>) -> Vec<String> {
-    let describe = |section: &&str| {
-        let overriding = described.nodes.iter().filter(|node| node.file_sections.iter().any(|it| it == section));
-        let nodes: Vec<u64> = overriding.map(|node| node.id).collect();
-        (!nodes.is_empty()).then(|| {
-            format!(
-                "the configuration file overrides [{section}] on {}. To use the cluster's settings, remove the \
-                 section there and restart the node",
-                node_list(&nodes)
-            )
-        })
-    };
-    sections.iter().filter_map(describe).collect()
 }

@@ -225,7 +225,7 @@ impl Joiner<'_> {
     /// Refuses to crowd a former node's audit trail. A disk that is merely small must not prevent a replacement.
     fn check_space(&self, archive_bytes: Option<u64>) -> anyhow::Result<()> {
         server::require_room_to_rejoin(&self.node.data_dir, archive_bytes)?;
-        let reserve = local_node::reserve_of(&self.node.data_dir).unwrap_or_default();
+        let reserve = local_node::reserve_of(&self.node.data_dir)?.unwrap_or_default();
         let space = reserve.budget(&self.node.data_dir).ok();
         let missing = space.zip(archive_bytes).map_or(0, |(space, bytes)| space.missing_for(bytes));
         if missing > 0 {
@@ -310,6 +310,12 @@ impl Joiner<'_> {
         } else if self.args.protect_keyfile.is_some() {
             external.keyfile = None;
         }
+        // The node's user can edit the former configuration, so only files on the command line may change their owner.
+        if external == given {
+            Owner::of(&self.node.data_dir).take_keys(&given)?;
+        }
+        ensure_in_place(given.keyfile_path(), external.keyfile_path())?;
+        ensure_in_place(given.pin_file.as_deref(), external.pin_file.as_deref())?;
         let files = RestoredFiles {
             cluster: self.token.cluster,
             regions: grant.regions,
@@ -327,10 +333,6 @@ impl Joiner<'_> {
             inherited = former.inherit(&generated)?;
             Ok(inherited.text.clone())
         })?;
-        // The node's user can edit the former configuration, so only files on the command line may change their owner.
-        if external == given {
-            Owner::of(&self.node.data_dir).take_keys(&given);
-        }
         self.report_keys(&given, &external);
         if let Some((store, keyfile)) = protected {
             for copy in store.remove_former_copies(self.node, keyfile)? {
@@ -348,32 +350,23 @@ impl Joiner<'_> {
     }
 
     fn report_keys(&self, given: &ExternalKeys, external: &ExternalKeys) {
-        if let Some(keyfile) = given.keyfile_path() {
+        if given.keyfile_path().is_some() {
             if let Some(ExternalKeyfile::Credential(name)) = &external.keyfile {
                 self.report(&format!("the node reads the keyfile from the systemd credential {name}"));
             } else {
-                self.report_location("keyfile", keyfile, external.keyfile_path());
+                self.report_location("keyfile", external.keyfile_path());
             }
         }
-        if let Some(pin_file) = &given.pin_file {
-            self.report_location("PIN", pin_file, external.pin_file.as_deref());
+        if given.pin_file.is_some() {
+            self.report_location("PIN", external.pin_file.as_deref());
         }
     }
 
-    fn report_location(&self, secret: &str, given: &Path, external: Option<&Path>) {
+    fn report_location(&self, secret: &str, external: Option<&Path>) {
         let Some(path) = external else {
             return self.report(&format!("stored the {secret} in {}", self.node.dir.display()));
         };
         self.report(&format!("the node reads the {secret} from {}", path.display()));
-        let read = |path: &Path| files::read_bytes(path).ok().map(Zeroizing::new);
-        let is_same = path.is_file() && read(path) == read(given);
-        if !is_same && self.output != Output::Json {
-            warn(&format!(
-                "{} is missing or differs from {}. The node stays sealed until it finds the {secret} there",
-                path.display(),
-                given.display()
-            ));
-        }
     }
 
     fn report_settings(&self, InheritedConfig { kept, dropped, .. }: &InheritedConfig) {
@@ -468,4 +461,20 @@ impl Joiner<'_> {
             Ok(())
         })
     }
+}
+
+/// Fails if the node would not find a key at the `external` location that it inherits from a former node.
+fn ensure_in_place(given: Option<&Path>, external: Option<&Path>) -> anyhow::Result<()> {
+    let Some((given, external)) = given.zip(external).filter(|(given, external)| given != external) else {
+        return Ok(());
+    };
+    let read = |path: &Path| files::read_bytes(path).ok().map(Zeroizing::new);
+    anyhow::ensure!(
+        external.is_file() && read(external) == read(given),
+        "the node would stay sealed, because {} is missing or differs from {}. Put a copy there, and run the same \
+         command again",
+        external.display(),
+        given.display()
+    );
+    Ok(())
 }

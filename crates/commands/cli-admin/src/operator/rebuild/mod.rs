@@ -58,6 +58,8 @@ async fn rebuild(args: &RebuildArgs, output: Output) -> anyhow::Result<()> {
     source.record(client_ca.to_pem().0).await?;
     source.write(args, &out, &client_ca)?;
     source.trust(client_ca.to_pem().0)?;
+    // The file may be on a read-only mount, and only a sealed node depends on it.
+    let appended = client_cas::append(source.node.client_ca_file(), client_ca.to_pem().0);
     staged.commit()?;
 
     let json = json!({
@@ -68,7 +70,8 @@ async fn rebuild(args: &RebuildArgs, output: Output) -> anyhow::Result<()> {
         "env": out.env(),
         "keyfile": Some(out.keyfile()).filter(|keyfile| keyfile.exists()),
     });
-    output.print(&json, |text| write_result(text, &source, &out))
+    output.print(&json, |text| write_result(text, &source, &out))?;
+    appended.context("the directory was rebuilt, but you must append its client-ca.pem to the node's CA file yourself")
 }
 
 /// Unseals the keyring, and copies the keyfile into `out` if there is a working one.
@@ -171,12 +174,7 @@ impl Source {
             bundle += &self.former_cas.concat();
         }
         let queued = self.node.queue_client_cas(&self.startup_barrier()?, &bundle)?;
-        Owner::of(self.node.data_dir()).take_recursively(&queued)?;
-        // The file may be on a read-only mount, and only a sealed node depends on it.
-        if let Err(error) = client_cas::append(self.node.client_ca_file(), client_ca) {
-            warn(&format!("{error:#}. Append the new client-ca.pem to it yourself"));
-        }
-        Ok(())
+        Owner::of(self.node.data_dir()).take_recursively(&queued)
     }
 }
 

@@ -33,7 +33,9 @@ pub enum AccessCommand {
         #[arg(long = "for", value_name = "DURATION", value_parser = parse_duration)]
         duration: Option<Duration>,
     },
-    /// Revoke grants, and warn if access remains through other policies.
+    /// Revoke grants.
+    ///
+    /// If access remains through another grant, a group, a role or a policy, exits 1 and prints the commands that end it.
     Revoke {
         /// Secret name or folder, as it was granted.
         #[arg(required = true, value_name = "PATH")]
@@ -51,10 +53,11 @@ pub enum AccessCommand {
     ///
     /// Revokes all sessions of a user or role, and deletes it. The list has the secrets whose current value it has read
     /// or written. Those that have changed or been deleted since are listed for review, because a new version or a copy
-    /// can keep the values. Removing a group revokes no session, and lists the role sessions of its members.
+    /// can keep the values. Removing a group revokes no session.
     ///
     /// For a person who uses single sign-on, pass --provider and --subject, and disable the person at the provider too.
-    /// The command can be interrupted and repeated, also to see the lists again.
+    /// The command can be interrupted and repeated, also to see the lists again. It exits 6 if they may be incomplete, and
+    /// 1 if a group's members still have role sessions.
     Remove(RemoveArgs),
 }
 

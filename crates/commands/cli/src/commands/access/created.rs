@@ -27,7 +27,7 @@ impl Created {
     pub(super) async fn undo(self, client: &Client) {
         if let Some(name) = self.identity {
             let request = RemoveIdentityRequest { identity_name: name.clone(), dry_run: false };
-            warn_if_left(client.access().remove_identity(request).await, "access remove", &name);
+            warn_if_left(client.access().remove_identity(request).await, "access remove --yes", &name);
         }
         for name in self.groups {
             let request = DeleteGroupRequest { group_name: name.clone() };

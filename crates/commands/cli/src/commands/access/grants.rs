@@ -102,13 +102,13 @@ pub(super) async fn revoke(
     let (unchanged, revoked): (Vec<_>, Vec<_>) = paths.iter().partition(|path| response.unchanged_paths.contains(path));
     let json =
         json!({ "identity": identity, "revoked": revoked, "unchanged": unchanged, "warnings": response.warnings });
-    output.print(&json, |out| revoked.iter().try_for_each(|path| writeln!(out, "Revoked {path} from {identity}")))?;
-    for path in unchanged {
-        let advice = if path.ends_with('/') { "" } else { " For a folder, add a trailing slash." };
-        warn(&format!("{identity} has no grant of exactly {path} to revoke.{advice} See `conclave access list`"));
-    }
-    response.warnings.iter().for_each(|warning| warn(warning));
-    Ok(())
+    let printed = output.print(&json, |out| {
+        revoked.iter().try_for_each(|path| writeln!(out, "Revoked {path} from {identity}"))?;
+        unchanged.iter().try_for_each(|path| writeln!(out, "{identity} has no grant of {path}"))
+    });
+    // A closed pipe must not hide the verdict.
+    anyhow::ensure!(response.warnings.is_empty(), "access has not ended:\n  {}", response.warnings.join("\n  "));
+    printed
 }
 
 pub(super) async fn list(client: &Client, output: Output) -> anyhow::Result<()> {

@@ -1,5 +1,6 @@
 //! The role sessions of a removed group's members, which the removal leaves valid.
 
+use std::collections::BTreeSet;
 use std::io::{self, Write};
 
 use access::group::unexpired_sessions;
@@ -8,8 +9,9 @@ use client::identity::{GetGroupRequest, User};
 use serde::Serialize;
 
 use crate::commands::audit::{ClusterTrail, Coverage};
+use crate::error::Incomplete;
+use crate::output::Table;
 use crate::output::format::format_timestamp;
-use crate::output::{Table, warn};
 use crate::period;
 
 #[derive(Serialize)]
@@ -17,6 +19,11 @@ pub(super) struct SurvivingSession {
     arn: String,
     user: String,
     expires: String,
+}
+
+pub(super) struct Found {
+    pub(super) sessions: Vec<SurvivingSession>,
+    is_complete: bool,
 }
 
 pub(super) async fn list(client: &Client, group: &str) -> anyhow::Result<Vec<User>> {
@@ -28,16 +35,24 @@ pub(super) async fn list(client: &Client, group: &str) -> anyhow::Result<Vec<Use
     Ok(members)
 }
 
-/// Warns if sessions may be missing. The removal has succeeded, so a failure is only a warning.
-pub(super) async fn surviving_sessions(client: &Client, members: anyhow::Result<Vec<User>>) -> Vec<SurvivingSession> {
-    warn(
-        "the members and their role sessions remain. Revoke a member's sessions with `conclave iam revoke-sessions \
-         --user-name USER`, and see their reads with `conclave secret access`",
+/// Fails if a session may still have access that the group led to.
+pub(super) fn verdict(found: anyhow::Result<Found>) -> anyhow::Result<()> {
+    let incomplete = |reason: String| {
+        Incomplete(format!(
+            "the group was removed, but {reason}. Revoke a member's sessions with `conclave iam revoke-sessions \
+             --user-name USER`"
+        ))
+    };
+    let found = found.map_err(|error| incomplete(format!("its members' role sessions cannot be listed: {error:#}")))?;
+    let command = |session: &SurvivingSession| format!("conclave iam revoke-sessions --user-name {}", session.user);
+    let commands: BTreeSet<_> = found.sessions.iter().map(command).collect();
+    anyhow::ensure!(
+        commands.is_empty(),
+        "the group was removed, but its members still have role sessions. To end them, run:\n  {}",
+        Vec::from_iter(commands).join("\n  ")
     );
-    search(client, members).await.unwrap_or_else(|error| {
-        warn(&format!("cannot list the members' role sessions: {error:#}"));
-        Vec::new()
-    })
+    anyhow::ensure!(found.is_complete, incomplete("its members may have role sessions".to_owned()));
+    Ok(())
 }
 
 pub(super) fn write_sessions(out: &mut dyn Write, sessions: &[SurvivingSession]) -> io::Result<()> {
@@ -49,7 +64,7 @@ pub(super) fn write_sessions(out: &mut dyn Write, sessions: &[SurvivingSession])
     Table::new(["SESSION", "USER", "EXPIRES BY"]).with(rows).write(out)
 }
 
-async fn search(client: &Client, members: anyhow::Result<Vec<User>>) -> anyhow::Result<Vec<SurvivingSession>> {
+pub(super) async fn search(client: &Client, members: anyhow::Result<Vec<User>>) -> anyhow::Result<Found> {
     let mut trail = ClusterTrail::new(client);
     let mut coverage = Coverage::default();
     let mut sessions = Vec::new();
@@ -60,6 +75,5 @@ async fn search(client: &Client, members: anyhow::Result<Vec<User>>) -> anyhow::
         let created = member.create_date.as_ref().and_then(proto::from_wire_time).unwrap_or_default();
         coverage.add_since(std::mem::take(&mut trail.coverage), created);
     }
-    coverage.report(None);
-    Ok(sessions)
+    Ok(Found { sessions, is_complete: coverage.report(None) })
 }

@@ -20,7 +20,7 @@ use super::settings;
 use crate::commands::connect;
 use crate::connection::Connection;
 use crate::operator_dir::{discard, ensure_empty_dir};
-use crate::output::{Output, warn};
+use crate::output::Output;
 
 /// The remedies of alerts need the auditor's access to metadata and audit records. That policy also denies values.
 const OPERATOR_POLICIES: [&str; 2] = ["ConclaveAuditor", "ConclaveOperator"];
@@ -45,7 +45,7 @@ pub(super) async fn add(args: &PersonArgs, connection: &Connection, output: Outp
         ensure_empty_dir(&certificate_dir)?;
     }
     let mut created = Created::default();
-    let outcome = match (create(&client, args, &password, &mut created).await, issuer) {
+    let outcome = match (create(&client, args, &cluster.account, &password, &mut created).await, issuer) {
         (Ok(user), Some(issuer)) => issue_certificate(&issuer, user, &certificate_dir).await.map(Some),
         (outcome, _) => outcome.map(|_| None),
     };
@@ -57,9 +57,6 @@ pub(super) async fn add(args: &PersonArgs, connection: &Connection, output: Outp
         }
     };
     let name = &args.name;
-    if let Err(error) = allow_own_credentials(&client, name, &cluster.account).await {
-        warn(&format!("after the first login, {name} cannot change the password or add an MFA device: {error}"));
-    }
     let login = cluster.login_command(Login::Password(name));
     let json = json!({
         "identity": format!("user/{name}"),
@@ -112,7 +109,13 @@ fn write_certificate_usage(out: &mut dyn Write, name: &str, uri: &str, dir: &Pat
     writeln!(out, "  --cert {} --key {}", quoted(&certificate), quoted(&key))
 }
 
-async fn create(client: &Client, args: &PersonArgs, password: &str, created: &mut Created) -> anyhow::Result<User> {
+async fn create(
+    client: &Client,
+    args: &PersonArgs,
+    account: &str,
+    password: &str,
+    created: &mut Created,
+) -> anyhow::Result<User> {
     let user = created.create_user(client, &args.name).await?;
     let request = CreateLoginProfileRequest {
         user_name: Some(args.name.clone()),
@@ -120,6 +123,7 @@ async fn create(client: &Client, args: &PersonArgs, password: &str, created: &mu
         password_reset_required: Some(true),
     };
     client.login_profiles().create_login_profile(request).await?;
+    allow_own_credentials(client, &args.name, account).await?;
     if args.operator {
         for policy in OPERATOR_POLICIES {
             let policy_arn = format!("arn:aws:iam::aws:policy/{policy}");

@@ -8,6 +8,7 @@ use proto::from_wire_time;
 use types::ErrorCode;
 
 use crate::commands::audit::{ClusterTrail, Coverage};
+use crate::error::Incomplete;
 use crate::output::{stdio, warn};
 use crate::period;
 
@@ -15,6 +16,20 @@ use crate::period;
 pub(super) struct KnownSecrets {
     pub(super) exposure: Exposure,
     pub(super) is_complete: bool,
+    /// Why the search failed.
+    failure: Option<anyhow::Error>,
+}
+
+impl KnownSecrets {
+    /// Fails with [`Incomplete`] if secrets may be missing from the lists.
+    pub(super) fn verdict(&self) -> anyhow::Result<()> {
+        let reason = match &self.failure {
+            Some(error) => format!("the audit search for the secrets to change failed: {error:#}"),
+            None if self.is_complete => return Ok(()),
+            None => "the list of secrets to change may be incomplete".to_owned(),
+        };
+        Err(Incomplete(format!("the removal succeeded, but {reason}")).into())
+    }
 }
 
 pub(super) async fn of_identity(client: &Client, removed: &RemoveIdentityResponse) -> KnownSecrets {
@@ -22,23 +37,20 @@ pub(super) async fn of_identity(client: &Client, removed: &RemoveIdentityRespons
     let created = removed.create_date.as_ref().and_then(from_wire_time);
     let identity = RemovedIdentity { name: &removed.identity_name, id: &removed.id, created };
     let found = exposure::find(&mut trail, identity, period::now()).await;
-    report(found, trail.coverage, identity.name)
+    report(found, trail.coverage)
 }
 
 pub(super) async fn of_subject(client: &Client, subject: &Subject) -> KnownSecrets {
     let mut trail = ClusterTrail::new(client);
     let found = exposure::find_for_subject(&mut trail, subject).await;
-    report(found, trail.coverage, "the subject")
+    report(found, trail.coverage)
 }
 
-/// Warns about everything that makes the result incomplete. The removal has succeeded, so a failure is only a warning.
-fn report(found: anyhow::Result<Exposure>, searched: Coverage, identity: &str) -> KnownSecrets {
+/// Warns about everything that makes the result incomplete.
+fn report(found: anyhow::Result<Exposure>, searched: Coverage) -> KnownSecrets {
     let exposure = match found {
         Ok(exposure) => exposure,
-        Err(error) => {
-            warn(&format!("cannot tell which secrets {identity} has read, because the audit search failed: {error:#}"));
-            return KnownSecrets::default();
-        }
+        Err(error) => return KnownSecrets { failure: Some(error), ..KnownSecrets::default() },
     };
     for gap in &exposure.gaps {
         warn(&format!("this result is incomplete: {}", stdio::escape(gap)));
@@ -49,7 +61,7 @@ fn report(found: anyhow::Result<Exposure>, searched: Coverage, identity: &str) -
     let mut coverage = Coverage::default();
     coverage.add_since(searched, exposure.since);
     let is_complete = coverage.report(Some(period::now().since(exposure.since))) && exposure.gaps.is_empty();
-    KnownSecrets { exposure, is_complete }
+    KnownSecrets { exposure, is_complete, failure: None }
 }
 
 impl Source for ClusterTrail<'_> {

@@ -8,14 +8,13 @@ use client::Client;
 use client::access::{RemoveIdentityRequest, RemoveIdentityResponse};
 use serde_json::{Value, json};
 use types::ErrorCode;
-use types::report::Usage;
 
 use super::args::RemoveArgs;
 use super::members;
 use super::reads::{self, KnownSecrets};
 use crate::commands::audit::ClusterTrail;
 use crate::commands::iam::sessions::subject;
-use crate::error::with_hint;
+use crate::error::{Incomplete, with_hint};
 use crate::output::{Output, Table, stdio, warn};
 use crate::prompt;
 
@@ -46,19 +45,25 @@ async fn remove_identity(client: &Client, name: &str, yes: bool, output: Output)
     if let Some(group) = identity.strip_prefix("group/") {
         let members = members::list(client, group).await;
         delete(client, &preview, output).await?;
-        let sessions = members::surviving_sessions(client, members).await;
+        let found = members::search(client, members).await;
+        let sessions = found.as_ref().map_or(&[][..], |found| &found.sessions);
         let mut json = to_json(identity, &removed, &KnownSecrets::default());
         json["surviving_sessions"] = json!(sessions);
-        return output.print(&json, |out| members::write_sessions(out, &sessions));
+        let printed = output.print(&json, |out| members::write_sessions(out, sessions));
+        return members::verdict(found).and(printed);
     }
     delete(client, &preview, output).await?;
     let known = reads::of_identity(client, &preview).await;
-    output.print(&to_json(identity, &removed, &known), |out| write_known(out, identity, &known))
+    let printed = output.print(&to_json(identity, &removed, &known), |out| write_known(out, identity, &known));
+    known.verdict().and(printed)
 }
 
 /// Needs no confirmation, because it deletes nothing.
 async fn remove_subject(client: &Client, removed: &Subject, output: Output) -> anyhow::Result<()> {
-    Box::pin(subject::revoke(client, &removed.provider, &removed.subject)).await?;
+    let confirmed = match Box::pin(subject::revoke(client, &removed.provider, &removed.subject)).await {
+        Err(error) if !error.is::<Incomplete>() => return Err(error),
+        result => result.map(drop),
+    };
     let identity = format!("subject/{}", removed.subject);
     let shown = stdio::escape(&identity).to_string();
     if output != Output::Json {
@@ -74,7 +79,8 @@ async fn remove_subject(client: &Client, removed: &Subject, output: Output) -> a
     let mut json = to_json(&identity, &[], &known);
     json["provider"] = json!(removed.provider);
     json["subject"] = json!(removed.subject);
-    output.print(&json, |out| write_known(out, &shown, &known))
+    let printed = output.print(&json, |out| write_known(out, &shown, &known));
+    confirmed.and(known.verdict()).and(printed)
 }
 
 /// Deletes the identity, and reports that at once, because the search that follows can take long.
@@ -116,9 +122,6 @@ async fn name_subjects(client: &Client, given: &str, error: anyhow::Error) -> an
 
 fn confirm(preview: &RemoveIdentityResponse) -> anyhow::Result<()> {
     let identity = &preview.identity_name;
-    if !prompt::is_interactive() {
-        return Err(Usage(format!("removing {identity} cannot be undone: pass --yes to confirm")).into());
-    }
     let (_, name) = identity.split_once('/').unwrap_or_default();
     let items: String = preview.items.iter().map(|item| format!("\n  {}", stdio::escape(&item.description))).collect();
     prompt::confirm(&format!("Permanently remove {identity}?{items}"), name)
@@ -136,7 +139,7 @@ fn to_json(identity: &str, removed: &[&str], known: &KnownSecrets) -> Value {
 }
 
 fn write_known(out: &mut dyn Write, identity: &str, known: &KnownSecrets) -> io::Result<()> {
-    let KnownSecrets { exposure, is_complete } = known;
+    let KnownSecrets { exposure, is_complete, .. } = known;
     if !exposure.sign_ins.is_empty() {
         writeln!(out, "These subjects have signed in under this name, and count as {identity} below.")?;
         writeln!(out, "Disable the person at the provider too:")?;

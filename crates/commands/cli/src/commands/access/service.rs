@@ -17,10 +17,10 @@ use super::created::Created;
 use super::job;
 use super::settings::{self, CA_FILE, Variables, has_drive, needs_quotes};
 use crate::commands::connect;
-use crate::connection::{Connection, web_identity};
+use crate::connection::{CA, Connection, ENDPOINTS, job_token, web_identity};
 use crate::input::read_certificates;
 use crate::operator_dir::{discard, ensure_empty_dir};
-use crate::output::{Output, stdio, warn};
+use crate::output::{Output, stdio};
 
 const ENV_FILE: &str = "env";
 const POWERSHELL_FILE: &str = "env.ps1";
@@ -103,9 +103,6 @@ impl Service<'_> {
             let assignments = self.variables.text().lines().filter_map(|line| line.split_once('='));
             let script = env_file::Format::PowerShell.write(assignments)?;
             files::create(&out.join(POWERSHELL_FILE), Access::Private, script.as_bytes())?;
-            if let Some(warning) = platform::files::privacy_warning(&out.join(ENV_FILE)) {
-                warn(&warning);
-            }
         }
         Ok(credential)
     }
@@ -166,14 +163,38 @@ impl Service<'_> {
             }
             writeln!(out, "Created {identity} with {summary}")?;
             writeln!(out)?;
-            if let Credential::Token { audience } = credential {
-                self.write_job_settings(out, audience)?;
+            match credential {
+                Credential::Token { audience } if self.directory.as_os_str().is_empty() => {
+                    self.write_ci_settings(out, audience)?;
+                }
+                Credential::Token { audience } => self.write_job_settings(out, audience)?,
+                _ => {}
             }
             if let Some(directory) = &self.args.out {
                 self.write_file_usage(out, directory)?;
             }
             writeln!(out, "Next: conclave access grant PATH --to {}", quoted(identity))
         })
+    }
+
+    /// In a CI job, `conclave` gets the token itself, and needs none of the AWS SDKs' settings.
+    fn write_ci_settings(&self, out: &mut dyn Write, audience: &str) -> io::Result<()> {
+        writeln!(out, "The job needs these variables, none of which is secret:")?;
+        for line in self.variables.text().lines() {
+            let (name, _) = line.split_once('=').unwrap_or_default();
+            let has_region = name == "AWS_REGION" && !self.cluster.is_default_region;
+            if has_region || [ENDPOINTS, CA, web_identity::ROLE_ARN].contains(&name) {
+                writeln!(out, "{line}")?;
+            }
+        }
+        if audience != job_token::DEFAULT_AUDIENCE {
+            writeln!(out, "{}={}", job_token::AUDIENCE, quoted(audience))?;
+        }
+        writeln!(out, "It also needs {CA_FILE}, a copy of {}, and an OIDC token:", self.cluster.ca_file.display())?;
+        writeln!(out, "  GitHub:     permissions: {{ id-token: write }}")?;
+        writeln!(out, "  GitLab:     id_tokens: {{ {}: {{ aud: {} }} }}", job_token::ID_TOKEN, json!(audience))?;
+        writeln!(out, "  elsewhere:  in the file that {} names", web_identity::TOKEN_FILE)?;
+        writeln!(out)
     }
 
     fn write_job_settings(&self, out: &mut dyn Write, audience: &str) -> io::Result<()> {

@@ -1,5 +1,7 @@
 //! Arguments of `conclave alarm`.
 
+use std::num::ParseIntError;
+
 use clap::{Args, Subcommand, ValueEnum};
 
 #[derive(Debug, Subcommand)]
@@ -17,14 +19,18 @@ pub enum AlarmCommand {
         /// Alarm name.
         alarm_name: String,
     },
-    /// Create or replace an alarm on a metric.
+    /// Create or change an alarm on a metric.
     ///
-    /// By default, the alarm fires if a security metric counts at least one event in a minute.
+    /// By default, a new alarm fires if a security metric counts at least one event in a minute. In an existing alarm,
+    /// omitted options keep their values. A repeatable option replaces the whole list, and an empty value clears it.
     Put(Box<PutArgs>),
     /// Delete an alarm.
     Delete {
         /// Alarm name.
         alarm_name: String,
+        /// Do not ask for confirmation.
+        #[arg(long)]
+        yes: bool,
     },
     /// Show state changes and notifications from the last 14 days, newest first.
     History {
@@ -73,46 +79,57 @@ pub enum AlarmCommand {
 pub struct PutArgs {
     /// Alarm name.
     pub(super) alarm_name: String,
-    /// Metric name, such as AccessDenied or RotationFailed.
+    /// Metric name, such as AccessDenied or RotationFailed. Required for a new alarm.
     #[arg(long, value_name = "NAME")]
-    pub(super) metric: String,
-    /// Namespace of the metric.
-    #[arg(long, default_value = "Conclave/Security")]
-    pub(super) namespace: String,
+    pub(super) metric: Option<String>,
+    /// Namespace of the metric [default: Conclave/Security].
+    #[arg(long)]
+    pub(super) namespace: Option<String>,
     /// Dimension of the metric (repeatable).
     #[arg(long = "dimension", value_name = "NAME=VALUE")]
     pub(super) dimensions: Vec<String>,
-    /// Sum, Average, Minimum, Maximum, SampleCount, or a percentile such as p99.
-    #[arg(long, default_value = "Sum")]
-    pub(super) statistic: String,
-    /// How the statistic must compare with the threshold for a period to count as breaching.
-    #[arg(long, value_enum, default_value = "ge")]
-    pub(super) comparison: Comparison,
-    /// Value to compare the statistic with.
-    #[arg(long, value_name = "NUMBER", default_value = "1", allow_negative_numbers = true)]
-    pub(super) threshold: f64,
-    /// Length of a period: 10, 20, 30 or a multiple of 60.
-    #[arg(long, value_name = "SECONDS", default_value_t = 60)]
-    pub(super) period: i32,
-    /// Number of recent periods to evaluate.
-    #[arg(long, value_name = "N", default_value_t = 1)]
-    pub(super) evaluation_periods: i32,
-    /// Number of those periods that must be breaching [default: all].
+    /// Sum, Average, Minimum, Maximum, SampleCount, or a percentile such as p99 [default: Sum].
+    #[arg(long)]
+    pub(super) statistic: Option<String>,
+    /// How the statistic must compare with the threshold for a period to count as breaching [default: ge].
+    #[arg(long, value_enum)]
+    pub(super) comparison: Option<Comparison>,
+    /// Value to compare the statistic with [default: 1].
+    #[arg(long, value_name = "NUMBER", allow_negative_numbers = true)]
+    pub(super) threshold: Option<f64>,
+    /// Length of a period: 10, 20, 30 or a multiple of 60 [default: 60].
+    #[arg(long, value_name = "SECONDS")]
+    pub(super) period: Option<i32>,
+    /// Number of recent periods to evaluate [default: 1].
     #[arg(long, value_name = "N")]
-    pub(super) datapoints_to_alarm: Option<i32>,
-    /// How to treat a period without data.
-    #[arg(long, value_name = "MODE", default_value = "notBreaching")]
+    pub(super) evaluation_periods: Option<i32>,
+    /// Number of those periods that must be breaching, or `all` [default: all].
+    #[arg(long, value_name = "N", value_parser = parse_datapoints)]
+    pub(super) datapoints_to_alarm: Option<Datapoints>,
+    /// How to treat a period without data [default: notBreaching].
+    #[arg(long, value_name = "MODE")]
     #[arg(value_parser = ["notBreaching", "breaching", "ignore", "missing"])]
-    pub(super) treat_missing_data: String,
+    pub(super) treat_missing_data: Option<String>,
     /// Topic to notify when the alarm fires, by name or ARN (repeatable).
     #[arg(long = "topic", value_name = "TOPIC")]
     pub(super) topics: Vec<String>,
     /// Also notify the topics when the alarm returns to OK.
-    #[arg(long, requires = "topics")]
+    #[arg(long)]
     pub(super) notify_ok: bool,
+    /// Stop notifying when the alarm returns to OK.
+    #[arg(long, conflicts_with = "notify_ok")]
+    pub(super) no_notify_ok: bool,
     /// Alarm description.
     #[arg(long, value_name = "TEXT")]
     pub(super) description: Option<String>,
+}
+
+/// How many periods must be breaching. `None` stands for all.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Datapoints(pub(super) Option<i32>);
+
+fn parse_datapoints(text: &str) -> Result<Datapoints, ParseIntError> {
+    Ok(Datapoints(if text == "all" { None } else { Some(text.parse()?) }))
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]

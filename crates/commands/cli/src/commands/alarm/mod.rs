@@ -3,24 +3,25 @@
 
 pub mod args;
 mod json;
+mod put;
 mod topics;
 
 use std::collections::BTreeSet;
 
 use client::alarms::{
-    DeleteAlarmsRequest, DescribeAlarmHistoryRequest, DescribeAlarmsRequest, Dimension, DisableAlarmActionsRequest,
-    EnableAlarmActionsRequest, PutMetricAlarmRequest, SetAlarmStateRequest,
+    DeleteAlarmsRequest, DescribeAlarmHistoryRequest, DescribeAlarmsRequest, DisableAlarmActionsRequest,
+    EnableAlarmActionsRequest, SetAlarmStateRequest,
 };
 use client::{Client, ErrorCode};
 use serde_json::{Value, json};
 
-use self::args::{AlarmCommand, PutArgs};
+use self::args::AlarmCommand;
 use super::{block_on, connect};
 use crate::connection::Connection;
 use crate::error::not_found;
 use crate::output::fields::{label, text};
 use crate::output::{Output, Table, stdio};
-use crate::values::parse_key_value;
+use crate::prompt;
 
 const ALARM_TYPES: [&str; 2] = ["MetricAlarm", "CompositeAlarm"];
 
@@ -43,15 +44,17 @@ async fn execute(command: AlarmCommand, connection: &Connection, output: Output)
         }
         AlarmCommand::Put(args) => {
             let name = args.alarm_name.clone();
-            put(*args, connection).await?;
+            put::put(*args, connection).await?;
             done(&name, "saved")
         }
-        AlarmCommand::Delete { alarm_name } => {
+        AlarmCommand::Delete { alarm_name, yes } => {
             let client = connect(connection)?;
-            client
-                .alarms()
-                .delete_alarms(DeleteAlarmsRequest { alarm_names: existing(&client, &alarm_name).await? })
-                .await?;
+            let alarm_names = existing(&client, &alarm_name).await?;
+            if !yes {
+                let question = "This permanently deletes the alarm. To pause it, use `conclave alarm mute` instead.";
+                prompt::confirm(question, "delete")?;
+            }
+            client.alarms().delete_alarms(DeleteAlarmsRequest { alarm_names }).await?;
             done(&alarm_name, "deleted")
         }
         AlarmCommand::History { alarm_name } => history(&connect(connection)?, alarm_name, output).await,
@@ -146,39 +149,6 @@ async fn existing(client: &Client, name: &str) -> Result<Vec<String>, client::Er
         Err(error) if error.code() != Some(ErrorCode::AccessDenied) => Err(error),
         _ => Ok(vec![name.to_owned()]),
     }
-}
-
-async fn put(args: PutArgs, connection: &Connection) -> anyhow::Result<()> {
-    let dimension = |text: &String| {
-        parse_key_value(text).map(|(name, value)| Dimension { name: name.to_owned(), value: value.to_owned() })
-    };
-    let dimensions = args.dimensions.iter().map(dimension).collect::<anyhow::Result<_>>()?;
-    let client = connect(connection)?;
-    let mut alarm_actions = Vec::new();
-    for topic in args.topics {
-        alarm_actions.push(topics::resolve(&client, topic).await?);
-    }
-    let is_percentile = args.statistic.starts_with('p');
-    let request = PutMetricAlarmRequest {
-        alarm_name: args.alarm_name,
-        alarm_description: args.description,
-        ok_actions: if args.notify_ok { alarm_actions.clone() } else { Vec::new() },
-        alarm_actions,
-        namespace: Some(args.namespace),
-        metric_name: Some(args.metric),
-        dimensions,
-        extended_statistic: is_percentile.then(|| args.statistic.clone()),
-        statistic: (!is_percentile).then_some(args.statistic),
-        period: Some(args.period),
-        evaluation_periods: Some(args.evaluation_periods),
-        datapoints_to_alarm: args.datapoints_to_alarm,
-        threshold: Some(args.threshold),
-        comparison_operator: Some(args.comparison.aws_name().to_owned()),
-        treat_missing_data: Some(args.treat_missing_data),
-        ..Default::default()
-    };
-    client.alarms().put_metric_alarm(request).await?;
-    Ok(())
 }
 
 async fn history(client: &Client, alarm_name: Option<String>, output: Output) -> anyhow::Result<()> {

@@ -13,12 +13,13 @@ pub enum EventCommand {
     Lookup {
         #[command(flatten)]
         events: EventArgs,
-        /// Show only events up to this age or time, such as 30d or 2027-01-02T15:00 (UTC). A date includes that day.
+        /// Show only events up to this age or time, such as 30d or 2027-01-02T15:00 (local time). It includes the whole
+        /// day, minute or second that you name.
         #[arg(long, value_name = "AGE|TIME")]
         until: Option<AgeOrTime>,
-        /// Maximum number of events.
-        #[arg(long, value_name = "N", default_value_t = 100)]
-        max_items: usize,
+        /// Show only the newest N events [default: all].
+        #[arg(long, value_name = "N")]
+        max_items: Option<usize>,
         #[command(flatten)]
         connection: Connection,
     },
@@ -63,7 +64,7 @@ pub struct EventArgs {
     /// Error code, as shown by a client or in an audit record, such as `AccessDeniedException`; `*` matches any error.
     #[arg(long, value_name = "CODE")]
     pub(crate) error: Option<String>,
-    /// Show only events since this age or time, such as 12h, 2w or 2027-01-02T14:00 (UTC) [default: all for `lookup`;
+    /// Show only events since this age or time, such as 12h, 2w or 2027-01-02T14:00 (local time) [default: all for `lookup`;
     /// `tail` shows only new events].
     #[arg(long, value_name = "AGE|TIME")]
     pub(crate) since: Option<AgeOrTime>,

@@ -8,8 +8,19 @@ use serde_json::{Value, json};
 use types::Timestamp;
 use types::format::counted;
 
+use crate::error::Incomplete;
 use crate::output::format::format_timestamp;
 use crate::output::warn;
+
+/// Makes the command exit 6 unless its result is complete. Check this before the result of printing, so that a closed
+/// stdout cannot hide it.
+pub(crate) fn ensure_complete(is_complete: bool) -> anyhow::Result<()> {
+    anyhow::ensure!(
+        is_complete,
+        Incomplete("the audit trail does not have everything that this result needs".to_owned())
+    );
+    Ok(())
+}
 
 #[derive(Default)]
 pub(crate) struct Coverage {

@@ -8,7 +8,7 @@ use proto::to_wire_time;
 use serde_json::{Value, json};
 
 use super::args::EventArgs;
-use super::coverage::Coverage;
+use super::coverage::{Coverage, ensure_complete};
 use super::filter::search_request;
 use super::hints::Hints;
 use super::search::{Pages, cells, record_fields};
@@ -22,7 +22,7 @@ pub(super) async fn run(
     client: &Client,
     args: &EventArgs,
     until: Option<AgeOrTime>,
-    max_items: usize,
+    max_items: Option<usize>,
     output: Output,
 ) -> anyhow::Result<()> {
     let now = period::now();
@@ -34,7 +34,7 @@ pub(super) async fn run(
 
     let mut hints = Hints::new(args);
     let mut printer = Printer::new(output, args.all_accounts);
-    let mut pages = Pages::new(client, request, max_items);
+    let mut pages = Pages::new(client, request, max_items.unwrap_or(usize::MAX));
     while let Some(page) = pages.next(&mut coverage).await? {
         hints.announce_keys(&page.resolved_keys);
         for event in &page.events {
@@ -46,16 +46,17 @@ pub(super) async fn run(
     }
 
     let truncated = pages.has_more;
-    if truncated {
-        warn(&format!("stopped after the newest {max_items} events. Raise --max-items to see older ones"));
-    } else if pages.count == 0 && output != Output::Json {
+    if !truncated && pages.count == 0 && output != Output::Json {
         let scope = if args.all_accounts { "any account" } else { "this account" };
         warn(&format!("no matching events in {scope}. Names are case-sensitive"));
     }
     let is_covered = coverage.report(args.since.or(until).map(|start| start.age(now)));
     hints.print(truncated);
-    let complete = is_covered && !truncated && sessions.are_all_visible();
-    Ok(printer.finish(&json!({ "truncated": truncated, "complete": complete, "gaps": coverage.gaps_json() }))?)
+    let has_no_gaps = is_covered && sessions.are_all_visible();
+    let complete = has_no_gaps && !truncated;
+    let printed =
+        printer.finish(&json!({ "truncated": truncated, "complete": complete, "gaps": coverage.gaps_json() }));
+    ensure_complete(has_no_gaps).and(printed.map_err(Into::into))
 }
 
 /// Buffers one page of output. If the search fails later, the JSON stays unterminated, and cannot pass for a result.

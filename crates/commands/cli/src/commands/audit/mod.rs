@@ -10,7 +10,7 @@ mod sessions;
 mod tail;
 
 use self::args::EventCommand;
-pub(super) use self::coverage::Coverage;
+pub(super) use self::coverage::{Coverage, ensure_complete};
 pub(super) use self::search::{ClusterTrail, SearchProgress, for_each_event, record_fields};
 use super::{block_on, connect};
 use crate::output::Output;

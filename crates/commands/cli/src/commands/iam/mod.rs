@@ -2,7 +2,6 @@
 //! rather than strings.
 
 pub mod args;
-mod deletion;
 pub(crate) mod json;
 mod passwords;
 mod policy_names;
@@ -15,19 +14,20 @@ use client::identity::{
     BindCertificateRequest, ContextEntry, CreateAccessKeyRequest, CreateGroupRequest, CreatePolicyRequest,
     CreatePolicyVersionRequest, CreateRoleRequest, CreateUserRequest, DeleteAccessKeyRequest, DeleteGroupPolicyRequest,
     DeleteGroupRequest, DeletePolicyRequest, DeletePolicyVersionRequest, DeleteRolePermissionsBoundaryRequest,
-    DeleteRolePolicyRequest, DeleteUserPermissionsBoundaryRequest, DeleteUserPolicyRequest, DetachGroupPolicyRequest,
-    DetachRolePolicyRequest, DetachUserPolicyRequest, GetAccessKeyLastUsedRequest, GetAccountSummaryRequest,
-    GetGroupPolicyRequest, GetGroupRequest, GetGroupResponse, GetPolicyRequest, GetPolicyVersionRequest,
-    GetRolePolicyRequest, GetRoleRequest, GetUserPolicyRequest, GetUserRequest, Identity, ListAccessKeysRequest,
-    ListAttachedGroupPoliciesRequest, ListAttachedRolePoliciesRequest, ListAttachedUserPoliciesRequest,
-    ListCertificateBindingsRequest, ListEntitiesForPolicyRequest, ListGroupPoliciesRequest, ListGroupsForUserRequest,
-    ListGroupsRequest, ListPoliciesRequest, ListPolicyTagsRequest, ListPolicyVersionsRequest, ListRolePoliciesRequest,
-    ListRoleTagsRequest, ListRolesRequest, ListUserPoliciesRequest, ListUserTagsRequest, ListUsersRequest,
-    PutGroupPolicyRequest, PutRolePermissionsBoundaryRequest, PutRolePolicyRequest, PutUserPermissionsBoundaryRequest,
-    PutUserPolicyRequest, RemoveUserFromGroupRequest, SetDefaultPolicyVersionRequest, SimulateCustomPolicyRequest,
-    SimulatePrincipalPolicyRequest, Tag, TagPolicyRequest, TagRoleRequest, TagUserRequest, UnbindCertificateRequest,
-    UntagPolicyRequest, UntagRoleRequest, UntagUserRequest, UpdateAccessKeyRequest, UpdateAssumeRolePolicyRequest,
-    UpdateGroupRequest, UpdateRoleDescriptionRequest, UpdateRoleRequest, UpdateUserRequest,
+    DeleteRolePolicyRequest, DeleteRoleRequest, DeleteUserPermissionsBoundaryRequest, DeleteUserPolicyRequest,
+    DeleteUserRequest, DetachGroupPolicyRequest, DetachRolePolicyRequest, DetachUserPolicyRequest,
+    GetAccessKeyLastUsedRequest, GetAccountSummaryRequest, GetGroupPolicyRequest, GetGroupRequest, GetGroupResponse,
+    GetPolicyRequest, GetPolicyVersionRequest, GetRolePolicyRequest, GetRoleRequest, GetUserPolicyRequest,
+    GetUserRequest, Identity, ListAccessKeysRequest, ListAttachedGroupPoliciesRequest, ListAttachedRolePoliciesRequest,
+    ListAttachedUserPoliciesRequest, ListCertificateBindingsRequest, ListEntitiesForPolicyRequest,
+    ListGroupPoliciesRequest, ListGroupsForUserRequest, ListGroupsRequest, ListPoliciesRequest, ListPolicyTagsRequest,
+    ListPolicyVersionsRequest, ListRolePoliciesRequest, ListRoleTagsRequest, ListRolesRequest, ListUserPoliciesRequest,
+    ListUserTagsRequest, ListUsersRequest, PutGroupPolicyRequest, PutRolePermissionsBoundaryRequest,
+    PutRolePolicyRequest, PutUserPermissionsBoundaryRequest, PutUserPolicyRequest, RemoveUserFromGroupRequest,
+    SetDefaultPolicyVersionRequest, SimulateCustomPolicyRequest, SimulatePrincipalPolicyRequest, Tag, TagPolicyRequest,
+    TagRoleRequest, TagUserRequest, UnbindCertificateRequest, UntagPolicyRequest, UntagRoleRequest, UntagUserRequest,
+    UpdateAccessKeyRequest, UpdateAssumeRolePolicyRequest, UpdateGroupRequest, UpdateRoleDescriptionRequest,
+    UpdateRoleRequest, UpdateUserRequest,
 };
 use client::{Client, Listing};
 use policy::Kind;
@@ -44,6 +44,7 @@ use crate::connection::Connection;
 use crate::error::with_denial_hint;
 use crate::input::policy_from_argument;
 use crate::output::{Output, stdio};
+use crate::prompt;
 use crate::values::parse_key_value;
 
 pub fn run(command: IamCommand, connection: &Connection, output: Output) -> anyhow::Result<()> {
@@ -101,7 +102,9 @@ async fn users(command: UserCommand, connection: &Connection) -> anyhow::Result<
             let request = UpdateUserRequest { user_name, new_path, new_user_name };
             identity(connection)?.update_user(request).await?.json()
         }
-        UserCommand::DeleteUser { user_name } => deletion::delete_user(&connect(connection)?, user_name).await?,
+        UserCommand::DeleteUser { user_name } => {
+            identity(connection)?.delete_user(DeleteUserRequest { user_name }).await?.json()
+        }
         UserCommand::TagUser { user_name, tags } => {
             let request = TagUserRequest { user_name, tags: parsed_tags(&tags)? };
             identity(connection)?.tag_user(request).await?.json()
@@ -209,7 +212,9 @@ async fn roles(command: RoleCommand, connection: &Connection) -> anyhow::Result<
             let request = UpdateRoleDescriptionRequest { role_name, description };
             identity(connection)?.update_role_description(request).await?.json()
         }
-        RoleCommand::DeleteRole { role_name } => deletion::delete_role(&connect(connection)?, role_name).await?,
+        RoleCommand::DeleteRole { role_name } => {
+            identity(connection)?.delete_role(DeleteRoleRequest { role_name }).await?.json()
+        }
         RoleCommand::UpdateAssumeRolePolicy { role_name, policy_document } => {
             let policy_document = load_and_lint_policy(&policy_document, Kind::Trust)?;
             let request = UpdateAssumeRolePolicyRequest { role_name, policy_document };
@@ -313,7 +318,10 @@ async fn managed_policies(command: ManagedPolicyCommand, connection: &Connection
             };
             list(&connect(connection)?, "Policies", request).await?
         }
-        ManagedPolicyCommand::DeletePolicy { policy_arn } => {
+        ManagedPolicyCommand::DeletePolicy { policy_arn, yes } => {
+            if !yes {
+                prompt::confirm(&format!("This permanently deletes {policy_arn}."), "delete")?;
+            }
             let request = DeletePolicyRequest { policy_arn };
             identity(connection)?.delete_policy(request).await?.json()
         }
@@ -330,7 +338,10 @@ async fn managed_policies(command: ManagedPolicyCommand, connection: &Connection
             let request = ListPolicyVersionsRequest { policy_arn, max_items: None, marker: None };
             list(&connect(connection)?, "Versions", request).await?
         }
-        ManagedPolicyCommand::DeletePolicyVersion { policy_arn, version_id } => {
+        ManagedPolicyCommand::DeletePolicyVersion { policy_arn, version_id, yes } => {
+            if !yes {
+                prompt::confirm(&format!("This permanently deletes {version_id} of {policy_arn}."), "delete")?;
+            }
             let request = DeletePolicyVersionRequest { policy_arn, version_id };
             identity(connection)?.delete_policy_version(request).await?.json()
         }
@@ -423,13 +434,13 @@ async fn attachments(command: AttachmentCommand, connection: &Connection) -> any
 
 async fn certificates(command: CertificateCommand, connection: &Connection) -> anyhow::Result<Value> {
     Ok(match command {
-        CertificateCommand::BindCertificate { certificate_uri, user_name, role_name, role_session_name } => {
+        CertificateCommand::BindCertificate { certificate_uri, user_name, role_name, role_session_name, yes } => {
             let client = connect(connection)?;
-            let uri = certificate_uri.clone();
+            if !yes {
+                Box::pin(rebinding::confirm(&client, &certificate_uri)).await?;
+            }
             let request = BindCertificateRequest { certificate_uri, user_name, role_name, role_session_name };
-            let bound = client.identity().bind_certificate(request).await?;
-            Box::pin(rebinding::warn_if_revived(&client, &uri)).await;
-            bound.json()
+            client.identity().bind_certificate(request).await?.json()
         }
         CertificateCommand::UnbindCertificate { certificate_uri } => {
             identity(connection)?.unbind_certificate(UnbindCertificateRequest { certificate_uri }).await?.json()

@@ -1,31 +1,28 @@
-//! Warns when `iam bind-certificate` revives certificates that were revoked by unbinding their URI.
+//! Keeps `iam bind-certificate` from reviving certificates that were revoked by unbinding their URI.
 
 use std::time::Duration;
 
 use client::Client;
-use types::shell::quoted;
 
 use crate::commands::audit::args::EventArgs;
 use crate::commands::audit::{Coverage, for_each_event, record_fields};
-use crate::output::warn;
+use crate::prompt;
 
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Searches the audit trail, which also covers removals by earlier releases. The state keeps no trace of them.
-pub(super) async fn warn_if_revived(client: &Client, uri: &str) {
-    let remedy = format!("run `conclave iam unbind-certificate {}`, and issue one with a new URI", quoted(uri));
+/// Requires confirmation unless the audit trail shows that the URI was never unbound. The state keeps no trace of that.
+pub(super) async fn confirm(client: &Client, uri: &str) -> anyhow::Result<()> {
     let search = tokio::time::timeout(SEARCH_TIMEOUT, last_unbinding(client, uri)).await;
-    match search.unwrap_or_else(|elapsed| Err(elapsed.into())) {
-        Ok(None) => {}
-        Ok(Some(time)) => warn(&format!(
-            "{uri} was bound before, until it was unbound or its identity was removed at {time}. Every earlier \
-             certificate with this URI now works again. If one was lost or leaked, {remedy}"
-        )),
-        Err(error) => warn(&format!(
-            "cannot tell from the audit trail whether {uri} was bound before: {error}\nIf a certificate with this URI \
-             was ever lost or leaked, {remedy}"
-        )),
-    }
+    let finding = match search.unwrap_or_else(|elapsed| Err(elapsed.into())) {
+        Ok(None) => return Ok(()),
+        Ok(Some(time)) => format!("{uri} was unbound, or its identity was removed, at {time}"),
+        Err(error) => format!("The audit trail cannot tell whether {uri} was bound before: {error}"),
+    };
+    let question = format!(
+        "{finding}.\nEvery earlier certificate with this URI would work again. If one was lost or leaked, issue a \
+         certificate with a new URI instead."
+    );
+    prompt::confirm(&question, "bind")
 }
 
 /// Returns the time of the latest successful `UnbindCertificate`, which is also a step of `access remove`.

@@ -11,7 +11,7 @@ use types::report::Usage;
 use super::args::AwsArgs;
 use super::{warn_if_insecure, with_progress, with_source_hint};
 use crate::connection::Environment;
-use crate::connection::aws::SourceSettings;
+use crate::connection::aws::{SourceSettings, Target};
 use crate::input::read_certificates;
 
 const HINTS: [(&str, &str); 2] = [
@@ -48,6 +48,6 @@ fn connect(args: &AwsArgs) -> anyhow::Result<SecretsManager> {
         ..Server::default()
     };
     warn_if_insecure(&server);
-    let provider = settings.access_key.provider().context("the source has no secret access key")?;
+    let provider = settings.access_key.provider(Target::default()).context("the source has no secret access key")?;
     SecretsManager::new(&server, &region, provider)
 }

@@ -12,6 +12,7 @@ use types::format::counted;
 use crate::commands::secret::rollback;
 use crate::output::Output;
 use crate::output::stdio::Escaped;
+use crate::repeat;
 
 /// Maximum number of secrets that precede the confirmation prompt, apart from those that lose keys.
 const MAX_PROMPT_SECRETS: usize = 20;
@@ -35,7 +36,11 @@ pub(super) fn print(
         }
         writeln!(out, "{}", summary(report, is_dry_run))?;
         rollback::undo::write(out, undo)?;
-        if is_dry_run { writeln!(out, "This was a dry run: nothing was changed.") } else { Ok(()) }
+        if is_dry_run {
+            writeln!(out, "This was a dry run: nothing was changed.")?;
+            writeln!(out, "To apply this plan: {}", repeat::command_without("--dry-run", None))?;
+        }
+        Ok(())
     })
 }
 

@@ -43,13 +43,17 @@ pub enum KeyCommand {
     Disable(SingleKeyArgs),
     /// Schedule a key for deletion.
     ///
-    /// After the waiting period, everything encrypted under the key is permanently lost.
+    /// After the waiting period, everything encrypted under the key is permanently lost. If secrets use the key, the
+    /// command asks first.
     ScheduleDeletion {
         /// Key ID or ARN.
         key_id: String,
         /// Waiting period in days, 7 to 30 [default: 30].
         #[arg(long, value_name = "DAYS")]
         pending_window_in_days: Option<i64>,
+        /// Do not ask for confirmation.
+        #[arg(long)]
+        yes: bool,
     },
     /// Cancel a scheduled deletion, leaving the key disabled.
     CancelDeletion(SingleKeyArgs),

@@ -1,36 +1,35 @@
-//! Warns about the secrets that need a key which a command has left unusable.
+//! The secrets that need a key which a command makes unusable.
 
 use client::keys::Keys;
+use types::ErrorCode;
 use types::format::counted;
 use types::shell::quoted;
 
 use crate::output::warn;
+use crate::prompt;
 
-/// The state in which a command has left a key.
-pub(super) enum Unusable<'a> {
-    Disabled,
-    /// Holds the deletion date.
-    PendingDeletion(&'a str),
+/// Asks unless the key is known to encrypt no secret.
+pub(super) async fn confirm_deletion(keys: &Keys, key_id: &str) -> anyhow::Result<()> {
+    let secrets = match keys.count_dependent_secrets(key_id).await {
+        Ok(0) => return Ok(()),
+        Ok(count) => counted(count, "secret"),
+        // Deleting a key does not require permission to describe it.
+        Err(error) if error.code() == Some(ErrorCode::AccessDenied) => {
+            "Counting the key's secrets requires kms:DescribeKey. Any secrets".to_owned()
+        }
+        Err(error) => return Err(error.into()),
+    };
+    let question =
+        format!("{secrets} under this key will be unreadable at once, and lost permanently after the waiting period.");
+    prompt::confirm(&question, "delete")
 }
 
 /// Never fails, because the command has already succeeded.
-pub(super) async fn warn_about_secrets(keys: &Keys, key_id: &str, state: Unusable<'_>) {
+pub(super) async fn warn_while_disabled(keys: &Keys, key_id: &str) {
     let secrets = match keys.count_dependent_secrets(key_id).await {
         Ok(0) => return,
         Ok(count) => counted(count, "secret"),
-        Err(error) => {
-            warn(&format!("cannot count the secrets that use this key: {error}"));
-            "any secrets".to_owned()
-        }
+        Err(_) => "any secrets".to_owned(),
     };
-    let key_id = quoted(key_id);
-    warn(&match state {
-        Unusable::Disabled => {
-            format!("{secrets} under this key cannot be used until you run `conclave key enable {key_id}`")
-        }
-        Unusable::PendingDeletion(date) => format!(
-            "{secrets} under this key cannot be used, and will be lost permanently on {date}. To undo this, run \
-             `conclave key cancel-deletion {key_id}`, and enable the key"
-        ),
-    });
+    warn(&format!("{secrets} under this key cannot be used until you run `conclave key enable {}`", quoted(key_id)));
 }

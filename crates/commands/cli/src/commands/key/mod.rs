@@ -22,7 +22,7 @@ use serde_json::{Value, json};
 use types::report::Usage;
 
 use self::args::{AliasCommand, GrantCommand, KeyCommand, KeyPolicyCommand, SingleKeyArgs};
-use self::dependents::{Unusable, warn_about_secrets};
+use self::dependents::{confirm_deletion, warn_while_disabled};
 use super::secret::policy;
 use super::{block_on, connect, connect_for};
 use crate::connection::Connection;
@@ -67,11 +67,14 @@ fn execute(command: KeyCommand, connection: &Connection, output: Output) -> anyh
             KeyCommand::Disable(SingleKeyArgs { key_id }) => {
                 let keys = keys(connection)?;
                 keys.disable_key(&key_id).await?;
-                warn_about_secrets(&keys, &key_id, Unusable::Disabled).await;
+                warn_while_disabled(&keys, &key_id).await;
                 done(output)
             }
-            KeyCommand::ScheduleDeletion { key_id, pending_window_in_days } => {
+            KeyCommand::ScheduleDeletion { key_id, pending_window_in_days, yes } => {
                 let keys = keys(connection)?;
+                if !yes {
+                    confirm_deletion(&keys, &key_id).await?;
+                }
                 let scheduled = keys.schedule_key_deletion(&key_id, pending_window_in_days).await?;
                 let json = json!({
                     "KeyId": scheduled.key_id,
@@ -80,7 +83,6 @@ fn execute(command: KeyCommand, connection: &Connection, output: Output) -> anyh
                     "PendingWindowInDays": scheduled.pending_window_in_days,
                 });
                 let date = format_seconds(scheduled.deletion_date);
-                warn_about_secrets(&keys, &key_id, Unusable::PendingDeletion(&date)).await;
                 output.print(&json, |out| writeln!(out, "{}: deletion date {date}", scheduled.key_id))
             }
             KeyCommand::ShredStatus { key_id, compact } => {
@@ -90,7 +92,7 @@ fn execute(command: KeyCommand, connection: &Connection, output: Output) -> anyh
             KeyCommand::CancelDeletion(SingleKeyArgs { key_id }) => {
                 let keys = keys(connection)?;
                 let arn = keys.cancel_key_deletion(&key_id).await?;
-                warn_about_secrets(&keys, &key_id, Unusable::Disabled).await;
+                warn_while_disabled(&keys, &key_id).await;
                 print_key_id(&arn, output)
             }
             KeyCommand::Rotate(SingleKeyArgs { key_id }) => {
@@ -131,7 +133,8 @@ fn execute(command: KeyCommand, connection: &Connection, output: Output) -> anyh
                 })
             }
             KeyCommand::Encrypt { key_id, from_file, refused, context } => {
-                let plaintext = value::read(&ValueArgs { from_file, binary: true, trim: false, refused })?;
+                let plaintext =
+                    value::read(&ValueArgs { from_file, binary: true, exact: false, trim: false, refused })?;
                 let mut request = Encrypt::new(key_id, SecretValue::binary(plaintext.expose_secret()));
                 for (key, value) in context_pairs(&context.context)? {
                     request = request.context(key, value);
@@ -563,7 +566,8 @@ mod tests {
     fn plaintext_argument_is_rejected() {
         for arguments in [&["encrypt", "k", "hunter2"][..], &["encrypt", "k", "--value", "hunter2"]] {
             let Some(KeyCommand::Encrypt { from_file, refused, .. }) = parsed(arguments) else { panic!() };
-            let refused = value::read(&ValueArgs { from_file, binary: true, trim: false, refused }).unwrap_err();
+            let refused =
+                value::read(&ValueArgs { from_file, binary: true, exact: false, trim: false, refused }).unwrap_err();
             assert!(refused.is::<Usage>() && !format!("{refused:#}").contains("hunter2"));
         }
     }

@@ -46,6 +46,9 @@ pub struct LoginArgs {
     /// Session duration in seconds.
     #[arg(long, value_name = "SECONDS")]
     pub(crate) duration_seconds: Option<i64>,
+    /// Replace another user's saved login without asking.
+    #[arg(long)]
+    pub(crate) yes: bool,
     #[command(flatten)]
     pub(crate) connection: ConnectionOptions,
 }

@@ -1,11 +1,10 @@
-//! Warns when `conclave` and `aws` authenticate as different principals in the same shell.
+//! Refuses a shell whose variables name two identities for one cluster.
 //!
-//! `conclave` uses the client certificate, and `aws` uses the access key. Both identities are looked up once a day and
-//! cached in a file, so other commands are not delayed.
+//! `conclave` would use the client certificate, and `aws` the access key. That happens when a service's `env` file is
+//! loaded after root's. Both identities are looked up once a day and cached in a file, so other commands are not delayed.
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
@@ -14,11 +13,11 @@ use client::sessions::GetCallerIdentityRequest;
 use files::Access;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
+use types::report::Usage;
 
 use crate::commands::{block_on, connect_in};
-use crate::connection::aws::{AccessKey, Settings};
-use crate::connection::{Connection, Environment, saved_clusters};
-use crate::output::warn;
+use crate::connection::aws::{ACCESS_KEY_ID, AccessKey, Settings};
+use crate::connection::{Connection, Environment, saved_clusters, sourced_env};
 
 /// Timeout for the two lookups, which block the command.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
@@ -31,14 +30,10 @@ struct Identities {
     access_key: String,
 }
 
-/// Warns once per process if the identities differ. Stays silent if they cannot be determined.
-pub(crate) fn warn_on_mismatch(connection: &Connection) {
-    static CHECKED: AtomicBool = AtomicBool::new(false);
-    if CHECKED.swap(true, Ordering::Relaxed) {
-        return;
-    }
+/// Fails if the identities differ. Succeeds if they cannot be determined.
+pub(crate) fn ensure_one_identity(connection: &Connection) -> Result<(), Usage> {
     let environment = Environment::from_process();
-    let Some(access_key) = access_key_of_aws(connection, environment) else { return };
+    let Some(access_key) = competing_key(connection, environment) else { return Ok(()) };
     let file = file(connection, &access_key, environment);
     let identities = file.as_deref().and_then(read).unwrap_or_else(|| {
         // Cache empty identities on failure, so that the next command does not wait again.
@@ -47,24 +42,24 @@ pub(crate) fn warn_on_mismatch(connection: &Connection) {
         let _best_effort = file.map(|file| write_cache(&file, &identities));
         identities
     });
-    match identities {
-        Identities { certificate, access_key } if certificate != access_key => {
-            let advice = match connection.details.cluster {
-                Some(_) => "",
-                None => "; run `unset CONCLAVE_CERT CONCLAVE_KEY` to use the access key for both",
-            };
-            warn(&format!(
-                "`conclave` authenticates with the client certificate as {certificate}, but `aws` in this shell \
-                 uses the access key of {access_key}{advice}"
-            ));
-        }
-        _ => {}
+    let Identities { certificate, access_key } = identities;
+    // Root's key accompanies root's certificate, so another certificate was chosen on purpose.
+    let replaces_root = access_key.ends_with(":root") && !certificate.ends_with(":root");
+    if certificate == access_key || replaces_root {
+        return Ok(());
     }
+    Err(Usage(format!(
+        "this shell has two identities: the client certificate of {certificate}, and the access key of {access_key}. \
+         Run `unset CONCLAVE_CERT CONCLAVE_KEY` to use the access key, or pass --cert and --key to use the certificate"
+    )))
 }
 
-/// Returns the access key that `aws` would use for the same cluster, if this connection uses a certificate.
-fn access_key_of_aws(connection: &Connection, environment: Environment<'_>) -> Option<AccessKey> {
-    connection.cert.as_ref()?;
+/// Returns the access key that the variables name for the same cluster as their certificate.
+fn competing_key(connection: &Connection, environment: Environment<'_>) -> Option<AccessKey> {
+    let is_named = [ACCESS_KEY_ID, "AWS_PROFILE"].iter().any(|name| environment.text(name).is_some());
+    if !connection.details.has_inherited_certificate || !is_named || sourced_env::has_set_access_key(environment) {
+        return None;
+    }
     let settings = Settings::read(environment).ok()?;
     let endpoint = settings.endpoint?;
     let is_same = connection.endpoints.as_ref()?.split(',').any(|known| known.trim() == endpoint);

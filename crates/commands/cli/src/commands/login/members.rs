@@ -46,6 +46,8 @@ struct Known {
     cluster_id: String,
     nodes: Vec<String>,
     shared_address: Option<String>,
+    #[serde(default)]
+    drill: bool,
 }
 
 impl Known {
@@ -54,6 +56,7 @@ impl Known {
             cluster_id: cluster.cluster_id.clone(),
             nodes: [&cluster.member_addresses[..], &cluster.joining_addresses].concat(),
             shared_address: cluster.shared_address.clone(),
+            drill: cluster.drill,
         }
     }
 
@@ -117,6 +120,12 @@ pub(super) async fn record(caller: &GetCallerIdentityResponse, connection: &Conn
     if let Some(name) = &connection.details.cluster {
         let _best_effort = Box::pin(update(name, caller.cluster.as_ref(), connection, is_login)).await;
     }
+}
+
+/// Returns the ID of the cluster that a saved name last reached, and whether that was a drill.
+pub(super) fn known_cluster(name: &str, environment: Environment<'_>) -> Option<(String, bool)> {
+    let known = Known::read(&saved_clusters::members_file(name, environment).ok()?)?;
+    (!known.cluster_id.is_empty()).then_some((known.cluster_id, known.drill))
 }
 
 /// Discards what is known about a saved name, which may now stand for another cluster.

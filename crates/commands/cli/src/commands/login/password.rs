@@ -17,6 +17,7 @@ use crate::prompt::password;
 
 /// Wrong codes count toward the lockout, so stop well before it.
 const MAX_CODE_ATTEMPTS: u32 = 3;
+const MAX_NEW_PASSWORD_ATTEMPTS: u32 = 3;
 
 /// Prompts for the password and signs in.
 pub(super) fn sign_in(user: &PasswordUser, seconds: Option<i64>, connection: &Connection) -> anyhow::Result<Session> {
@@ -37,6 +38,7 @@ pub(super) fn sign_in(user: &PasswordUser, seconds: Option<i64>, connection: &Co
 /// Sends the request, and repeats it with a new password or an MFA code if the cluster asks for one.
 async fn complete(client: &Client, request: &mut SignInRequest) -> anyhow::Result<Session> {
     let mut code_attempts = 1;
+    let mut new_password_attempts = 1;
     loop {
         let error = match client.sessions().sign_in(request.clone()).await {
             Ok(response) => {
@@ -49,6 +51,13 @@ async fn complete(client: &Client, request: &mut SignInRequest) -> anyhow::Resul
         match error.code() {
             Some(ErrorCode::PasswordPolicyViolation) if request.new_password.is_none() => {
                 note("You must choose a new password.");
+                request.new_password = Some(password::read_new()?.to_string());
+            }
+            Some(ErrorCode::PasswordPolicyViolation)
+                if new_password_attempts < MAX_NEW_PASSWORD_ATTEMPTS && io::stdin().is_terminal() =>
+            {
+                new_password_attempts += 1;
+                note(&stdio::escape(&error.to_string()));
                 request.new_password = Some(password::read_new()?.to_string());
             }
             Some(ErrorCode::MissingParameter) if request.token_code.is_none() => {

@@ -8,7 +8,6 @@ use super::session::Session;
 use crate::commands::{block_on, builder_for};
 use crate::connection::Connection;
 use crate::output::format::whole_seconds;
-use crate::output::warn;
 
 /// Runs `call` without credentials at a node that has a console. Other nodes reject logins with `InvalidRequest`.
 pub(super) async fn at_console_node<T>(
@@ -42,8 +41,10 @@ pub(super) struct Revocation {
 impl Revocation {
     /// Loads the session of `owner`, to be revoked through `route`. Later changes of their files have no effect.
     pub(super) fn of(owner: &Connection, route: &Connection) -> anyhow::Result<Option<Self>> {
-        let unreadable = |_: &anyhow::Error| warn("the saved session cannot be read, so it was not revoked");
-        let session = Session::load(owner).inspect_err(unreadable).ok().flatten();
+        let session = Session::load(owner).ok().context(
+            "the saved session cannot be read, so any copy stays valid until it expires, unless an administrator runs \
+             `conclave iam revoke-sessions`",
+        )?;
         let Some(session) = session.filter(Session::is_standalone) else { return Ok(None) };
         let builder = builder_for(route)?.ca_pem(files::read_bytes(route.endpoints_and_ca()?.1)?);
         // A client that renews its credentials would revoke the session's successor instead.

@@ -1,4 +1,4 @@
-//! Turns the short form of `conclave login` into endpoints, a CA file and the name of a saved cluster.
+//! Turns the short form of `conclave login` into endpoints and a CA file.
 
 use std::net::Ipv6Addr;
 use std::path::PathBuf;
@@ -13,11 +13,8 @@ use tempfile::TempDir;
 use types::report::Usage;
 
 use crate::commands::block_on;
-use crate::connection::{Environment, saved_clusters};
 use crate::error::with_hint;
 
-/// A restore drill has production's CA and passwords, and must not take over its name.
-pub(super) const DRILL_NAME: &str = "drill";
 const INVALID_ADDRESS: &str = "the address must be HOST, HOST:PORT, [IPV6]:PORT or https://HOST:PORT";
 const WRONG_AUTHORITY_HINT: &str = "check the address, and ask an administrator for the current login command. The \
      fingerprint changes when the server CA is rotated. If the server does not present its CA, pass --ca FILE instead";
@@ -91,36 +88,9 @@ fn address(text: &str) -> Option<String> {
     Some(format!("{}:{port}", host.to_ascii_lowercase()))
 }
 
-/// Returns the name under which this cluster is already saved, or else an unused one.
-pub(super) fn name(endpoints: &str, fingerprint: Option<CaFingerprint>, environment: Environment<'_>) -> String {
-    let names = saved_clusters::names(environment);
-    let has_address = |name: &&String| saved_clusters::find(name, environment).is_ok_and(|it| it.lists_any(endpoints));
-    let has_ca = |name: &&String| {
-        let saved = saved_clusters::find(name, environment).ok().filter(|_| *name != DRILL_NAME);
-        let ca = saved.and_then(|it| files::read_text(&saved_clusters::trusted_ca(name, it.ca, environment)).ok());
-        fingerprint.zip(ca).is_some_and(|(fingerprint, ca)| fingerprint.find_in(&ca).is_some())
-    };
-    // A login with a certificate or an access key is another identity, which a person's login does not replace.
-    let persons =
-        || names.iter().filter(|name| saved_clusters::find(name, environment).is_ok_and(|it| it.is_standalone()));
-    if let Some(known) = persons().find(has_address).or_else(|| persons().find(has_ca)) {
-        return known.clone();
-    }
-    let default = access::DEFAULT_CLUSTER_NAME.to_owned();
-    if !names.contains(&default) || has_address(&&default) {
-        return default;
-    }
-    let first = endpoints.split(',').next().unwrap_or_default();
-    let first = first.strip_suffix(&format!(":{DEFAULT_PORT}")).unwrap_or(first);
-    let mut name = first.replace(|character: char| !character.is_ascii_alphanumeric() && character != '.', "-");
-    name.truncate(saved_clusters::MAX_NAME_BYTES);
-    name.trim_start_matches(['-', '.']).to_owned()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::connection::tests::Home;
 
     #[test]
     fn addresses_get_the_default_port() {
@@ -136,16 +106,5 @@ mod tests {
         for invalid in ["", "a,", "http://a", "https://a/b", "a:", "a:0", "a:65536", ":1", "anna:pw@a", "a b"] {
             assert!(endpoints(invalid).is_err(), "{invalid}");
         }
-    }
-
-    #[test]
-    fn second_cluster_does_not_replace_the_first() {
-        let home = Home::new(&[]);
-        let name = |endpoints: &str| home.with(|environment| name(endpoints, None, environment));
-        assert_eq!(name("a:7400"), "default");
-        home.file(".config/conclave/clusters/prod.toml", "endpoints = 'a:7400,b:7400'\nca = '/ca'\n[sso]");
-        assert_eq!(name("b:7400"), "prod");
-        home.file(".config/conclave/clusters/default.toml", "endpoints = 'c:7400'\nca = '/ca'\n[sso]");
-        assert_eq!(name("test.example.com:7400"), "test.example.com");
     }
 }

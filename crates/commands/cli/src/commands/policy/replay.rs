@@ -14,8 +14,9 @@ use crate::commands::audit::args::EventArgs;
 use crate::commands::audit::{Coverage, for_each_event, record_fields};
 use crate::commands::connect;
 use crate::connection::Connection;
+use crate::error::Incomplete;
 use crate::input::read_policy;
-use crate::output::{Output, Table, note, stdio, warn};
+use crate::output::{Output, Table, note, stdio};
 use crate::period::{self, AgeOrTime};
 
 /// Condition keys whose values can be recovered from an audit record.
@@ -59,13 +60,8 @@ pub(crate) async fn replay(args: ReplayArgs, connection: &Connection, output: Ou
     period::announce_until_now(Some(args.since))?;
     let text = read_policy(Some(&args.document))?;
     let policy = Policy::parse(&text, Kind::Identity).context("cannot parse the policy")?;
-    let mut has_all_keys = true;
-    for key in policy.context_keys() {
-        if !KNOWN_KEYS.contains(&key.to_ascii_lowercase().as_str()) {
-            warn(&format!("audit records do not include {key}: the policy is evaluated as if the key were absent"));
-            has_all_keys = false;
-        }
-    }
+    let mut missing_keys = policy.context_keys();
+    missing_keys.retain(|key| !KNOWN_KEYS.contains(&key.to_ascii_lowercase().as_str()));
     let event_args = EventArgs { user: args.user, since: Some(args.since), ..EventArgs::default() };
     let mut replayed = 0_u64;
     let mut changed = BTreeMap::<Call, DecisionChange>::new();
@@ -80,6 +76,7 @@ pub(crate) async fn replay(args: ReplayArgs, connection: &Connection, output: Ou
     let mut coverage = Coverage::default();
     for_each_event(&client, &event_args, &mut coverage, replay).await?;
     let has_all_calls = coverage.report(Some(args.since.age(period::now())));
+    let doubt = doubt(replayed, has_all_calls, &missing_keys);
     let denied: u64 = changed.values().filter(|changed| !changed.is_allowed).map(|changed| changed.calls).sum();
     let json = changed.iter().map(|((principal, action, resource), changed)| {
         json!({
@@ -93,34 +90,37 @@ pub(crate) async fn replay(args: ReplayArgs, connection: &Connection, output: Ou
     let cells = |((principal, action, resource), changed): (&Call, &DecisionChange)| {
         [effect(changed.is_allowed), principal, action, resource, &changed.calls.to_string()].map(str::to_owned)
     };
-    output.print_table(
+    let printed = output.print_table(
         &json!({
             "replayed": replayed,
-            "complete": has_all_calls && has_all_keys,
+            "complete": doubt.is_none(),
             "gaps": coverage.gaps_json(),
             "changed": json.collect::<Vec<_>>(),
         }),
         || Table::new(["WOULD BE", "PRINCIPAL", "ACTION", "RESOURCE", "CALLS"]).with(changed.iter().map(cells)),
         |out| changed.iter().try_for_each(|entry| stdio::write_fields(out, &cells(entry))),
-    )?;
+    );
     let calls = counted(replayed, "call");
-    anyhow::ensure!(denied == 0, "the policy would deny {denied} of {calls} that were previously allowed");
+    let caveat = doubt.as_ref().map(|doubt| format!("; {doubt}")).unwrap_or_default();
+    anyhow::ensure!(denied == 0, "the policy would deny {denied} of {calls} that were previously allowed{caveat}");
+    anyhow::ensure!(doubt.is_none(), Incomplete(format!("{calls} replayed{caveat}")));
     if output != Output::Json {
-        note(&format!("{calls} replayed; {}", conclusion(replayed, has_all_calls, has_all_keys)));
+        note(&format!("{calls} replayed; no allowed call would be denied"));
     }
-    Ok(())
+    printed
 }
 
-/// Says what it proves that no replayed call was denied.
-const fn conclusion(replayed: u64, has_all_calls: bool, has_all_keys: bool) -> &'static str {
-    if replayed == 0 {
-        "the policy was not tested. Check --user and --since. Root's calls are not replayed"
-    } else if !has_all_keys {
-        "the result is unknown for calls that depend on the missing condition keys"
+/// Returns the reason why a replay proves less than it should.
+fn doubt(replayed: u64, has_all_calls: bool, missing_keys: &[&str]) -> Option<String> {
+    if !missing_keys.is_empty() {
+        let keys = missing_keys.join(", ");
+        Some(format!("audit records do not include {keys}, so the result is unknown for calls that depend on them"))
+    } else if replayed == 0 {
+        Some("the policy was not tested. Check --user and --since. Root's calls are not replayed".to_owned())
     } else if !has_all_calls {
-        "none of them would be denied, but the audit trail may lack other calls"
+        Some("the audit trail may lack other calls".to_owned())
     } else {
-        "no allowed call would be denied"
+        None
     }
 }
 
@@ -217,11 +217,10 @@ mod tests {
 
     #[test]
     fn all_clear_needs_calls_and_their_context() {
-        let is_all_clear = |conclusion: &str| conclusion.contains("no allowed call");
-        assert!(is_all_clear(conclusion(1, true, true)));
-        assert!(!is_all_clear(conclusion(0, true, true)));
-        assert!(!is_all_clear(conclusion(1, false, true)));
-        assert!(!is_all_clear(conclusion(1, true, false)));
+        assert_eq!(doubt(1, true, &[]), None);
+        assert!(doubt(0, true, &[]).is_some());
+        assert!(doubt(1, false, &[]).is_some());
+        assert!(doubt(1, true, &["aws:SourceVpc"]).is_some());
     }
 
     #[test]

@@ -50,7 +50,7 @@ pub enum RotatorCommand {
     },
     /// Delete a rotator.
     ///
-    /// Secrets that use it are no longer rotated. If there are any, the command warns, and on a terminal asks first.
+    /// Secrets that use it are no longer rotated. If there are any, the command asks first.
     Delete {
         /// Rotator name.
         name: String,

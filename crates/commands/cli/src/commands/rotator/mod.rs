@@ -15,7 +15,7 @@ use self::args::{NewRotator, RotatorCommand};
 use super::{block_on, connect};
 use crate::connection::Connection;
 use crate::output::format::date;
-use crate::output::{Output, Table, warn};
+use crate::output::{Output, Table};
 use crate::{input, prompt};
 
 pub fn run(command: RotatorCommand, connection: &Connection, output: Output) -> anyhow::Result<()> {
@@ -45,7 +45,9 @@ pub fn run(command: RotatorCommand, connection: &Connection, output: Output) -> 
             }
             RotatorCommand::Delete { name, yes, account } => {
                 let client = connect(connection)?;
-                confirm_deletion(&client, &name, account.as_deref(), yes).await?;
+                if !yes {
+                    confirm_deletion(&client, &name, account.as_deref()).await?;
+                }
                 client.delete_rotator(&name, account.as_deref()).await?;
                 output.print(&json!({ "name": name }), |_| Ok(()))
             }
@@ -57,23 +59,23 @@ async fn find(client: &Client, name: &str, account: Option<&str>) -> Result<Opti
     Ok(client.rotators(account).await?.into_iter().find(|rotator| rotator.name == name))
 }
 
-/// Warns and asks unless the rotator is known to be unused.
-async fn confirm_deletion(client: &Client, name: &str, account: Option<&str>, yes: bool) -> anyhow::Result<()> {
+/// Asks unless the rotator is known to be unused.
+async fn confirm_deletion(client: &Client, name: &str, account: Option<&str>) -> anyhow::Result<()> {
     let count = match find(client, name, account).await {
         Ok(rotator) => rotator.map_or(Some(0), |rotator| rotator.secret_count),
         // Deleting a rotator does not require permission to list them.
         Err(error) if error.code() == Some(ErrorCode::AccessDenied) => None,
         Err(error) => return Err(error.into()),
     };
-    match count {
+    let question = match count {
         Some(0) => return Ok(()),
-        Some(count) => warn(&format!(
-            "{} will stop rotating without {name}. To change its settings, use `conclave rotator update` instead",
+        Some(count) => format!(
+            "{} will stop rotating without {name}. To change its settings, use `conclave rotator update` instead.",
             counted(count, "secret")
-        )),
-        None => warn(&format!("cannot check whether secrets use {name}. Any that do will stop rotating")),
-    }
-    if yes { Ok(()) } else { prompt::confirm(&format!("Delete the rotator {name}?"), name) }
+        ),
+        None => format!("You may not check whether secrets use {name}. Any that do will stop rotating."),
+    };
+    prompt::confirm(&question, name)
 }
 
 fn request(name: String, new: NewRotator) -> anyhow::Result<CreateRotator> {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anyhow::{Context, anyhow};
+use anyhow::{Context, anyhow, ensure};
 use client::{Client, ErrorCode, Refusal};
 use env_file::name;
 use inject::fetch::Unreadable;
@@ -12,16 +12,16 @@ use types::SecretName;
 use zeroize::Zeroizing;
 
 use super::assignments::{Assignments, Derived, Named};
-use super::isolation;
 use super::selection::{self, Selection};
 use super::sources::Sources;
+use crate::connection::{CLUSTER, ENDPOINTS};
 use crate::error::with_hint;
 
 /// The variables to set, before any secret is read.
 pub(super) struct Plan {
     paths: Vec<String>,
     secrets: Vec<Source>,
-    pub(super) assignments: Assignments,
+    assignments: Assignments,
     /// The variable of each `--env` whose secret name may be a value, by that name.
     possible_values: BTreeMap<String, String>,
     naming: Naming,
@@ -34,17 +34,10 @@ pub(super) struct Plan {
 pub(super) struct Inheritance {
     /// The values, by [`platform::System::variable_key`].
     pub(super) variables: BTreeMap<String, String>,
-    /// Conclave's own connection settings and credentials among the variables.
-    pub(super) own: BTreeSet<String>,
-    pub(super) passed: Passed,
-}
-
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub(super) enum Passed {
-    #[default]
-    All,
-    AllButOwn,
-    Nothing,
+    /// The variables that the program does not get.
+    pub(super) withheld: BTreeSet<String>,
+    /// The variables that pass this command's choices on.
+    pub(super) choices: BTreeMap<&'static str, String>,
 }
 
 /// The resolved variables.
@@ -63,11 +56,9 @@ pub(super) struct Environment {
 }
 
 impl Plan {
-    /// `is_project` says whether the sources come from a project file.
     pub(super) fn new(
         sources: Sources,
         selection: Option<Selection>,
-        is_project: bool,
         naming: Naming,
         inheritance: Inheritance,
     ) -> anyhow::Result<Self> {
@@ -80,8 +71,7 @@ impl Plan {
             }
             options.push((name, reference));
         }
-        let overrides_defaults = is_project || selection.as_ref().is_some_and(|it| it.origin != selection::VARIABLE);
-        let assignments = Assignments::new(sources.env_files, options, selection.clone(), overrides_defaults)?;
+        let assignments = Assignments::new(sources.env_files, options, selection.clone())?;
         let Sources { paths, secrets, .. } = sources;
         Ok(Self { paths, secrets, assignments, possible_values, naming, inheritance, selection })
     }
@@ -153,13 +143,13 @@ impl Plan {
         let derived = || groups.iter().flatten();
         let by_name: Derived<'_> = derived().map(|it| (it.name.as_str(), it.value.as_str())).collect();
         let mut warnings = variables::traffic_warnings(derived().filter(|it| !is_assigned(it)), system);
-        warnings.extend(self.assignments.ignored_values(&by_name, &self.inheritance.variables));
-        let named = self.assignments.evaluate(&by_name, read, &mut warnings)?;
+        let named = self.assignments.evaluate(&by_name, read, &self.inheritance.variables)?;
 
         let mut secret_values = Vec::new();
         for reference in self.assignments.references() {
             secret_values.push(read("", reference)?.value);
         }
+        let referenced = secret_values.len();
         let mut winners: BTreeMap<String, Named> = BTreeMap::new();
         let unnamed = derived().map(|variable| Named { variable: variable.clone(), is_local: false, is_secret: true });
         for later in unnamed.chain(named) {
@@ -174,11 +164,8 @@ impl Plan {
             }
             winners.insert(key, later);
         }
-        warnings.extend(variables::reference_warnings(winners.values().map(|winner| &winner.variable)));
-        if self.inheritance.passed == Passed::All {
-            let inherited_own = self.inheritance.own.iter().filter(|name| !winners.contains_key(*name));
-            let from_secrets = winners.iter().filter(|(_, winner)| winner.is_secret).map(|(name, _)| name);
-            warnings.extend(isolation::redirection_warning(inherited_own, from_secrets));
+        for Named { variable, .. } in winners.values() {
+            refuse_reference_as_text(variable, &secret_values[..referenced])?;
         }
         let variables = winners.into_values().map(|winner| (winner.variable.name, winner.variable.value)).collect();
         let mut environment =
@@ -188,17 +175,15 @@ impl Plan {
     }
 
     fn adjust_inherited(&self, environment: &mut Environment) {
-        let Inheritance { variables, own, passed } = &self.inheritance;
-        if *passed == Passed::AllButOwn {
-            environment.withheld.clone_from(own);
-        }
-        // The program must not see the name of an environment that --environment has overridden.
-        let is_inherited = *passed != Passed::Nothing && variables.contains_key(selection::VARIABLE);
-        let is_set =
-            environment.variables.keys().any(|name| self.naming.system.is_same_variable(name, selection::VARIABLE));
-        if let Some(selected) = self.selection.as_ref().filter(|_| is_inherited && !is_set) {
-            environment.variables.insert(selection::VARIABLE.to_owned(), selected.name.clone().into());
-        }
+        let Inheritance { withheld, choices, .. } = &self.inheritance;
+        environment.withheld.clone_from(withheld);
+        let is_set = |name| environment.variables.keys().any(|set| self.naming.system.is_same_variable(set, name));
+        // A source that selects a cluster for the program must not be mixed with this command's.
+        let has_cluster = is_set(CLUSTER) || is_set(ENDPOINTS);
+        let passed_on =
+            choices.iter().filter(|(name, _)| !is_set(name) && (**name == selection::VARIABLE || !has_cluster));
+        let passed_on: Vec<_> = passed_on.map(|(name, value)| ((*name).to_owned(), value.clone().into())).collect();
+        environment.variables.extend(passed_on);
     }
 
     /// Names the environment in the error for a missing or denied secret. A misspelled name is denied too.
@@ -235,6 +220,19 @@ impl Plan {
     fn named_sources(&self) -> impl Iterator<Item = &Source> {
         self.secrets.iter().chain(self.assignments.references().map(|reference| &reference.source))
     }
+}
+
+/// Fails if the program would get a reference instead of its value. The values in `referenced` were requested one by
+/// one, and are only data.
+fn refuse_reference_as_text(variable: &Variable, referenced: &[Zeroizing<String>]) -> anyhow::Result<()> {
+    let Variable { name, value, origin } = variable;
+    ensure!(
+        !value.contains(SCHEME) || referenced.contains(value),
+        "{name} from {origin} contains {SCHEME}, which the program would get as text. A reference works only as a whole \
+         value in an env file, where other lines can use it as ${{NAME}}. To pass a stored value as it is, name it with \
+         --env {name}=SECRET#KEY"
+    );
+    Ok(())
 }
 
 /// Adds the variables of `old` that `group` lacks, and returns a warning for each. Without them, the program would
@@ -295,42 +293,40 @@ mod tests {
         Variable { name: name.to_owned(), value: Zeroizing::new(origin.to_owned()), origin: origin.to_owned() }
     }
 
-    /// Combines the groups with an env file, in a shell that has the cluster's endpoint.
-    fn combine(groups: Vec<Vec<Variable>>, text: &str, is_local: bool, passed: Passed) -> anyhow::Result<Environment> {
+    /// Combines the groups with an env file, for a command that has chosen a saved login.
+    fn combine(groups: Vec<Vec<Variable>>, text: &str, is_local: bool) -> anyhow::Result<Environment> {
         let file = EnvFile { name: "file".to_owned(), entries: env_file::deferred(text)?, is_local };
         let sources = Sources { env_files: vec![file], ..Sources::default() };
-        let inheritance = Inheritance { own: ["AWS_ENDPOINT_URL".to_owned()].into(), passed, ..Inheritance::default() };
-        let plan = Plan::new(sources, None, false, Naming::default(), inheritance)?;
+        let choices = [(CLUSTER, "acme".to_owned())].into();
+        let inheritance = Inheritance { choices, ..Inheritance::default() };
+        let plan = Plan::new(sources, None, Naming::default(), inheritance)?;
         plan.combine(groups, &|name, _| Ok(variable(name, "referenced")))
     }
 
     #[test]
-    fn own_aws_key_is_reported_unless_isolated() {
-        for (name, passed, warnings) in [
-            ("AWS_ACCESS_KEY_ID", Passed::All, 1),
-            ("AWS_ACCESS_KEY_ID", Passed::AllButOwn, 0),
-            ("AWS_ACCESS_KEY_ID", Passed::Nothing, 0),
-            ("PASSWORD", Passed::All, 0),
-        ] {
-            let environment = combine(vec![vec![variable(name, "secret")]], "", false, passed).unwrap();
-            assert_eq!(environment.warnings.len(), warnings, "{name}");
+    fn choices_are_passed_on_unless_a_source_makes_its_own() {
+        for (text, expected) in
+            [("", Some("acme")), ("CONCLAVE_CLUSTER=own", Some("own")), ("CONCLAVE_ENDPOINTS=own:1", None)]
+        {
+            let environment = combine(Vec::new(), text, false).unwrap();
+            assert_eq!(environment.variables.get(CLUSTER).map(|it| it.as_str()), expected, "{text}");
         }
     }
 
     #[test]
-    fn reference_that_arrives_as_text_is_reported() {
-        let groups = vec![vec![variable("STORED", "conclave://db")]];
-        let environment = combine(groups, "URL=pg://conclave://db@host\nA=conclave://db", false, Passed::All).unwrap();
-        assert_eq!(environment.warnings.len(), 2, "{:?}", environment.warnings);
+    fn reference_is_never_passed_as_text() {
+        let stored = vec![vec![variable("STORED", "conclave://db")]];
+        assert!(combine(stored, "", false).is_err());
+        assert!(combine(Vec::new(), "URL=pg://conclave://db@host", false).is_err());
     }
 
     #[test]
     fn later_sources_override_earlier_ones_with_a_warning() {
         let derived = vec![vec![variable("A", "first")], vec![variable("A", "second")]];
-        let environment = combine(derived.clone(), "A=named", false, Passed::All).unwrap();
+        let environment = combine(derived.clone(), "A=named", false).unwrap();
         assert_eq!(*environment.variables["A"], "named");
         assert_eq!(environment.warnings.len(), 2);
-        assert_eq!(combine(derived, "A=named", true, Passed::All).unwrap().warnings.len(), 1);
+        assert_eq!(combine(derived, "A=named", true).unwrap().warnings.len(), 1);
     }
 
     #[test]
@@ -339,7 +335,7 @@ mod tests {
         let file = EnvFile { name: "file".to_owned(), entries, is_local: false };
         let sources = Sources { env_files: vec![file], ..Sources::default() };
         let naming = Naming { system: platform::System::Windows, ..Naming::default() };
-        let plan = Plan::new(sources, None, false, naming, Inheritance::default()).unwrap();
+        let plan = Plan::new(sources, None, naming, Inheritance::default()).unwrap();
 
         let derived = vec![vec![variable("key", "secret"), variable("Path", "secret")]];
         let environment = plan.combine(derived, &|name, _| Ok(variable(name, "referenced"))).unwrap();
@@ -365,8 +361,8 @@ mod tests {
     #[test]
     fn only_the_user_can_set_a_dangerous_variable() {
         let derived = || vec![vec![variable("PATH", "secret")]];
-        assert!(combine(derived(), "A=named", false, Passed::All).is_err());
-        assert!(combine(derived(), "PATH=${PATH}", false, Passed::All).is_err());
-        assert_eq!(*combine(derived(), "PATH=named", false, Passed::All).unwrap().variables["PATH"], "named");
+        assert!(combine(derived(), "A=named", false).is_err());
+        assert!(combine(derived(), "PATH=${PATH}", false).is_err());
+        assert_eq!(*combine(derived(), "PATH=named", false).unwrap().variables["PATH"], "named");
     }
 }

@@ -1,4 +1,4 @@
-//! Tells Conclave's own settings from the rest of the inherited environment.
+//! Decides what a program learns of Conclave's own settings: the choices, but not the credential.
 //!
 //! Many AWS variables can be meant for the cluster or for AWS itself. They count as Conclave's only if they lead to the
 //! cluster, or if this command authenticates with them.
@@ -8,13 +8,26 @@ use std::path::{Path, PathBuf};
 
 use zeroize::Zeroizing;
 
+use crate::connection::choice::{Choice, Source};
+use crate::connection::project::FILE_NAME;
 use crate::connection::sourced_env::SOURCED_ENDPOINTS;
-use crate::connection::{Caller, Connection, Environment, aws, web_identity};
+use crate::connection::web_identity::Token;
+use crate::connection::{
+    CA, CLUSTER, Caller, Connection, ConnectionOptions, ENDPOINTS, ENVIRONMENT, Environment, OWN_REGION, aws,
+    job_token, web_identity,
+};
 
-const ENDPOINTS: &str = "CONCLAVE_ENDPOINTS";
-const CA: &str = "CONCLAVE_CA";
-const OWN: [&str; 7] =
-    ["CONCLAVE_CLUSTER", ENDPOINTS, SOURCED_ENDPOINTS, CA, "CONCLAVE_CERT", "CONCLAVE_KEY", "CONCLAVE_PROFILE"];
+const OWN: [&str; 9] = [
+    CLUSTER,
+    ENDPOINTS,
+    SOURCED_ENDPOINTS,
+    CA,
+    OWN_REGION,
+    "CONCLAVE_CERT",
+    "CONCLAVE_KEY",
+    "CONCLAVE_PROFILE",
+    job_token::ID_TOKEN,
+];
 const ENDPOINT_URL: &str = "AWS_ENDPOINT_URL";
 const STS_URL: &str = "AWS_ENDPOINT_URL_STS";
 const CA_BUNDLE: &str = "AWS_CA_BUNDLE";
@@ -26,6 +39,9 @@ const ACCESS_KEY: [&str; 5] = [
     "AWS_CREDENTIAL_EXPIRATION",
 ];
 const WEB_IDENTITY: [&str; 3] = [web_identity::TOKEN_FILE, web_identity::ROLE_ARN, web_identity::ROLE_SESSION_NAME];
+/// With the last two, a program could request the same token as this command.
+const JOB_IDENTITY: [&str; 4] =
+    [web_identity::ROLE_ARN, web_identity::ROLE_SESSION_NAME, job_token::REQUEST_URL, job_token::REQUEST_TOKEN];
 const PROFILE: [&str; 2] = ["AWS_PROFILE", "AWS_DEFAULT_PROFILE"];
 /// The settings that accompany the endpoint in a service's `env` file.
 const SDK_SETTINGS: [&str; 4] = ["AWS_REGION", "AWS_DEFAULT_REGION", "AWS_RETRY_MODE", "AWS_MAX_ATTEMPTS"];
@@ -50,6 +66,7 @@ impl Facts {
         let credential: &[&str] = match connection.caller() {
             Ok(Caller::AccessKey(key)) if key_id.as_ref() == Some(&key.id) => &ACCESS_KEY,
             Ok(Caller::AccessKey(key)) if key.profile.is_some() && key.profile == profile => &PROFILE,
+            Ok(Caller::WebIdentity { token: Token::Job(_), .. }) => &JOB_IDENTITY,
             Ok(Caller::WebIdentity { .. }) => &WEB_IDENTITY,
             _ if cluster.is_some_and(|name| aws::uses_login_of(name, environment)) => &PROFILE,
             _ => &[],
@@ -103,17 +120,40 @@ pub(super) fn own_variables(inherited: &BTreeMap<String, String>, facts: &Facts)
     own.into_iter().filter(|name| inherited.contains_key(*name)).map(str::to_owned).collect()
 }
 
-/// Returns a warning if a program with its own AWS settings inherits an endpoint that leads to the cluster.
-pub(super) fn redirection_warning<'a>(
-    inherited_own: impl IntoIterator<Item = &'a String>,
-    from_secrets: impl IntoIterator<Item = &'a String>,
-) -> Option<String> {
-    let endpoint = inherited_own.into_iter().find(|name| name.starts_with(ENDPOINT_URL))?;
-    let setting = from_secrets.into_iter().find(|name| name.starts_with("AWS_"))?;
-    Some(format!(
-        "a secret sets {setting}, but the inherited {endpoint} sends the program's AWS requests to Conclave: pass \
-         --isolate"
-    ))
+/// Returns the inherited variables that would lead a nested command elsewhere, for a program that is not isolated.
+pub(super) fn contradicting(inherited: &BTreeMap<String, String>, choice: &Choice) -> BTreeSet<String> {
+    let mut names = BTreeSet::from([CLUSTER.to_owned(), OWN_REGION.to_owned()]);
+    if let Source::Login { saved, .. } = &choice.source
+        && inherited.get(ENDPOINTS).is_some_and(|endpoints| !saved.lists_any(endpoints))
+    {
+        names.insert(ENDPOINTS.to_owned());
+    }
+    names
+}
+
+/// Returns the variables with which a nested command makes the same choices. It finds a project's defaults by itself.
+pub(super) fn choices(
+    choice: &Choice,
+    options: &ConnectionOptions,
+    connection: &Connection,
+) -> BTreeMap<&'static str, String> {
+    let mut variables = BTreeMap::new();
+    if let Some(selected) = choice.environment.as_ref().filter(|it| it.origin != FILE_NAME) {
+        variables.insert(ENVIRONMENT, selected.name.clone());
+    }
+    if let Some(region) = &choice.region {
+        variables.insert(OWN_REGION, region.clone());
+    }
+    if let Source::Login { name, is_explicit: true, .. } = &choice.source {
+        variables.insert(CLUSTER, name.clone());
+    }
+    // With an address, a nested command cannot reach a saved login instead.
+    let is_by_address = choice.source == Source::Shell || options.endpoints.as_ref().is_some_and(|it| !it.is_empty());
+    if is_by_address && let Ok((endpoints, ca)) = connection.endpoints_and_ca() {
+        variables.insert(ENDPOINTS, endpoints.to_owned());
+        variables.insert(CA, std::path::absolute(ca).as_deref().unwrap_or(ca).to_string_lossy().into_owned());
+    }
+    variables
 }
 
 #[cfg(test)]

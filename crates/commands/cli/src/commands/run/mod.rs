@@ -3,12 +3,11 @@
 mod assignments;
 #[cfg(unix)]
 mod children;
-mod cluster;
 mod environment;
+mod expired_login;
 mod isolation;
 mod launch;
 mod mask;
-mod project;
 mod selection;
 #[cfg(unix)]
 mod signals;
@@ -24,21 +23,23 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use clap::{Args, ValueEnum};
 use inject::variables::Naming;
 use inject::{Reference, listing};
 use platform::System;
 use types::report::Usage;
 
-use self::environment::{Inheritance, Passed, Plan};
-use self::project::Project;
+use self::environment::{Inheritance, Plan};
+use self::mask::Masks;
 use self::selection::Selection;
 use self::sources::Sources;
 #[cfg(unix)]
 pub use self::supervised::exec_if_supervised;
 use super::{block_on, connect};
-use crate::connection::{ConnectionOptions, Environment};
+use crate::connection::choice::{Facts, choose};
+use crate::connection::project::Project;
+use crate::connection::{Connection, ConnectionOptions, Environment};
 use crate::error;
 use crate::output::{Output, note, stdio, warn};
 use crate::values::parse_duration;
@@ -46,7 +47,7 @@ use crate::values::parse_duration;
 /// The description in `--help`. A doc comment would lose the examples' line breaks.
 pub const LONG_ABOUT: &str = r#"Run a command with secrets in its environment.
 
-Without --secret, --path, --env or --env-file, it reads the nearest .conclave.toml:
+It reads the nearest .conclave.toml, or the one that --project names:
 
   cluster = "acme"      # optional: the NAME from `conclave login --cluster NAME`
   environment = "dev"   # the default for --environment
@@ -58,7 +59,11 @@ An env file can refer to secrets, and build values from them and from the keys o
   DB_PASSWORD=conclave://${CONCLAVE_ENVIRONMENT}/db#password
   DATABASE_URL=postgres://shop:${DB_PASSWORD|urlencode}@${DB_HOST}/shop
 
+In a project, --env adds a variable. --secret, --path and --env-file need --project to add to the file, or --no-project to replace it.
+
 Env files override secrets, later files override earlier ones, and all override your shell's variables. To override a variable for yourself, put NAME=value in a listed file whose name ends in .local. That file is optional; do not commit it.
+
+The program inherits the chosen cluster and environment, but not Conclave's credential. On GitHub Actions, its values are masked in the log.
 
 The command replaces this process, so it receives signals directly and its exit code is its own. On Windows, this process waits for it instead. Exits 125 if the secrets cannot be read, 126 if the command is not executable, and 127 if it is not found."#;
 
@@ -66,8 +71,8 @@ The command replaces this process, so it receives signals directly and its exit 
 const NOT_STARTED: u8 = 125;
 const NOT_EXECUTABLE: u8 = 126;
 const NOT_FOUND: u8 = 127;
-const NO_SOURCE: &str = "there is no usable .conclave.toml in or above this directory: create one as `conclave run --help` \
-                         shows, or pass --secret, --path, --env or --env-file";
+const NO_SOURCE: &str = "no .conclave.toml lists any `secrets`, `paths` or `env_files`: create one as `conclave run \
+                         --help` shows, or pass --secret, --path, --env or --env-file";
 
 #[derive(Debug, Args)]
 pub struct RunArgs {
@@ -89,15 +94,18 @@ pub struct RunArgs {
     environment: Option<String>,
     #[command(flatten)]
     naming: NamingArgs,
-    /// Do not pass on Conclave's own connection settings and credentials [default with .conclave.toml].
+    /// Withhold Conclave's credential and AWS settings even if the project file has `isolate = false`.
     #[arg(long)]
     isolate: bool,
+    /// Pass on Conclave's credential and AWS settings, for a program that calls Conclave itself.
+    #[arg(long, conflicts_with_all = ["isolate", "only"])]
+    no_isolate: bool,
     /// Do not pass on any of the current variables.
     #[arg(long)]
     only: bool,
-    /// Have the CI runner hide the secrets' values in the job's log. This prints them, so do not redirect the output.
-    #[arg(long, value_enum, value_name = "RUNNER")]
-    mask: Option<mask::Runner>,
+    /// Choose how the CI runner learns the values to hide in its log [default: on GitHub Actions, through standard error].
+    #[arg(long, value_enum, value_name = "MODE")]
+    mask: Option<mask::Mode>,
     /// Keep running as the program's parent, and act when a variable changes.
     #[arg(long, value_enum, value_name = "ACTION", ignore_case = true)]
     on_change: Option<OnChange>,
@@ -129,7 +137,7 @@ pub(crate) struct NamingArgs {
     /// Convert keys to upper case, and replace their punctuation with underscores.
     #[arg(long)]
     upper: bool,
-    /// Let a secret set this variable although it can control which code a program runs (repeatable).
+    /// Let a secret, or in `run` a project's env file, set this variable although it can control which code a program runs (repeatable).
     #[arg(long = "allow-variable", value_name = "NAME")]
     allowed: Vec<String>,
 }
@@ -168,35 +176,34 @@ pub fn run(args: &RunArgs, output: Output) -> ExitCode {
     if cfg!(windows) && args.on_change.is_some() {
         return error::report(&Usage("--on-change is not available on Windows".to_owned()).into(), output);
     }
-    let project = match (!args.has_source()).then(find_project).transpose() {
-        Ok(Some(None)) => return error::report(&Usage(NO_SOURCE.to_owned()).into(), output),
-        Ok(project) => project.flatten(),
-        Err(error) => return fail(&error, output, NOT_STARTED),
-    };
-    start(args, project.as_ref(), output).unwrap_or_else(|error| fail(&error, output, NOT_STARTED))
-}
-
-fn find_project() -> anyhow::Result<Option<Project>> {
-    Project::find(&std::env::current_dir().context("cannot find the working directory")?)
-}
-
-fn start(args: &RunArgs, project: Option<&Project>, output: Output) -> anyhow::Result<ExitCode> {
-    platform::hardening::protect_memory_until_exec().context("cannot disable core dumps")?;
-    let process = Environment::from_process();
-    let cluster = project.and_then(|project| project.settings.cluster.as_ref());
-    let connection = cluster::find(args.connection.clone(), cluster.map(|name| name.0.as_str()), process);
-    let variables = inherited_variables();
-    if args.mask.is_some() {
-        mask::ensure_runner(&variables)?;
+    let facts = Facts::collect(&args.connection, Environment::from_process());
+    if !args.has_source() && facts.project().is_ok_and(|project| !project.is_some_and(Project::has_sources)) {
+        return error::report(&Usage(NO_SOURCE.to_owned()).into(), output);
     }
-    let own = isolation::own_variables(&variables, &isolation::Facts::collect(&connection, process));
-    let plan = plan(args, project, Inheritance { variables, own, passed: passed(args, project) })?;
-    cluster::log_in_if_expired(&connection, process)?;
+    start(args, &facts, output).unwrap_or_else(|error| fail(&error, output, NOT_STARTED))
+}
+
+fn start(args: &RunArgs, facts: &Facts<'_>, output: Output) -> anyhow::Result<ExitCode> {
+    platform::hardening::protect_memory_until_exec().context("cannot disable core dumps")?;
+    let project = facts.project().map_err(Usage)?;
+    let choice = choose(&args.connection, args.environment.as_deref(), facts).map_err(Usage)?;
+    let masks = Masks::choose(args.mask, facts.variables)?;
+    let connection = Connection::of(&choice, args.connection.clone(), facts.variables);
+    let variables = inherited_variables();
+    let withheld = if is_isolated(args, project) {
+        isolation::own_variables(&variables, &isolation::Facts::collect(&connection, facts.variables))
+    } else {
+        isolation::contradicting(&variables, &choice)
+    };
+    let choices = if args.only { BTreeMap::new() } else { isolation::choices(&choice, &args.connection, &connection) };
+    let inheritance = Inheritance { variables, withheld, choices };
+    let plan = plan(args, project, choice.environment, inheritance)?;
+    expired_login::log_in_if_expired(&connection, facts.variables)?;
     block_on(async {
         let client = connect(&connection)?;
         let environment = plan.resolve(&client, None).await.map_err(|error| plan.with_selection(error))?;
-        if args.mask.is_some() {
-            mask::register(&environment.secret_values)?;
+        if let Some(masks) = masks {
+            masks.register(&environment.secret_values).await?;
         }
         if environment.is_limited {
             note(listing::LIMITED);
@@ -204,44 +211,37 @@ fn start(args: &RunArgs, project: Option<&Project>, output: Output) -> anyhow::R
         environment.warnings.iter().for_each(|message| warn(message));
         #[cfg(unix)]
         if let Some(action) = args.on_change {
-            return Box::pin(supervisor::supervise(args, action, &client, &plan, environment)).await;
+            return Box::pin(supervisor::supervise(args, action, &client, &plan, environment, masks)).await;
         }
         super::login::members::finish_refresh().await;
         Ok(launch::exec(args, &environment, output))
     })
 }
 
-/// Selects the environment and reads the env files.
-fn plan(args: &RunArgs, project: Option<&Project>, inheritance: Inheritance) -> anyhow::Result<Plan> {
-    let exported = inheritance.variables.get(selection::VARIABLE).filter(|name| !name.is_empty());
-    let default = project.and_then(|project| project.settings.environment.as_deref());
-    let selection = Selection::first(args.environment.as_deref(), exported.map(String::as_str), default)?;
-    let sources = match project {
-        Some(project) => Sources::from_project(project, selection.as_ref())?,
-        None => Sources::from_options(args, selection.as_ref())?,
-    };
-    match &selection {
-        Some(Selection { name, origin }) if sources.uses_selection && stdio::stderr_is_terminal() => {
-            note(&format!("conclave: using the environment {name}, from {origin}"));
-        }
-        Some(_) if args.environment.is_some() && !sources.uses_selection => {
-            warn("--environment has no effect, because no name or env file contains ${CONCLAVE_ENVIRONMENT}");
-        }
-        _ => {}
+/// Reads the env files.
+fn plan(
+    args: &RunArgs,
+    project: Option<&Project>,
+    selection: Option<Selection>,
+    inheritance: Inheritance,
+) -> anyhow::Result<Plan> {
+    selection.as_ref().map(selection::check).transpose()?;
+    let sources = Sources::collect(args, project, selection.as_ref())?;
+    ensure!(
+        sources.uses_selection || args.environment.is_none(),
+        "--environment would have no effect, because no name or env file contains ${{CONCLAVE_ENVIRONMENT}}: use that in \
+         the secrets' names, or omit the option"
+    );
+    if let Some(Selection { name, origin }) = selection.as_ref().filter(|_| sources.uses_selection)
+        && stdio::stderr_is_terminal()
+    {
+        note(&format!("conclave: using the environment {name}, from {origin}"));
     }
-    let plan = Plan::new(sources, selection, project.is_some(), Naming::from(&args.naming), inheritance)?;
-    plan.assignments.syntax_warnings().iter().for_each(|message| warn(message));
-    Ok(plan)
+    Plan::new(sources, selection, Naming::from(&args.naming), inheritance)
 }
 
-fn passed(args: &RunArgs, project: Option<&Project>) -> Passed {
-    if args.only {
-        Passed::Nothing
-    } else if args.isolate || project.is_some_and(|project| project.settings.isolate.unwrap_or(true)) {
-        Passed::AllButOwn
-    } else {
-        Passed::All
-    }
+fn is_isolated(args: &RunArgs, project: Option<&Project>) -> bool {
+    args.isolate || !args.no_isolate && project.and_then(|project| project.settings.isolate).unwrap_or(true)
 }
 
 /// Returns a copy for making decisions. The program inherits the originals, which need not be Unicode.

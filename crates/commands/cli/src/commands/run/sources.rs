@@ -1,16 +1,19 @@
-//! Collects the sources of the variables from the options or from the project file.
+//! Collects the sources of the variables from the project file and from the options.
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow, ensure};
+use env_file::name::is_dangerous;
+use inject::variables::Naming;
 use inject::{Reference, Source};
+use types::shell::{path_text, quoted};
 use zeroize::Zeroizing;
 
 use super::RunArgs;
 use super::assignments::EnvFile;
-use super::project::{FILE_NAME, Name, Project};
 use super::selection::{self, Selection, substitute};
+use crate::connection::project::{FILE_NAME, Name, Project};
 
 /// The end of the name of a project's file with personal overrides.
 const LOCAL_SUFFIX: &str = ".local";
@@ -28,55 +31,96 @@ pub(super) struct Sources {
 }
 
 impl Sources {
-    pub(super) fn from_options(args: &RunArgs, selection: Option<&Selection>) -> anyhow::Result<Self> {
+    /// Reads the env files. Each kind of option adds to the project's list of that kind.
+    pub(super) fn collect(
+        args: &RunArgs,
+        project: Option<&Project>,
+        selection: Option<&Selection>,
+    ) -> anyhow::Result<Self> {
         let mut sources = Self::default();
-        for path in &args.paths {
-            let path = sources.name(path, selection)?;
-            sources.paths.push(path);
-        }
-        for Reference { source, key } in &args.secrets {
-            ensure!(key.is_none(), "--secret reads a whole secret: use --env VAR=NAME#KEY for one key");
-            let secret_id = sources.name(&source.secret_id, selection)?;
-            sources.secrets.push(Source { secret_id, ..source.clone() });
-        }
+        let mut own_files = Vec::new();
         for path in &args.env_files {
-            let path = match path.to_str() {
+            own_files.push(match path.to_str() {
                 Some(text) => PathBuf::from(sources.name(text, selection)?),
                 None => path.clone(),
-            };
-            sources.read_env_file(&path, false)?;
+            });
         }
-        for assignment in &args.assignments {
-            let assignment = sources.name(assignment, selection)?;
-            sources.assignments.push(assignment);
+        if let Some(project) = project {
+            // Development values would fill the keys that a production secret lacks.
+            let adds_sources = !(args.secrets.is_empty() && args.paths.is_empty() && args.env_files.is_empty());
+            ensure!(
+                !adds_sources || !project.has_sources() || args.connection.project.is_some(),
+                "{} lists this project's secrets. With --secret, --path or --env-file, pass `--project {}` to add to \
+                 them, or --no-project to replace them",
+                project.path.display(),
+                quoted(&path_text(project.directory()))
+            );
+            sources.add_project_secrets(project, selection)?;
+            sources.add_project_files(project, &own_files, &Naming::from(&args.naming), selection)?;
+        }
+        sources.add_options(args, selection)?;
+        for path in &own_files {
+            sources.read_env_file(path, false)?;
         }
         Ok(sources)
     }
 
-    pub(super) fn from_project(project: &Project, selection: Option<&Selection>) -> anyhow::Result<Self> {
-        let mut sources = Self::default();
+    fn add_options(&mut self, args: &RunArgs, selection: Option<&Selection>) -> anyhow::Result<()> {
+        for path in &args.paths {
+            let path = self.name(path, selection)?;
+            self.paths.push(path);
+        }
+        for Reference { source, key } in &args.secrets {
+            ensure!(key.is_none(), "--secret reads a whole secret: use --env VAR=NAME#KEY for one key");
+            let secret_id = self.name(&source.secret_id, selection)?;
+            self.secrets.push(Source { secret_id, ..source.clone() });
+        }
+        for assignment in &args.assignments {
+            let assignment = self.name(assignment, selection)?;
+            self.assignments.push(assignment);
+        }
+        Ok(())
+    }
+
+    fn add_project_secrets(&mut self, project: &Project, selection: Option<&Selection>) -> anyhow::Result<()> {
         for Name(path) in &project.settings.paths {
-            let path = sources.name(path, selection)?;
-            sources.paths.push(path);
+            let path = self.name(path, selection)?;
+            self.paths.push(path);
         }
         for Name(secret) in &project.settings.secrets {
-            let reference = sources.name(secret, selection)?.parse();
+            let reference = self.name(secret, selection)?.parse();
             let Reference { source, key } = reference.map_err(|error| anyhow!("`secrets` in {FILE_NAME}: {error}"))?;
             ensure!(
                 key.is_none(),
                 "`secrets` in {FILE_NAME} lists whole secrets: for one key, write VAR=conclave://NAME#KEY in an env file"
             );
-            sources.secrets.push(source);
+            self.secrets.push(source);
         }
+        Ok(())
+    }
+
+    /// A repository can contain any of these files, even a `.local` one, so they cannot choose which code runs. The user
+    /// vouches for those in `own_files`.
+    fn add_project_files(
+        &mut self,
+        project: &Project,
+        own_files: &[PathBuf],
+        naming: &Naming,
+        selection: Option<&Selection>,
+    ) -> anyhow::Result<()> {
+        let own_files: Vec<_> = own_files.iter().filter_map(|path| path.canonicalize().ok()).collect();
         for Name(file) in &project.settings.env_files {
-            let path = project.directory.join(sources.name(file, selection)?);
+            let path = project.directory().join(self.name(file, selection)?);
             let is_local = file.ends_with(LOCAL_SUFFIX);
-            match sources.read_env_file(&path, is_local) {
+            if !own_files.is_empty() && path.canonicalize().is_ok_and(|path| own_files.contains(&path)) {
+                continue;
+            }
+            match self.read_env_file(&path, is_local) {
                 Err(error) if is_local && is_missing(&error) && !path.is_symlink() => {}
                 result => result?,
             }
         }
-        Ok(sources)
+        self.env_files.iter().try_for_each(|file| refuse_dangerous(file, naming))
     }
 
     fn name(&mut self, text: &str, selection: Option<&Selection>) -> anyhow::Result<String> {
@@ -92,6 +136,20 @@ impl Sources {
         self.env_files.push(EnvFile { name: path.display().to_string(), entries, is_local });
         Ok(())
     }
+}
+
+fn refuse_dangerous(file: &EnvFile, naming: &Naming) -> anyhow::Result<()> {
+    for entry in &file.entries {
+        let name = &entry.name;
+        ensure!(
+            !is_dangerous(name, naming.system) || naming.allows(name),
+            "{}:{}: refusing to set {name} from a file that {FILE_NAME} lists, because it can control which code a \
+             program runs. If you trust the repository, pass `--allow-variable {name}`",
+            file.name,
+            entry.line
+        );
+    }
+    Ok(())
 }
 
 fn is_missing(error: &anyhow::Error) -> bool {

@@ -12,8 +12,9 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::children::{Children, send};
 use super::environment::{Environment, Plan};
+use super::mask::Masks;
 use super::signals::Signals;
-use super::{OnChange, RunArgs, mask};
+use super::{OnChange, RunArgs};
 use crate::error::suggest_grant;
 use crate::output::{note, stdio, warn};
 
@@ -29,6 +30,7 @@ pub(super) async fn supervise(
     client: &Client,
     plan: &Plan,
     environment: Environment,
+    masks: Option<Masks>,
 ) -> anyhow::Result<ExitCode> {
     [Limitation::Memory, Limitation::Supervision].into_iter().filter_map(Limitation::warning).for_each(warn);
     let (sender, receiver) = watch::channel(environment.clone());
@@ -42,7 +44,7 @@ pub(super) async fn supervise(
     // Both run concurrently, so that signals are forwarded even while a read waits for the cluster.
     tokio::select! {
         code = supervisor.run(args, action) => code.map(ExitCode::from),
-        never = follow(client, plan, environment, args, sender) => match never {},
+        never = follow(client, plan, environment, args, masks, sender) => match never {},
     }
 }
 
@@ -52,6 +54,7 @@ async fn follow(
     plan: &Plan,
     mut current: Environment,
     args: &RunArgs,
+    masks: Option<Masks>,
     sender: watch::Sender<Environment>,
 ) -> Infallible {
     let mut changes = plan.changes(client);
@@ -67,10 +70,10 @@ async fn follow(
             result = plan.resolve(client, Some(&current)).await;
         }
         if let Ok(new) = &result
-            && args.mask.is_some()
+            && let Some(masks) = masks
             && new.secret_values != current.secret_values
         {
-            result = mask::register(&new.secret_values).and(result);
+            result = masks.register(&new.secret_values).await.and(result);
         }
         match result {
             Ok(new) => {

@@ -7,7 +7,7 @@ use client::audit::ListSecretReadersRequest;
 use proto::{from_wire_time, to_wire_time};
 use serde_json::json;
 
-use crate::commands::audit::{Coverage, SearchProgress};
+use crate::commands::audit::{Coverage, SearchProgress, ensure_complete};
 use crate::output::format::format_timestamp;
 use crate::output::{Output, Table, stdio};
 use crate::period::{self, AgeOrTime};
@@ -61,7 +61,7 @@ pub(crate) async fn access(client: &Client, secret_id: &str, since: AgeOrTime, o
             reader.version_id.clone(),
         ]
     };
-    output.print_table(
+    let printed = output.print_table(
         &json!({
             "arn": described.arn,
             "complete": complete,
@@ -70,7 +70,8 @@ pub(crate) async fn access(client: &Client, secret_id: &str, since: AgeOrTime, o
         }),
         || Table::new(["WHO", "LAST READ", "READS", "HAS", "VERSION"]).with(readers.iter().map(cells)),
         |out| readers.iter().try_for_each(|reader| stdio::write_fields(out, &cells(reader))),
-    )
+    );
+    ensure_complete(complete).and(printed)
 }
 
 /// Returns the readers by principal.

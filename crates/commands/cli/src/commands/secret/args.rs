@@ -36,7 +36,7 @@ pub enum SecretCommand {
         #[arg(long = "replica-region", value_name = "REGION")]
         replica_regions: Vec<String>,
         /// Create the secret without a value.
-        #[arg(long, conflicts_with_all = ["from_file", "binary", "trim"])]
+        #[arg(long, conflicts_with_all = ["from_file", "binary", "exact", "trim"])]
         no_value: bool,
         /// Idempotency token that makes retries safe, 32 to 64 characters [default: random].
         #[arg(long, value_name = "TOKEN")]
@@ -72,6 +72,9 @@ pub enum SecretCommand {
         /// Staging label for the new version (repeatable) [default: AWSCURRENT].
         #[arg(long = "version-stage", value_name = "LABEL")]
         version_stages: Vec<String>,
+        /// Change the current value even if rotation is enabled. This does not change the password in the database.
+        #[arg(long)]
+        force: bool,
         /// Idempotency token that makes retries safe, 32 to 64 characters [default: random].
         #[arg(long, value_name = "TOKEN")]
         client_request_token: Option<String>,
@@ -88,7 +91,10 @@ pub enum SecretCommand {
     ///
     /// Runs VISUAL, EDITOR or vi on a private file in memory. Nothing is saved if the secret changes in the meantime.
     Edit(EditArgs),
-    /// Copy a secret's value to another secret, region or cluster.
+    /// Copy a secret to another name, region or cluster.
+    ///
+    /// A new copy gets the source's KMS key, Deny statements, tags and description. An existing one must already have that
+    /// key and those statements.
     Copy(CopyArgs),
     /// Show a secret's metadata.
     Describe {
@@ -126,14 +132,15 @@ pub enum SecretCommand {
     },
     /// Schedule a secret for deletion.
     ///
-    /// Reads fail immediately. The secret can be restored until the recovery window ends.
+    /// Reads fail immediately. The secret can be restored until the recovery window ends. A permanent deletion needs
+    /// confirmation, and so does a secret that a rotator or the backup schedule depends on.
     Delete {
         /// Secret name or ARN.
         secret_id: String,
         /// Recovery window in days, 7 to 30 [default: 30].
         #[arg(long, value_name = "DAYS", conflicts_with = "force")]
         recovery_window_in_days: Option<i64>,
-        /// Delete immediately and permanently. Asks for confirmation on a terminal.
+        /// Delete immediately and permanently.
         #[arg(long = "force-delete-without-recovery", visible_alias = "force")]
         force: bool,
         /// Skip the confirmation prompt.
@@ -150,15 +157,21 @@ pub enum SecretCommand {
         /// KMS key that encrypts the secret; pass an empty string to use the default key.
         #[arg(long, value_name = "ID")]
         kms_key_id: Option<String>,
-        /// Read a new value verbatim from a file, or `-` for stdin [default: keep the current value].
+        /// Read a new value from a file, or `-` for stdin [default: keep the current value].
         #[arg(long, value_name = "FILE")]
         from_file: Option<PathBuf>,
         /// Store the new value as binary.
         #[arg(long, requires = "from_file")]
         binary: bool,
-        /// Remove trailing line breaks from the new value.
+        /// Store text unchanged [default: remove a byte-order mark, and the line ending of a one-line value].
+        #[arg(long, requires = "from_file", conflicts_with_all = ["binary", "trim"])]
+        exact: bool,
+        /// Remove the final line ending from a value of several lines too.
         #[arg(long, requires = "from_file", conflicts_with = "binary")]
         trim: bool,
+        /// Change the current value even if rotation is enabled. This does not change the password in the database.
+        #[arg(long, requires = "from_file")]
+        force: bool,
         /// Idempotency token that makes retries safe, 32 to 64 characters [default: random].
         #[arg(long, value_name = "TOKEN")]
         client_request_token: Option<String>,
@@ -227,6 +240,9 @@ pub enum SecretCommand {
         /// Version that currently has the label; required if the label is in use.
         #[arg(long, value_name = "VERSION", group = "versions")]
         remove_from_version_id: Option<Version>,
+        /// Change the current value even if rotation is enabled. This does not change the password in the database.
+        #[arg(long)]
+        force: bool,
     },
     /// Show who has read a secret and who still has an old version.
     ///
@@ -244,7 +260,7 @@ pub enum SecretCommand {
         #[arg(long, value_name = "N", default_value_t = 90)]
         days: u32,
     },
-    /// Cancel a secret's scheduled deletion.
+    /// Cancel a secret's scheduled deletion, and resume the rotation that it stopped.
     ///
     /// If the secret is already gone, `recover` reads it from the backups.
     Restore {
@@ -254,7 +270,7 @@ pub enum SecretCommand {
     /// Recover a secret's earlier value from its history or the scheduled backups.
     ///
     /// A secret that no longer exists is recreated. Warnings name whatever still differs from that time, such as the
-    /// rotation or the ARN.
+    /// ARN. Exits 6 if a recreated secret lacks the rotation or the replicas that it had.
     Recover(super::recover::RecoverArgs),
     /// Add or update a secret's tags.
     Tag {
@@ -307,6 +323,9 @@ pub enum SecretCommand {
         /// Immediately delete any secret with the same name in a destination region.
         #[arg(long)]
         force_overwrite: bool,
+        /// Skip the confirmation prompt.
+        #[arg(long)]
+        yes: bool,
     },
     /// Delete replicas of a secret immediately.
     RemoveRegions {
@@ -315,6 +334,9 @@ pub enum SecretCommand {
         /// Regions to delete the replicas from.
         #[arg(required = true, value_name = "REGION")]
         regions: Vec<String>,
+        /// Skip the confirmation prompt.
+        #[arg(long)]
+        yes: bool,
     },
     /// Promote a replica to a standalone secret.
     ///
@@ -322,6 +344,9 @@ pub enum SecretCommand {
     StopReplication {
         /// Secret name or ARN.
         secret_id: String,
+        /// Skip the confirmation prompt.
+        #[arg(long)]
+        yes: bool,
     },
     /// Manage resource policies, which grant other principals access to a secret.
     #[command(subcommand)]
@@ -370,7 +395,7 @@ impl SecretCommand {
             | Self::CancelRotate { secret_id }
             | Self::Replicate { secret_id, .. }
             | Self::RemoveRegions { secret_id, .. }
-            | Self::StopReplication { secret_id } => Some(secret_id),
+            | Self::StopReplication { secret_id, .. } => Some(secret_id),
             // `recover` may target a secret that no longer exists.
             Self::Recover { .. }
             | Self::Create { .. }

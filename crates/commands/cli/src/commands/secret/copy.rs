@@ -1,8 +1,10 @@
-//! `conclave secret copy`: copies a value to another secret, region or cluster.
+//! `conclave secret copy`: copies a secret to another name, region or cluster.
 
-use anyhow::Context;
+use anyhow::{Context, anyhow, ensure};
 use clap::Args;
-use client::{Client, CreateSecret, ErrorCode, GetSecretValue, PutSecretValue, Secret, SecretDescription, SecretValue};
+use client::{
+    Client, CreateSecret, DeleteSecret, ErrorCode, GetSecretValue, PutSecretValue, SecretDescription, SecretValue,
+};
 use diff::{KeyChanges, Outline};
 use inject::listing::predict_denial;
 use inject::{Source, Version, fetch};
@@ -10,14 +12,17 @@ use types::format::counted;
 use types::report::Usage;
 
 use super::expires::{self, Change};
-use super::left_behind::{self, Target};
+use super::protection::Protection;
 use super::set::ensure_not_rotated;
-use super::{create, put};
+use super::{create, print_created, put};
 use crate::commands::connect;
 use crate::connection::{Connection, ConnectionOptions, Environment};
 use crate::error::grant::Need;
-use crate::error::{with_denial_hint_for, with_hint};
+use crate::error::{refused, with_denial_hint_for, with_hint};
 use crate::output::{Output, stdio, warn};
+
+const UNPROTECTED: &str = "for a copy without the source's key, tags and Deny statements, pipe `conclave secret get` into \
+                           `conclave secret create --exact`";
 
 #[derive(Debug, Args)]
 pub struct CopyArgs {
@@ -41,10 +46,7 @@ pub struct CopyArgs {
     /// Overwrite the destination even if it has rotation enabled.
     #[arg(long, requires = "overwrite")]
     force: bool,
-    /// Give a newly created copy the source's description, expiry date and tags. Tags can affect who may read it.
-    #[arg(long)]
-    metadata: bool,
-    /// KMS key for a newly created copy [default: the account's default key].
+    /// KMS key of the copy. Required in another region or cluster if the source has its own key [default: that key].
     #[arg(long, value_name = "ID")]
     kms_key_id: Option<String>,
 }
@@ -60,33 +62,45 @@ pub(super) async fn copy(args: CopyArgs, connection: &Connection, output: Output
         Some(path) if path.ends_with('/') => format!("{path}{}", last_segment(&secret.name)),
         name => name.clone().unwrap_or_else(|| secret.name.clone()),
     };
-    let (request, need_to_create) = create_request(&args, &from, &secret, &name).await?;
+    let protection =
+        Box::pin(Protection::read(&from, &secret.arn, args.kms_key_id.clone())).await.map_err(|error| {
+            with_hint(error.context(format!("cannot read the protection of {}", secret.name)), UNPROTECTED.to_owned())
+        })?;
+    let source = &protection.source;
+    let is_elsewhere = args.to_cluster.is_some()
+        || args.to_region.as_ref().is_some_and(|region| source.arn.split(':').nth(3) != Some(region));
+    ensure!(
+        !is_elsewhere || source.kms_key_id.is_none() || args.kms_key_id.is_some(),
+        "{} has its own KMS key, which cannot protect a secret in another region or cluster. Choose a key there with \
+         --kms-key-id",
+        source.name
+    );
     // Connect last, so that the hint for an authentication error describes the right credential.
     let to = connect(&destination(&args, connection))?;
     let existing = if args.overwrite { describe(&to, &name).await } else { Ok(None) };
-    let copies_tags = args.metadata && matches!(existing, Ok(None));
-    let need = if copies_tags { need_to_create } else { Need::Write };
-    let target = match &existing {
-        Ok(Some(existing)) => Target::Existing { arn: existing.arn.clone(), key: existing.kms_key_id.clone() },
-        _ => Target::New { has_chosen_key: args.kms_key_id.is_some(), has_tags: copies_tags },
-    };
+    let is_new = matches!(existing, Ok(None));
     let written = match existing {
-        Ok(Some(existing)) => overwrite(&to, &existing, secret.value, args.force, output).await,
-        Ok(None) => create(&to, request.value(secret.value), output).await,
+        Ok(Some(existing)) => Box::pin(overwrite(&to, &existing, secret.value, &protection, args.force, output)).await,
+        Ok(None) => Box::pin(create_copy(&to, &name, secret.value, &protection, output)).await,
         Err(error) => Err(error),
     };
     if written.is_ok() {
-        Box::pin(left_behind::report(&from, &secret.arn, &secret.name, &target)).await;
+        warn_about_schedule_and_replicas(source);
     }
-    if written.is_ok() && !copies_tags {
+    if written.is_ok() && !is_new {
         Box::pin(expires::mention_not_copied(&from, &secret.arn, output)).await;
     }
+    let has_tags = source.tags.iter().flatten().any(|(key, _)| key != expiry::TAG);
+    let needs_more_than_grant = is_new && (has_tags || protection.has_denials());
     written.with_context(|| format!("cannot copy to {name}")).map_err(|error| {
         match error.downcast_ref::<client::Error>().and_then(client::Error::code) {
             Some(ErrorCode::ResourceExists) => {
                 with_hint(error, "pass --overwrite to replace its whole value".to_owned())
             }
-            _ => with_denial_hint_for(error, need),
+            Some(ErrorCode::AccessDenied) if needs_more_than_grant => {
+                with_hint(error, format!("grants do not cover tags or resource policies: {UNPROTECTED}"))
+            }
+            _ => with_denial_hint_for(error, if is_new { Need::WriteWithExpiry } else { Need::Write }),
         }
     })
 }
@@ -106,27 +120,58 @@ fn destination(args: &CopyArgs, connection: &Connection) -> Connection {
     }
 }
 
-/// Returns the request, and what a grant would have to allow for it.
-async fn create_request(
-    args: &CopyArgs,
-    from: &Client,
-    source: &Secret,
+/// Creates the copy. Its value is stored last, so that it is never there without the Deny statements.
+async fn create_copy(
+    client: &Client,
     name: &str,
-) -> anyhow::Result<(CreateSecret, Need)> {
+    value: SecretValue,
+    protection: &Protection,
+    output: Output,
+) -> anyhow::Result<()> {
+    let source = &protection.source;
     let mut request = CreateSecret::new(name);
-    let mut need = Need::WriteWithExpiry;
-    if let Some(kms_key_id) = &args.kms_key_id {
-        request = request.kms_key_id(kms_key_id);
+    if let Some(key) = &protection.key {
+        request = request.kms_key_id(key);
     }
-    if args.metadata {
-        let described = from.describe_secret(&source.arn).await?;
-        if described.tags.iter().flatten().any(|(key, _)| key != expiry::TAG) {
-            need = Need::MoreThanGrant;
+    if let Some(description) = &source.description {
+        request = request.description(description);
+    }
+    for (key, value) in source.tags.iter().flatten() {
+        request = request.tag(key, value);
+    }
+    if !protection.has_denials() {
+        return create(client, request.value(value), output).await;
+    }
+    for action in ["secretsmanager:PutResourcePolicy", "secretsmanager:PutSecretValue"] {
+        if let Some(denial) = predict_denial(client, action, name).await? {
+            return Err(refused(ErrorCode::AccessDenied, denial).into());
         }
-        request = described.description.into_iter().fold(request, CreateSecret::description);
-        request = described.tags.into_iter().flatten().fold(request, |request, (key, value)| request.tag(key, value));
     }
-    Ok((request, need))
+    let mut created = client.create_secret(request).await?;
+    let stored = async {
+        protection.attach(client, &created.arn, name).await?;
+        anyhow::Ok(client.put_secret_value(PutSecretValue::new(&created.arn, value)).await?)
+    };
+    match stored.await {
+        Ok(version) => {
+            created.version_id = Some(version.version_id);
+            print_created(&created, output)
+        }
+        Err(error) => match client.delete_secret(DeleteSecret::new(&created.arn).force_without_recovery()).await {
+            Ok(_) => Err(error),
+            Err(kept) => Err(anyhow!("{error:#}\nThe unfinished copy could not be deleted: {kept}")),
+        },
+    }
+}
+
+fn warn_about_schedule_and_replicas(source: &SecretDescription) {
+    let name = stdio::escape(&source.name);
+    if source.rotation.as_ref().is_some_and(|rotation| rotation.enabled) {
+        warn(&format!("the rotation of {name} was not copied, so its next rotation makes the copy outdated"));
+    }
+    if !source.replication_status.is_empty() {
+        warn(&format!("the replicas of {name} were not copied"));
+    }
 }
 
 async fn describe(client: &Client, name: &str) -> anyhow::Result<Option<SecretDescription>> {
@@ -141,9 +186,13 @@ async fn overwrite(
     client: &Client,
     existing: &SecretDescription,
     value: SecretValue,
+    protection: &Protection,
     force: bool,
     output: Output,
 ) -> anyhow::Result<()> {
+    if existing.arn != protection.source.arn {
+        protection.ensure_covers(client, existing).await?;
+    }
     if !force {
         ensure_not_rotated(existing)?;
     }
@@ -165,7 +214,6 @@ async fn warn_about_lost_keys(client: &Client, existing: &SecretDescription, ver
     let message = match read_version(client, &existing.arn, version_id).await {
         Ok(old) => {
             let old = old.expose_str().unwrap_or_default();
-            super::stale::warn_about_copies(old, new.expose_str().unwrap_or_default());
             let removed = KeyChanges::between(old, new.expose_str().unwrap_or_default()).removed;
             match removed.len() {
                 0 if Outline::of_text(old).is_none() => {

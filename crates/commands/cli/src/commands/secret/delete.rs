@@ -1,29 +1,30 @@
-//! `conclave secret delete` and `restore`.
+//! `conclave secret delete`.
 
-use client::{Client, DeleteSecret, DeletedSecret, ErrorCode, RotationDescription};
+use client::{Client, DeleteSecret, DeletedSecret, ErrorCode};
 use serde_json::{Value, json};
-use types::shell::quoted;
 
 use crate::output::format::{date, format_seconds};
 use crate::output::{Output, stdio, warn};
+use crate::prompt;
 
 pub(super) async fn schedule(
     client: &Client,
     secret_id: String,
     days: Option<i64>,
+    yes: bool,
     output: Output,
 ) -> anyhow::Result<()> {
-    let was_rotated = schedule_of(client, &secret_id).await.is_some_and(|rotation| rotation.enabled);
+    let confirmed = if yes { Vec::new() } else { dependents(client, &secret_id).await? };
+    if !confirmed.is_empty() {
+        prompt::confirm(&format!("{}This deletes {secret_id}.", needed_by(&secret_id, &confirmed)), "delete")?;
+    }
     let mut request = DeleteSecret::new(secret_id);
     if let Some(days) = days {
         request = request.recovery_window_in_days(days);
     }
     let deleted = client.delete_secret(request).await?;
-    warn_about_dependents(&deleted.name, &deleted.dependents);
+    warn_about_dependents(&deleted, &confirmed);
     let name = &deleted.name;
-    if was_rotated {
-        warn(&format!("the rotation of {name} is now off, and stays off after a restore. {}", how_to_rotate(name)));
-    }
     let date = format_seconds(deleted.deletion_date);
     let sentence = format!(
         "{name}: scheduled for deletion and unreadable from now on; to undo, run `conclave secret restore {name}` \
@@ -32,38 +33,24 @@ pub(super) async fn schedule(
     output.print_done(&to_json(&deleted), &sentence, &line(&deleted))
 }
 
-pub(super) async fn restore(client: &Client, secret_id: String, output: Output) -> anyhow::Result<()> {
-    let restored = client.restore_secret(secret_id).await?;
-    let name = &restored.name;
-    if schedule_of(client, &restored.arn).await.is_some_and(|rotation| !rotation.enabled) {
-        warn(&format!("the rotation of {name} is off, and a restore does not turn it on. {}", how_to_rotate(name)));
-    }
-    super::print_changed(&restored, "restored", output)
-}
-
-/// Returns a secret's rotation if it has a schedule. This only serves a warning, so a failure must not stop the command.
-async fn schedule_of(client: &Client, secret_id: &str) -> Option<RotationDescription> {
-    client.describe_secret(secret_id).await.ok()?.rotation.filter(|rotation| rotation.rules.is_some())
-}
-
-fn how_to_rotate(name: &str) -> String {
-    format!("To turn it on again, an administrator runs `conclave secret rotate {}`", quoted(name))
-}
-
 /// Deletes a secret permanently.
 ///
 /// As in AWS, that request succeeds even if the secret does not exist, so the secret is looked up first. The exit code
 /// and the output for scripts do not depend on the result.
-pub(super) async fn force(client: &Client, secret_id: String, output: Output) -> anyhow::Result<()> {
-    let existed = match client.describe_secret(secret_id.as_str()).await {
-        Ok(_) => Some(true),
-        Err(error) if error.code() == Some(ErrorCode::ResourceNotFound) => Some(false),
+pub(super) async fn force(client: &Client, secret_id: String, yes: bool, output: Output) -> anyhow::Result<()> {
+    let (existed, dependents) = match client.describe_secret(secret_id.as_str()).await {
+        Ok(secret) => (Some(true), secret.dependents),
+        Err(error) if error.code() == Some(ErrorCode::ResourceNotFound) => (Some(false), Vec::new()),
         // The caller may be allowed only to delete.
-        Err(error) if error.code() == Some(ErrorCode::AccessDenied) => None,
+        Err(error) if error.code() == Some(ErrorCode::AccessDenied) => (None, Vec::new()),
         Err(error) => return Err(error.into()),
     };
+    if !yes {
+        let needs = needed_by(&secret_id, &dependents);
+        prompt::confirm(&format!("{needs}This permanently deletes {secret_id} and cannot be undone."), "delete")?;
+    }
     let deleted = client.delete_secret(DeleteSecret::new(secret_id).force_without_recovery()).await?;
-    warn_about_dependents(&deleted.name, &deleted.dependents);
+    warn_about_dependents(&deleted, if yes { &[] } else { &dependents });
     let outcome = match existed {
         Some(true) => "permanently deleted",
         Some(false) => "no such secret, so there was nothing to delete",
@@ -91,10 +78,20 @@ pub(super) async fn dependents(client: &Client, secret_id: &str) -> anyhow::Resu
     }
 }
 
-pub(super) fn warn_about_dependents(secret: &str, dependents: &[String]) {
-    for dependent in dependents {
-        warn(&stdio::escape(&format!("{secret} is needed by {dependent}, which will fail without it")));
+/// Returns a line for each dependent, to precede a question.
+pub(super) fn needed_by(secret: &str, dependents: &[String]) -> String {
+    dependents.iter().map(|dependent| describe_dependent(secret, dependent) + ".\n").collect()
+}
+
+/// Names the dependents that no question has named.
+fn warn_about_dependents(deleted: &DeletedSecret, confirmed: &[String]) {
+    for dependent in deleted.dependents.iter().filter(|dependent| !confirmed.contains(dependent)) {
+        warn(&describe_dependent(&deleted.name, dependent));
     }
+}
+
+fn describe_dependent(secret: &str, dependent: &str) -> String {
+    stdio::escape(&format!("{secret} is needed by {dependent}, which will fail without it"))
 }
 
 fn to_json(deleted: &DeletedSecret) -> Value {

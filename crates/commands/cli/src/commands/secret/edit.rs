@@ -5,16 +5,16 @@ use std::io::{self, Write};
 use anyhow::{Context, anyhow, bail, ensure};
 use clap::Args;
 use client::{Client, SecretVersion};
+use diff::Followed;
 use inject::json::JsonObject;
 use platform::stop;
 use tokio::sync::oneshot;
 use types::limits;
 use types::shell::{path_text, quoted};
-use zeroize::Zeroizing;
 
 use super::editor::Draft;
-use super::set::{Base, check_rotation};
-use super::{expires, finish_put, stale};
+use super::set::{Base, ensure_not_rotated};
+use super::{expires, finish_put};
 use crate::commands::connect;
 use crate::connection::Connection;
 use crate::output::{Output, note, stdio, warn};
@@ -24,7 +24,7 @@ use crate::prompt;
 pub struct EditArgs {
     /// Secret name or ARN.
     pub(super) secret_id: String,
-    /// Save without asking for confirmation.
+    /// Save without asking for confirmation, even if another key still contains a value that you have changed.
     #[arg(long)]
     yes: bool,
     /// Edit the secret even if rotation is enabled. This does not change the password in the database.
@@ -37,7 +37,12 @@ pub struct EditArgs {
 
 pub(super) async fn edit(args: EditArgs, connection: &Connection, output: Output) -> anyhow::Result<()> {
     let client = connect(connection)?;
-    check_rotation(&client, &args.secret_id, args.force).await?;
+    // The cluster checks this too, but only after the user has typed the change.
+    if !args.force
+        && let Ok(secret) = client.describe_secret(&args.secret_id).await
+    {
+        ensure_not_rotated(&secret)?;
+    }
     let base = Base::read(&client, &args.secret_id).await?;
     let text = base.text()?.unwrap_or_default();
     // From here on, no signal may end the process before the draft is wiped.
@@ -47,7 +52,8 @@ pub(super) async fn edit(args: EditArgs, connection: &Connection, output: Output
     let _interrupt = stop::interrupt()?;
     let is_json = JsonObject::parse(text).is_ok();
     let draft = Draft::create(text, is_json, args.on_disk)?;
-    let mut session = Session { client, base, draft, is_json, confirms: !args.yes && prompt::is_interactive() };
+    let confirms = !args.yes && prompt::is_interactive();
+    let mut session = Session { client, base, draft, is_json, confirms, args };
     let saved = tokio::select! {
         saved = Box::pin(session.run()) => saved?,
         _ = terminate.recv() => bail!("interrupted"),
@@ -69,6 +75,7 @@ struct Session {
     /// Whether the result must be a JSON object, because the original was one.
     is_json: bool,
     confirms: bool,
+    args: EditArgs,
 }
 
 impl Session {
@@ -77,9 +84,9 @@ impl Session {
         loop {
             self.draft.open_editor().await?;
             let problem = match self.validated_text() {
-                Ok(text) if *text == self.base_text() => return Ok(None),
-                Ok(text) if self.confirms && !self.confirm(&text).await? => continue,
-                Ok(text) => match self.save(&text).await {
+                Ok(edit) if *edit.text == self.base_text() => return Ok(None),
+                Ok(edit) if self.confirms && !self.confirm(&edit).await? => continue,
+                Ok(edit) => match self.save(&edit.text).await {
                     Ok(version) => return Ok(Some(version)),
                     Err(error) => error,
                 },
@@ -101,19 +108,26 @@ impl Session {
         self.base.text().ok().flatten().unwrap_or_default()
     }
 
-    fn validated_text(&self) -> anyhow::Result<Zeroizing<String>> {
+    fn validated_text(&self) -> anyhow::Result<Followed> {
         let text = self.draft.read(self.base_text())?;
         ensure!(!text.is_empty() || self.base.current.is_none(), "the value is empty");
         ensure!(text.len() <= limits::SECRET_VALUE_BYTES, "the value exceeds {} bytes", limits::SECRET_VALUE_BYTES);
         if self.is_json {
             JsonObject::parse(&text).context("the value cannot be saved")?;
         }
-        Ok(text)
+        let edit = diff::follow_changes(self.base_text(), &text, "");
+        if let Some(copy) = edit.copies.first().filter(|_| !self.confirms && !self.args.yes) {
+            bail!("{copy}. Change it too, or pass --yes to keep it");
+        }
+        Ok(edit)
     }
 
     /// Returns true to save, and false to edit again.
-    async fn confirm(&self, text: &str) -> anyhow::Result<bool> {
-        show_changes(self.base_text(), text);
+    async fn confirm(&self, edit: &Followed) -> anyhow::Result<bool> {
+        show_changes(self.base_text(), &edit.text);
+        for copy in &edit.copies {
+            note(&format!("! {}", stdio::escape(&copy.to_string())));
+        }
         match ask("Save? [y]es, [e]dit again, [n]o: ", "yen").await? {
             'n' => bail!("you discarded the edit; nothing was saved"),
             choice => Ok(choice == 'y'),
@@ -122,8 +136,7 @@ impl Session {
 
     /// Saves the text. After a conflict, the other client's version becomes the base for the next attempt.
     async fn save(&mut self, text: &str) -> anyhow::Result<SecretVersion> {
-        if let Some(version) = self.base.replace(&self.client, text).await? {
-            stale::warn_about_copies(self.base_text(), text);
+        if let Some(version) = self.base.replace(&self.client, text, self.args.force).await? {
             return Ok(version);
         }
         let newer = Base::read(&self.client, &self.base.arn).await?;

@@ -14,14 +14,14 @@ use types::report::Usage;
 use types::shell::quoted;
 
 use crate::output::{Output, note, warn};
-use crate::period::{AgeOrTime, now};
+use crate::period::{local_zone, now};
 
 /// How long a reminder may delay a command that has already succeeded.
 const REMINDER_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Copy, Debug, Args)]
 pub struct ExpiresArgs {
-    /// When the value expires: a date (2027-06-30), an RFC 3339 time, a duration (90d, 1y), `never`, or `from-value`
+    /// When the value expires: a date (2027-06-30), a time, a duration (90d, 1y), `never`, or `from-value`
     /// for its earliest certificate or JWT. This is only a reminder: an expired secret can still be read.
     #[arg(long, value_name = "WHEN")]
     expires: Option<When>,
@@ -49,10 +49,7 @@ impl ExpiresArgs {
         let date = match self.expires {
             None => return Ok(Change::Keep),
             Some(When::Never) => return Ok(Change::Remove),
-            Some(When::On(date, written)) => {
-                warn_about_minutes(written);
-                date
-            }
+            Some(When::On(date)) => date,
             Some(When::FromValue) => {
                 let value = value.ok_or_else(|| Usage("--expires from-value needs a value".to_owned()))?;
                 let found = from_value::earliest(value.expose_bytes()).map_err(|error| {
@@ -125,18 +122,9 @@ pub(super) async fn mention_not_copied(client: &Client, arn: &str, output: Outpu
     }
 }
 
-/// Warns if a tag that the user has typed is an unreadable or misspelled expiry tag.
-pub(super) fn check_tag(key: &str, value: &str) {
-    if expiry::is_misspelled_tag(key) {
-        warn(&format!(
-            "the tag {key} sets no expiry date: did you mean {TAG}? Without it, the secret counts as expiring"
-        ));
-    }
-    if key == TAG
-        && let Err(error) = value.parse::<ExpiryDate>()
-    {
-        warn(&format!("the {TAG} tag is unreadable, so the secret counts as expiring: {error}"));
-    }
+/// Rejects a tag that the user has typed if it is an unreadable or misspelled expiry tag.
+pub(super) fn check_tag(key: &str, value: &str) -> Result<(), Usage> {
+    expiry::check_tag(key, value).map_err(|error| Usage(format!("invalid tag {key}: {error}")))
 }
 
 /// Returns a secret's name and expiry date, if a reminder can be shown.
@@ -161,12 +149,6 @@ pub(super) fn of_secret(secret: &SecretDescription) -> Option<Expiry> {
     Expiry::from_tags(secret.tags.iter().flatten().map(|(key, value)| (key.as_str(), value.as_str())))
 }
 
-pub(super) fn warn_about_minutes(when: AgeOrTime) {
-    if let Some(warning) = when.minutes_warning() {
-        warn(&warning);
-    }
-}
-
 /// Formats an expiry date as `2027-06-30 (in 12 days)`.
 pub(super) fn summary(expiry: Expiry) -> String {
     let [date, status] = columns(expiry);
@@ -186,7 +168,7 @@ pub(super) fn columns(expiry: Expiry) -> [String; 2] {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum When {
-    On(ExpiryDate, AgeOrTime),
+    On(ExpiryDate),
     Never,
     FromValue,
 }
@@ -195,16 +177,14 @@ impl FromStr for When {
     type Err = Usage;
 
     fn from_str(text: &str) -> Result<Self, Usage> {
-        let written = match text {
-            "never" => return Ok(Self::Never),
-            "from-value" => return Ok(Self::FromValue),
-            _ => text.parse::<AgeOrTime>().map_err(|error| match error {
+        match text {
+            "never" => Ok(Self::Never),
+            "from-value" => Ok(Self::FromValue),
+            _ => ExpiryDate::from_input(text, now(), &local_zone()).map(Self::On).map_err(|error| match error {
                 InvalidAgeOrTime::Malformed => Usage(format!("{error}; `never`; or `from-value`")),
-                InvalidAgeOrTime::Date(_) => Usage(error.to_string()),
-            })?,
-        };
-        let date = ExpiryDate::try_from(written.future_start(now())).map_err(|error| Usage(error.to_string()))?;
-        Ok(Self::On(date, written))
+                _ => Usage(error.to_string()),
+            }),
+        }
     }
 }
 
@@ -215,9 +195,9 @@ mod tests {
     #[test]
     fn duration_starts_now_and_is_bounded() {
         let earliest = ExpiryDate::try_from(now().plus_days(90)).unwrap().timestamp();
-        let Ok(When::On(date, _)) = "90d".parse::<When>() else { panic!("not a date") };
+        let Ok(When::On(date)) = "90d".parse::<When>() else { panic!("not a date") };
         assert!((earliest..=now().plus_days(90)).contains(&date.timestamp()));
-        for text in ["4000000000d", "-1d", "90", ""] {
+        for text in ["4000000000d", "-1d", "90", "3m", ""] {
             assert!(text.parse::<When>().is_err(), "{text}");
         }
     }

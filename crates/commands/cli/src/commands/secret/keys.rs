@@ -12,39 +12,28 @@ use zeroize::Zeroizing;
 /// A change to one key.
 #[derive(Clone, Copy)]
 pub(super) enum Change<'v> {
-    /// Stores a string, unless the text has the same JSON type as the value that it replaces.
+    /// Keeps the JSON type of the value that it replaces. A new key is a string.
     Text(&'v str),
     Json(&'v str),
     Remove,
 }
 
-pub(super) struct Changed {
-    pub(super) document: Zeroizing<String>,
-    /// The previous type, if a number or a boolean has become a string.
-    pub(super) lost_type: Option<&'static str>,
-}
-
-pub(super) fn apply(document: &str, key: &str, change: Change<'_>) -> anyhow::Result<Changed> {
+pub(super) fn apply(document: &str, key: &str, change: Change<'_>) -> anyhow::Result<Zeroizing<String>> {
     let object = JsonObject::parse(document)?;
     if let Some((outer, field, inner)) = find_parent(&object, key) {
         ensure!(field.raw().starts_with('{'), "{outer:?} is a list: set the whole list, or use `conclave secret edit`");
-        let changed = apply(field.raw(), inner, change)?;
-        return Ok(Changed { document: object.with(outer, &changed.document), ..changed });
+        return Ok(object.with(outer, &apply(field.raw(), inner, change)?));
     }
-    let (raw, lost_type) = match change {
-        Change::Remove => return Ok(Changed { document: remove(document, &object, key)?, lost_type: None }),
-        Change::Json(text) => (Zeroizing::new(parse(text)?.to_owned()), None),
-        Change::Text(text) => match object.get(key).map(|old| (old, old.replacement(text))) {
-            None => (json::quote(text), None),
-            Some((_, Some(raw))) => (raw, None),
-            Some((old, None)) if old.raw().starts_with(['[', '{']) => bail!(
-                "{key:?} is {}, but the new value is not: to change its type, pass --json and a JSON value",
-                old.type_name()
-            ),
-            Some((old, None)) => (json::quote(text), Some(old.type_name())),
-        },
+    let raw = match (change, object.get(key)) {
+        (Change::Remove, _) => return remove(document, &object, key),
+        (Change::Json(text), _) => Zeroizing::new(parse(text)?.to_owned()),
+        (Change::Text(text), None) => json::quote(text),
+        (Change::Text(text), Some(old)) => old.replacement(text).with_context(|| {
+            let was = old.type_name();
+            format!("{key:?} is {was}, but the new value is not: to change its type, pass --json and a JSON value")
+        })?,
     };
-    Ok(Changed { document: object.with(key, &raw), lost_type })
+    Ok(object.with(key, &raw))
 }
 
 /// The parser's message is discarded, because it could quote the value.
@@ -86,26 +75,30 @@ mod tests {
     use super::*;
 
     fn changed(document: &str, key: &str, change: Change<'_>) -> Result<String, String> {
-        apply(document, key, change).map(|it| it.document.to_string()).map_err(|error| error.to_string())
+        apply(document, key, change).map(|it| it.to_string()).map_err(|error| error.to_string())
     }
 
     #[test]
-    fn type_never_changes_silently() {
-        for (old, text, expected, lost_type) in [
-            ("1", "1.10", "1.10", None),
-            ("1", "007", "\"007\"", Some("a number")),
-            ("true", "false", "false", None),
-            ("true", "1", "\"1\"", Some("a boolean")),
-            ("\"1\"", "2", "\"2\"", None),
-            ("null", "1,\"a\":2", r#""1,\"a\":2""#, None),
-            ("[1]", "[2, 3]\n", "[2, 3]", None),
-            ("[1]", "\u{feff}[2]", "[2]", None),
-            ("{}", "{\"a\":1}", "{\"a\":1}", None),
+    fn type_changes_only_with_json() {
+        for (old, text, expected) in [
+            ("1", "1.10", "1.10"),
+            ("true", "false", "false"),
+            ("\"1\"", "2", "\"2\""),
+            ("null", "1,\"a\":2", r#""1,\"a\":2""#),
+            ("[1]", "[2, 3]\n", "[2, 3]"),
+            ("[1]", "\u{feff}[2]", "[2]"),
+            ("{}", "{\"a\":1}", "{\"a\":1}"),
         ] {
             let new = apply(&format!("{{\"k\":{old}}}"), "k", Change::Text(text)).unwrap();
-            assert_eq!((new.document.to_string(), new.lost_type), (format!("{{\"k\":{expected}}}"), lost_type));
+            assert_eq!(*new, format!("{{\"k\":{expected}}}"));
         }
-        for (document, text) in [(r#"{"k":[1]}"#, "hunter2"), (r#"{"k":[1]}"#, "{}"), (r#"{"k":{}}"#, "{hunter2")] {
+        for (document, text) in [
+            (r#"{"k":1}"#, "007"),
+            (r#"{"k":true}"#, "False"),
+            (r#"{"k":[1]}"#, "hunter2"),
+            (r#"{"k":[1]}"#, "{}"),
+            (r#"{"k":{}}"#, "{hunter2"),
+        ] {
             let error = changed(document, "k", Change::Text(text)).unwrap_err();
             assert!(error.contains("--json") && !error.contains("hunter2"), "{error}");
         }

@@ -9,6 +9,7 @@ use expiry::Expiry;
 use inject::listing::{Filter, LIMITED, Listed, Listing, covers, describe_all};
 use serde_json::{Value, json};
 use types::Timestamp;
+use types::report::Usage;
 
 use super::expires;
 use super::json::description_json;
@@ -24,7 +25,7 @@ pub(super) async fn list(
     output: Output,
 ) -> anyhow::Result<()> {
     if let Some(limit) = expiring {
-        expires::warn_about_minutes(limit);
+        limit.reject_minutes().map_err(|error| Usage(format!("invalid --expiring: {error}")))?;
     }
     period::announce(None, expiring)?;
     // The node cannot select by the tag, because a misspelled key counts too.

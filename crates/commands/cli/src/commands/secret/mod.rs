@@ -12,15 +12,15 @@ mod hints;
 mod history;
 mod json;
 mod keys;
-mod left_behind;
 mod list;
 pub(crate) mod policy;
+mod protection;
 mod recover;
+mod removed_keys;
 mod replication;
 pub(crate) mod rollback;
 mod rotation;
 mod set;
-mod stale;
 mod unused;
 mod watch;
 
@@ -28,8 +28,8 @@ use std::io::{self, Write};
 use std::pin::Pin;
 
 use client::{
-    ChangedSecret, Client, CreateSecret, GetRandomPassword, GetSecretValue, ListSecretVersionIds, PutSecretValue,
-    Secret, SecretDescription, SecretValue, SecretVersion, UpdateSecret, UpdateSecretVersionStage,
+    ChangedSecret, Client, CreateSecret, CreatedSecret, GetRandomPassword, GetSecretValue, ListSecretVersionIds,
+    PutSecretValue, Secret, SecretDescription, SecretValue, SecretVersion, UpdateSecret, UpdateSecretVersionStage,
 };
 use inject::listing::Filter;
 use inject::{Source, fetch, variables};
@@ -48,7 +48,6 @@ use crate::input::value::{self, ValueArgs};
 use crate::output::format::{day, format_seconds};
 use crate::output::value::print_value;
 use crate::output::{Output, Table, warn};
-use crate::prompt;
 use crate::values::parse_key_value;
 
 const NOTHING_TO_CHANGE: &str = "nothing to update: specify --description, --kms-key-id, --expires or --from-file";
@@ -91,7 +90,7 @@ fn execute(
                 client_request_token,
                 value,
             } => {
-                let mut request = CreateSecret::new(&name);
+                let mut request = CreateSecret::new(&name).refuse_failed_replica();
                 if let Some(description) = description {
                     request = request.description(description);
                 }
@@ -103,7 +102,7 @@ fn execute(
                     if key == expiry::TAG && expires.is_given() {
                         return Err(Usage(format!("specify either --expires or --tag {key}, not both")).into());
                     }
-                    expires::check_tag(key, value);
+                    expires::check_tag(key, value)?;
                     request = request.tag(key, value);
                 }
                 for region in replica_regions {
@@ -140,15 +139,15 @@ fn execute(
                 let secret = connect_for(connection, freshness)?.get_secret_value(request).await?;
                 print_secret(&secret, field.as_deref(), output)
             }
-            SecretCommand::Put { secret_id, version_stages, client_request_token, expires, value } => {
+            SecretCommand::Put { secret_id, version_stages, force, client_request_token, expires, value } => {
                 let is_current = version_stages.is_empty() || version_stages.iter().any(|label| label == "AWSCURRENT");
                 if expires.is_given() && !is_current {
                     return Err(Usage(EXPIRY_OF_OTHER_VERSION.to_owned()).into());
                 }
                 let value = read_whole_value(&secret_id, &value, expires)?;
                 let change = expires.resolve(Some(&value))?;
-                let checked = is_current.then(|| stale::text_to_check(&value));
-                let mut request = PutSecretValue::new(&secret_id, value);
+                let checked = is_current.then(|| removed_keys::text_to_check(&value));
+                let mut request = PutSecretValue::new(&secret_id, value).refuse_if_rotating(!force);
                 for label in version_stages {
                     request = request.version_stage(label);
                 }
@@ -158,7 +157,7 @@ fn execute(
                 let client = connect(connection)?;
                 put(&client, request, change, output).await?;
                 if let Some(text) = checked {
-                    Box::pin(stale::compare_with_previous(&client, &secret_id, &text)).await;
+                    Box::pin(removed_keys::report(&client, &secret_id, &text)).await;
                 }
                 Ok(())
             }
@@ -196,17 +195,10 @@ fn execute(
                 watch::watch(&connect(connection)?, wanted, output).await
             }
             SecretCommand::Delete { secret_id, recovery_window_in_days, force, yes } => {
-                if force && !yes {
-                    if prompt::is_interactive() {
-                        let dependents = delete::dependents(&connect(connection)?, &secret_id).await?;
-                        delete::warn_about_dependents(&secret_id, &dependents);
-                    }
-                    prompt::confirm(&format!("This permanently deletes {secret_id} and cannot be undone."), "delete")?;
-                }
                 let client = connect(connection)?;
                 match force {
-                    true => delete::force(&client, secret_id, output).await,
-                    false => delete::schedule(&client, secret_id, recovery_window_in_days, output).await,
+                    true => delete::force(&client, secret_id, yes, output).await,
+                    false => delete::schedule(&client, secret_id, recovery_window_in_days, yes, output).await,
                 }
             }
             SecretCommand::Update {
@@ -215,7 +207,9 @@ fn execute(
                 kms_key_id,
                 from_file,
                 binary,
+                exact,
                 trim,
+                force,
                 client_request_token,
                 refused,
                 expires,
@@ -225,7 +219,7 @@ fn execute(
                 if !needs_update && !expires.is_given() {
                     return Err(Usage(NOTHING_TO_CHANGE.to_owned()).into());
                 }
-                let source = ValueArgs { from_file, binary, trim, refused };
+                let source = ValueArgs { from_file, binary, exact, trim, refused };
                 let value =
                     source.from_file.is_some().then(|| read_whole_value(&secret_id, &source, expires)).transpose()?;
                 let client = connect(connection)?;
@@ -238,14 +232,14 @@ fn execute(
                 if !needs_update {
                     return update_expiry(&client, &secret_id, change, output).await;
                 }
-                let mut request = UpdateSecret::new(&secret_id);
+                let mut request = UpdateSecret::new(&secret_id).refuse_if_rotating(!force);
                 if let Some(description) = description {
                     request = request.description(description);
                 }
                 if let Some(kms_key_id) = kms_key_id {
                     request = request.kms_key_id(kms_key_id);
                 }
-                let checked = value.as_ref().map(stale::text_to_check);
+                let checked = value.as_ref().map(removed_keys::text_to_check);
                 if let Some(value) = value {
                     request = request.value(value);
                 }
@@ -254,17 +248,17 @@ fn execute(
                 }
                 update(&client, request, change, output).await?;
                 if let Some(text) = checked {
-                    Box::pin(stale::compare_with_previous(&client, &secret_id, &text)).await;
+                    Box::pin(removed_keys::report(&client, &secret_id, &text)).await;
                 }
                 Ok(())
             }
             SecretCommand::Versions { secret_id, include_deprecated, freshness } => {
                 versions(&connect_for(connection, freshness)?, &secret_id, include_deprecated, output).await
             }
-            SecretCommand::Stage { secret_id, version_stage, move_to_version_id, remove_from_version_id } => {
+            SecretCommand::Stage { secret_id, version_stage, move_to_version_id, remove_from_version_id, force } => {
                 let client = connect(connection)?;
                 let changes_value = version_stage == "AWSCURRENT";
-                let mut request = UpdateSecretVersionStage::new(&secret_id, version_stage);
+                let mut request = UpdateSecretVersionStage::new(&secret_id, version_stage).refuse_if_rotating(!force);
                 if let Some(version) = move_to_version_id {
                     request = request.move_to_version_id(history::version_id(&client, &secret_id, version).await?);
                 }
@@ -278,12 +272,14 @@ fn execute(
                 }
                 Ok(())
             }
-            SecretCommand::Restore { secret_id } => delete::restore(&connect(connection)?, secret_id, output).await,
+            SecretCommand::Restore { secret_id } => {
+                print_changed(&connect(connection)?.restore_secret(secret_id).await?, "restored", output)
+            }
             SecretCommand::Recover(args) => Box::pin(recover::recover(&connect(connection)?, args, output)).await,
             SecretCommand::Tag { secret_id, tags } => {
                 let tags = tags.iter().map(|tag| parse_key_value(tag)).collect::<anyhow::Result<Vec<_>>>()?;
                 for (key, value) in &tags {
-                    expires::check_tag(key, value);
+                    expires::check_tag(key, value)?;
                 }
                 connect(connection)?.tag_resource(secret_id.as_str(), tags).await?;
                 output.print_done(&json!({}), &format!("{secret_id}: tagged"), "")
@@ -301,14 +297,14 @@ fn execute(
             SecretCommand::CancelRotate { secret_id } => {
                 rotation::cancel(&connect(connection)?, secret_id, output).await
             }
-            SecretCommand::Replicate { secret_id, regions, force_overwrite } => {
-                replication::replicate(&connect(connection)?, secret_id, regions, force_overwrite, output).await
+            SecretCommand::Replicate { secret_id, regions, force_overwrite, yes } => {
+                replication::replicate(&connect(connection)?, secret_id, regions, force_overwrite, yes, output).await
             }
-            SecretCommand::RemoveRegions { secret_id, regions } => {
-                replication::remove(&connect(connection)?, secret_id, regions, output).await
+            SecretCommand::RemoveRegions { secret_id, regions, yes } => {
+                replication::remove(&connect(connection)?, secret_id, regions, yes, output).await
             }
-            SecretCommand::StopReplication { secret_id } => {
-                replication::stop(&connect(connection)?, secret_id, output).await
+            SecretCommand::StopReplication { secret_id, yes } => {
+                replication::stop(&connect(connection)?, secret_id, yes, output).await
             }
             SecretCommand::Policy(command) => policy::run(command, connection, output).await,
             SecretCommand::RandomPassword { password } => {
@@ -332,8 +328,7 @@ fn read_value(args: &ValueArgs) -> anyhow::Result<SecretValue> {
     if args.binary {
         return Ok(SecretValue::binary(bytes.expose_secret()));
     }
-    let value = SecretValue::string_from_utf8(bytes.expose_secret())
-        .map_err(|_| Usage("the value is not UTF-8 text; use --binary".to_owned()))?;
+    let value = SecretValue::string_from_utf8(bytes.expose_secret())?;
     if let Some(warning) = value.expose_str().and_then(env_file::reference_warning) {
         warn(&format!("the value {warning}"));
     }
@@ -341,7 +336,10 @@ fn read_value(args: &ValueArgs) -> anyhow::Result<SecretValue> {
 }
 
 async fn create(client: &Client, request: CreateSecret, output: Output) -> anyhow::Result<()> {
-    let created = client.create_secret(request).await?;
+    print_created(&client.create_secret(request).await?, output)
+}
+
+fn print_created(created: &CreatedSecret, output: Output) -> anyhow::Result<()> {
     let mut json = json!({ "ARN": created.arn, "Name": created.name });
     if let Some(version) = &created.version_id {
         json["VersionId"] = json!(version);
@@ -360,7 +358,8 @@ async fn create(client: &Client, request: CreateSecret, output: Output) -> anyho
             writeln!(out, "{} {}: {}", status.region, status.status, status.status_message)?;
         }
         Ok(())
-    })
+    })?;
+    replication::ensure_in_sync(&created.replication_status)
 }
 
 fn print_secret(secret: &Secret, field: Option<&str>, output: Output) -> anyhow::Result<()> {

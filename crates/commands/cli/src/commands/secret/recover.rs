@@ -7,7 +7,7 @@ use types::Timestamp;
 
 use super::expires;
 use super::set::ensure_not_rotated;
-use crate::error::with_hint;
+use crate::error::{Incomplete, with_hint};
 use crate::output::format::{format_minute, format_timestamp};
 use crate::output::{Output, stdio, warn};
 use crate::values;
@@ -38,14 +38,22 @@ pub(super) async fn recover(client: &Client, args: RecoverArgs, output: Output) 
             Err(error) => return Err(error.into()),
         }
     }
+    let has_own_name = args.new_name.is_none();
     let recovered = client.recover_secret(args.secret_id, args.at.as_millis(), args.new_name).await?;
     // A closed stdout must not hide the warnings.
     let printed = output.print_done(&to_json(&recovered), &describe(&recovered), &recovered.version_id);
-    for difference in &recovered.differences {
+    let is_recreated = has_own_name && recovered.differences.iter().any(|difference| difference.part == "arn");
+    let (missing, others): (Vec<_>, Vec<_>) =
+        recovered.differences.iter().partition(|it| is_recreated && ["rotation", "replicas"].contains(&&*it.part));
+    for difference in others {
         warn(&stdio::escape(&difference.description));
     }
     Box::pin(expires::remind(client, &recovered.arn, output)).await;
-    printed
+    if missing.is_empty() {
+        return printed;
+    }
+    let missing: Vec<_> = missing.iter().map(|difference| stdio::escape(&difference.description)).collect();
+    Err(Incomplete(format!("the value was recovered, but {}", missing.join("; "))).into())
 }
 
 fn to_json(recovered: &RecoveredSecret) -> Value {

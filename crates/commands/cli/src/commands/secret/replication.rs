@@ -3,47 +3,66 @@
 use client::{Client, ReplicateSecretToRegions, ReplicatedSecret, ReplicationStatus};
 use serde_json::{Value, json};
 
-use super::delete::{dependents, warn_about_dependents};
+use super::delete::{dependents, needed_by};
 use crate::output::Output;
 use crate::output::format::date;
+use crate::prompt;
 
 pub(crate) async fn replicate(
     client: &Client,
     secret_id: String,
     regions: Vec<String>,
     force: bool,
+    yes: bool,
     output: Output,
 ) -> anyhow::Result<()> {
-    let mut request = ReplicateSecretToRegions::new(secret_id);
-    for region in regions {
+    if force && !yes {
+        let question = format!("This permanently deletes any other secret of that name in {}.", regions.join(", "));
+        prompt::confirm(&question, "overwrite")?;
+    }
+    let mut request = ReplicateSecretToRegions::new(secret_id).refuse_failed_replica();
+    for region in &regions {
         request = request.region(region);
     }
     if force {
         request = request.force_overwrite();
     }
-    print(&client.replicate_secret_to_regions(request).await?, output)
+    let replicated = client.replicate_secret_to_regions(request).await?;
+    print(&replicated, output)?;
+    ensure_in_sync(replicated.replication_status.iter().filter(|replica| regions.contains(&replica.region)))
+}
+
+/// Fails if a replica has failed although the cluster checked it first, as when its name was taken in between.
+pub(super) fn ensure_in_sync<'a>(replicas: impl IntoIterator<Item = &'a ReplicationStatus>) -> anyhow::Result<()> {
+    match replicas.into_iter().find(|replica| replica.status == "Failed") {
+        Some(ReplicationStatus { region, .. }) => {
+            anyhow::bail!("the replica in {region} has failed. Remove it with `conclave secret remove-regions`")
+        }
+        None => Ok(()),
+    }
 }
 
 pub(crate) async fn remove(
     client: &Client,
     secret_id: String,
     regions: Vec<String>,
+    yes: bool,
     output: Output,
 ) -> anyhow::Result<()> {
-    let before = dependents(client, &secret_id).await?;
-    let replicated = client.remove_regions_from_replication(secret_id.clone(), regions).await?;
-    print(&replicated, output)?;
-    if !before.is_empty() {
+    if !yes {
         // A primary's dependents include those of its replicas.
-        let after = dependents(client, &secret_id).await?;
-        let lost: Vec<String> = before.into_iter().filter(|dependent| !after.contains(dependent)).collect();
-        warn_about_dependents("a removed replica", &lost);
+        let needs = needed_by(&secret_id, &dependents(client, &secret_id).await?);
+        prompt::confirm(&format!("{needs}Reads of {secret_id} in {} fail from now on.", regions.join(", ")), "remove")?;
     }
-    Ok(())
+    print(&client.remove_regions_from_replication(secret_id, regions).await?, output)
 }
 
 /// Promotes a replica to a standalone secret.
-pub(crate) async fn stop(client: &Client, secret_id: String, output: Output) -> anyhow::Result<()> {
+pub(crate) async fn stop(client: &Client, secret_id: String, yes: bool, output: Output) -> anyhow::Result<()> {
+    if !yes {
+        let question = format!("{secret_id} stops following its primary, and only overwriting it can undo that.");
+        prompt::confirm(&question, "promote")?;
+    }
     let arn = client.stop_replication_to_replica(secret_id).await?;
     output.print(&json!({ "ARN": arn }), |out| writeln!(out, "{arn}"))
 }

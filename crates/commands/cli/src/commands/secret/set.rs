@@ -3,20 +3,22 @@
 use anyhow::{Context, bail, ensure};
 use clap::Args;
 use client::{Client, ErrorCode, PutSecretValue, Reason, Secret, SecretDescription, SecretValue, SecretVersion};
+use diff::Followed;
 use inject::variables;
 use serde_json::json;
 use sha2::{Digest, Sha256};
+use types::ApiError;
 use types::limits::SECRET_VALUE_BYTES;
 use types::report::Usage;
 use types::shell::quoted;
 
-use super::keys::{self, Change, Changed};
-use super::{expires, finish_put, read_value, stale};
+use super::keys::{self, Change};
+use super::{expires, finish_put, read_value};
 use crate::commands::connect;
 use crate::connection::Connection;
-use crate::error::with_hint;
+use crate::error::{refused, with_hint};
 use crate::input::value::{EmptyValue, ValueArgs};
-use crate::output::{Output, warn};
+use crate::output::Output;
 
 /// Maximum number of attempts while other clients keep changing the secret.
 const MAX_ATTEMPTS: usize = 50;
@@ -29,12 +31,11 @@ pub struct SetArgs {
     /// Key to add or change. If `db` is a nested object, `db.password` is a key within it.
     #[arg(value_name = "KEY")]
     pub(super) field: Option<String>,
-    /// Parse the value as JSON [default: store a string, unless the value has the same JSON type as the one that it
-    /// replaces].
+    /// Parse the value as JSON [default: keep the type of the value that it replaces, or store a string].
     #[arg(long)]
     json: bool,
     /// Remove the key.
-    #[arg(long, conflicts_with_all = ["json", "from_file", "binary", "trim"])]
+    #[arg(long, conflicts_with_all = ["json", "from_file", "binary", "exact", "trim"])]
     remove: bool,
     /// Change the secret even if rotation is enabled. This does not change the password in the database.
     #[arg(long)]
@@ -62,20 +63,20 @@ pub(super) async fn set(args: SetArgs, connection: &Connection, output: Output) 
         None => Change::Remove,
     };
     let client = connect(connection)?;
-    check_rotation(&client, &args.secret_id, args.force).await?;
     for _ in 0..MAX_ATTEMPTS {
         let base = Base::read(&client, &args.secret_id).await?;
         let before = base.text()?.unwrap_or("{}");
-        let Changed { document, lost_type } =
+        let changed =
             keys::apply(before, key, change).with_context(|| format!("cannot change a key of {}", base.name))?;
+        let Followed { text: document, copies } = diff::follow_changes(before, &changed, "");
+        if let Some(copy) = copies.first() {
+            bail!("{copy}; nothing was saved. Change both with `conclave secret edit {}`", quoted(&base.name));
+        }
         if *document == before {
             return base.print_unchanged(output);
         }
-        if let Some(version) = base.replace(&client, &document).await.map_err(|error| explain_size(error, &document))? {
-            if let Some(old) = lost_type {
-                warn(&format!("{key:?} was {old}, and is now a string"));
-            }
-            stale::warn_about_copies(before, &document);
+        let saved = base.replace(&client, &document, args.force).await;
+        if let Some(version) = saved.map_err(|error| explain_size(error, &document))? {
             return finish_put(&client, &version, expires::Change::Keep, output).await;
         }
     }
@@ -126,8 +127,13 @@ impl Base {
     }
 
     /// Stores a new version. Returns `None`, and stores nothing, if the secret has changed since it was read.
-    pub(super) async fn replace(&self, client: &Client, text: &str) -> anyhow::Result<Option<SecretVersion>> {
-        let request = PutSecretValue::new(&self.arn, SecretValue::string(text));
+    pub(super) async fn replace(
+        &self,
+        client: &Client,
+        text: &str,
+        force: bool,
+    ) -> anyhow::Result<Option<SecretVersion>> {
+        let request = PutSecretValue::new(&self.arn, SecretValue::string(text)).refuse_if_rotating(!force);
         let request = match &self.current {
             Some(current) => request.expected_current_version_id(&current.version_id),
             None if Self::read(client, &self.arn).await?.current.is_some() => return Ok(None),
@@ -162,29 +168,11 @@ fn first_version_id(arn: &str) -> String {
     uuid::Builder::from_random_bytes(bytes).into_uuid().to_string()
 }
 
-/// Refuses to change a secret that has rotation enabled, unless `force` is set.
-pub(super) async fn check_rotation(client: &Client, secret_id: &str, force: bool) -> anyhow::Result<()> {
-    if force {
-        return Ok(());
+/// Fails as the cluster does for a rotating secret, for a command that must know before it writes.
+pub(super) fn ensure_not_rotated(secret: &SecretDescription) -> Result<(), client::Error> {
+    if secret.rotation.as_ref().is_some_and(|rotation| rotation.enabled) {
+        return Err(refused(ErrorCode::InvalidRequest, ApiError::SECRET_ROTATES.message.into_owned()));
     }
-    match client.describe_secret(secret_id).await {
-        // The check guards against mistakes. It must not lock out a caller who may read and write the secret.
-        Err(error) if error.code() == Some(ErrorCode::AccessDenied) => {
-            warn(&format!("cannot check whether {secret_id} is rotated without the DescribeSecret permission"));
-            Ok(())
-        }
-        result => ensure_not_rotated(&result?),
-    }
-}
-
-pub(super) fn ensure_not_rotated(secret: &SecretDescription) -> anyhow::Result<()> {
-    ensure!(
-        !secret.rotation.as_ref().is_some_and(|rotation| rotation.enabled),
-        "{} has rotation enabled, and this command does not change the database. To correct the stored value, pass \
-         `--force`. To change the password in both places, run `conclave secret rotate {}`",
-        secret.name,
-        quoted(&secret.name)
-    );
     Ok(())
 }
 

@@ -9,9 +9,10 @@ use serde_json::json;
 
 use super::access::readers;
 use crate::commands::audit::args::EventArgs;
-use crate::commands::audit::{Coverage, for_each_event};
+use crate::commands::audit::{Coverage, ensure_complete, for_each_event};
+use crate::error::Incomplete;
 use crate::output::format::{date, format_seconds};
-use crate::output::{Output, Table, note, warn};
+use crate::output::{Output, Table, note};
 use crate::period::AgeOrTime;
 
 /// Lists secrets that have not been read in any region for `days` days. Secrets created more recently count as used,
@@ -30,17 +31,17 @@ pub(crate) async fn unused(client: &Client, days: u32, output: Output) -> anyhow
     }
     let mut coverage = Coverage::default();
     // The secret is irrelevant to this action.
-    let complete = if matches!(predict_denial(client, "cloudtrail:LookupEvents", "any").await, Ok(None)) {
-        let confirmed = confirm(client, &mut found, format!("{days}d").parse()?, &mut coverage).await;
-        confirmed.inspect_err(|error| warn(&format!("cannot check the audit trail for gaps: {error:#}"))).ok()
+    let confirmed = if matches!(predict_denial(client, "cloudtrail:LookupEvents", "any").await, Ok(None)) {
+        confirm(client, &mut found, format!("{days}d").parse()?, &mut coverage).await.map(Some)
     } else {
         note("not checked for reads that were lost in a restore or a takeover, which needs cloudtrail:LookupEvents");
-        None
+        Ok(None)
     };
+    let complete = confirmed.as_ref().ok().copied().flatten();
     let json = found.iter().map(|secret| {
         json!({ "name": secret.name, "arn": secret.arn, "last_accessed_date": secret.last_read_date.map(date) })
     });
-    output.print_table(
+    let printed = output.print_table(
         &json!({ "secrets": json.collect::<Vec<_>>(), "complete": complete, "gaps": coverage.gaps_json() }),
         || {
             let last = |at: Option<SystemTime>| at.map_or_else(|| "never".to_owned(), format_seconds);
@@ -48,7 +49,9 @@ pub(crate) async fn unused(client: &Client, days: u32, output: Output) -> anyhow
             Table::new(["NAME", "LAST READ"]).with(rows)
         },
         |out| found.iter().try_for_each(|secret| writeln!(out, "{}", secret.name)),
-    )
+    );
+    confirmed.map_err(|error| Incomplete(format!("cannot check the audit trail for gaps: {error:#}")))?;
+    ensure_complete(complete != Some(false)).and(printed)
 }
 
 /// Drops the secrets that the trail shows to be in use. Returns whether the period has no gap.

@@ -18,6 +18,7 @@ use http::Uri;
 use zeroize::Zeroizing;
 
 use self::process::Mode;
+pub(crate) use self::process::Target;
 use self::profile::{DEFAULT_PROFILE, Profile};
 use super::renewal::blocking_provider;
 use super::web_identity::WebIdentity;
@@ -52,11 +53,11 @@ pub struct AccessKey {
 impl AccessKey {
     /// Returns a provider that starts with this key, and later reads its profile again. Returns `None` if the secret is
     /// unavailable.
-    pub(crate) fn provider(&self) -> Option<CredentialProvider> {
+    pub(crate) fn provider(&self, target: Target) -> Option<CredentialProvider> {
         let key = self.clone();
         Some(blocking_provider(self.credentials()?, move || {
             let current = match &key.profile {
-                Some(name) => read_access_key(name, Mode::Background, Environment::from_process()),
+                Some(name) => read_access_key(name, Mode::Background, &target, Environment::from_process()),
                 // The environment of a running process does not change.
                 None => Ok(key.clone()),
             };
@@ -96,23 +97,23 @@ impl Settings {
     /// # Errors
     /// Fails on an unreadable file, an unknown profile or an invalid setting.
     pub(crate) fn read(environment: Environment<'_>) -> Result<Self, String> {
-        Self::resolve(environment, |_| false)
+        Self::resolve(environment, None)
     }
 
-    /// Reads the settings. `credential_process` runs only if `needs_key` returns true for the endpoint, because the
-    /// process may prompt the user and the profile may be intended only for AWS.
-    pub(super) fn resolve(
-        environment: Environment<'_>,
-        needs_key: impl FnOnce(Option<&str>) -> bool,
-    ) -> Result<Self, String> {
+    /// Reads the settings, given those of the command's own. `credential_process` runs only with `own` and a known
+    /// endpoint, because the process may prompt the user and the profile may be intended only for AWS.
+    pub(super) fn resolve(environment: Environment<'_>, own: Option<Target>) -> Result<Self, String> {
         let sources = Sources::read(None, environment)?;
-        let endpoint = sources.endpoint(&CLUSTER_ENDPOINT, "secrets_manager")?.as_deref().and_then(address);
+        let endpoint = sources.cluster_endpoint()?;
         let ca = sources.ca()?;
         let region = sources.region()?;
-        let access_key = if sources.profile.has_process() && !needs_key(endpoint.as_deref()) {
-            Ok(access_key_from_env(environment))
-        } else {
-            sources.access_key()
+        let target = own.map(|own| Target {
+            endpoints: own.endpoints.or_else(|| endpoint.clone()),
+            ca: own.ca.or_else(|| ca.clone()),
+        });
+        let access_key = match target.filter(|target| target.endpoints.is_some()) {
+            None if sources.profile.has_process() => Ok(access_key_from_env(environment)),
+            target => sources.access_key(&target.unwrap_or_default()),
         };
         let web_identity = WebIdentity::from_env(environment).filter(|_| access_key.is_ok());
         let (access_key, problem) = match access_key {
@@ -152,10 +153,10 @@ impl S3Settings {
         let sources = Sources::read(named, environment)?;
         let store = Self::read_without_key(named, environment)?;
         let store = if sourced_env::has_set_access_key(environment) {
-            Self { access_key: sources.profile.access_key(Mode::Interactive)?, ..store }
+            Self { access_key: sources.profile.access_key(Mode::Interactive, &Target::default())?, ..store }
         } else {
             // This environment was prepared for the store, which may share a CA with the cluster.
-            Self { access_key: sources.access_key()?, ca: sources.ca()?, ..store }
+            Self { access_key: sources.access_key(&Target::default())?, ca: sources.ca()?, ..store }
         };
         if named.is_some() && store.access_key.is_none() {
             return Err(sources.profile.missing_key());
@@ -198,19 +199,28 @@ impl SourceSettings {
             endpoint: sources.endpoint(&CLUSTER_ENDPOINT, "secrets_manager")?,
             region: sources.region()?,
             ca: sources.ca()?,
-            access_key: sources.access_key()?.ok_or_else(|| sources.profile.missing_key())?,
+            access_key: sources.access_key(&Target::default())?.ok_or_else(|| sources.profile.missing_key())?,
         })
     }
 }
 
 /// Returns a profile's access key, failing if it has none.
-pub(crate) fn profile_access_key(profile: &str, environment: Environment<'_>) -> Result<AccessKey, String> {
-    read_access_key(profile, Mode::Interactive, environment)
+pub(crate) fn profile_access_key(
+    profile: &str,
+    target: &Target,
+    environment: Environment<'_>,
+) -> Result<AccessKey, String> {
+    read_access_key(profile, Mode::Interactive, target, environment)
 }
 
-fn read_access_key(profile: &str, mode: Mode, environment: Environment<'_>) -> Result<AccessKey, String> {
+fn read_access_key(
+    profile: &str,
+    mode: Mode,
+    target: &Target,
+    environment: Environment<'_>,
+) -> Result<AccessKey, String> {
     let profile = Profile::read(profile, environment)?;
-    profile.access_key(mode)?.ok_or_else(|| profile.missing_key())
+    profile.access_key(mode, target)?.ok_or_else(|| profile.missing_key())
 }
 
 /// Returns whether the AWS tools in this shell use the login session of the saved cluster `name`.
@@ -229,6 +239,14 @@ pub(super) fn access_key_from_env(environment: Environment<'_>) -> Option<Access
         expires_at: None,
         profile: None,
     })
+}
+
+/// Returns whether the AWS tools have an endpoint that can be a cluster.
+pub(super) fn has_endpoint(environment: Environment<'_>) -> Result<bool, String> {
+    match Sources::read(None, environment).and_then(|sources| sources.cluster_endpoint()) {
+        Ok(endpoint) => Ok(endpoint.is_some()),
+        Err(problem) => endpoint_from_env(environment).map(|_| true).ok_or(problem),
+    }
 }
 
 /// Returns the cluster's `host:port` from the endpoint variables.
@@ -276,6 +294,10 @@ impl<'a> Sources<'a> {
         }
     }
 
+    fn cluster_endpoint(&self) -> Result<Option<String>, String> {
+        Ok(self.endpoint(&CLUSTER_ENDPOINT, "secrets_manager")?.as_deref().and_then(address))
+    }
+
     fn endpoint(&self, variables: &[&str], service: &'static str) -> Result<Option<String>, String> {
         const INVALID: &str = "is not a URL: it must have the form https://HOST[:PORT], including the https://";
         let is_url =
@@ -303,13 +325,13 @@ impl<'a> Sources<'a> {
         }
     }
 
-    fn access_key(&self) -> Result<Option<AccessKey>, String> {
+    fn access_key(&self, target: &Target) -> Result<Option<AccessKey>, String> {
         match self.environment.filter(|environment| environment.text(ACCESS_KEY_ID).is_some()) {
             Some(environment) => {
                 let incomplete = || format!("{ACCESS_KEY_ID} is set, but {SECRET_ACCESS_KEY} is not");
                 access_key_from_env(environment).map(Some).ok_or_else(incomplete)
             }
-            None => self.profile.access_key(Mode::Interactive),
+            None => self.profile.access_key(Mode::Interactive, target),
         }
     }
 }

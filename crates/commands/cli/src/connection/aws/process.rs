@@ -1,6 +1,7 @@
 //! `credential_process`: a program that prints credentials as JSON.
 
 use std::io::{self, IsTerminal, Read};
+use std::path::PathBuf;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
@@ -14,6 +15,7 @@ use serde::Deserialize;
 use zeroize::Zeroizing;
 
 use super::AccessKey;
+use crate::connection::{CA, ENDPOINTS};
 
 /// Maximum size of the program's output.
 const MAX_OUTPUT_BYTES: usize = 64 << 10;
@@ -30,6 +32,13 @@ pub(super) enum Mode {
     Interactive,
     /// A renewal. The terminal may belong to a supervised program by now, so the program gets no input.
     Background,
+}
+
+/// The cluster that the credentials are for, so that a program can pick its key. Empty for other services.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Target {
+    pub(crate) endpoints: Option<String>,
+    pub(crate) ca: Option<PathBuf>,
 }
 
 #[derive(Deserialize)]
@@ -57,7 +66,7 @@ pub(super) fn prints_login_session(command_line: &str, cluster: Option<&str>, sy
 }
 
 /// Runs a command line without a shell. Errors never quote the arguments or the output, which may contain secrets.
-pub(super) fn run(command_line: &str, profile: &str, mode: Mode) -> Result<AccessKey, String> {
+pub(super) fn run(command_line: &str, profile: &str, mode: Mode, target: &Target) -> Result<AccessKey, String> {
     if std::env::var_os(RUNNING_FOR).is_some_and(|running| running == profile) {
         return Err("runs a `conclave` command that needs the credentials of the same profile".to_owned());
     }
@@ -65,6 +74,12 @@ pub(super) fn run(command_line: &str, profile: &str, mode: Mode) -> Result<Acces
     let (program, arguments) = words.split_first().ok_or("does not specify a program")?;
     let mut command = programs::command(program.as_ref(), &[]);
     command.args(arguments).env(RUNNING_FOR, profile).stdout(Stdio::piped());
+    if let Some(endpoints) = &target.endpoints {
+        command.env(ENDPOINTS, endpoints);
+    }
+    if let Some(ca) = &target.ca {
+        command.env(CA, ca);
+    }
     // Piped stdin carries a secret value for this command, so the child must not consume it.
     command.stdin(if mode == Mode::Interactive && io::stdin().is_terminal() {
         Stdio::inherit()
@@ -167,9 +182,16 @@ mod tests {
         let expected = SystemTime::UNIX_EPOCH + Duration::from_secs(1_800_000_000);
         for time in ["2027-01-15T08:00:00Z", "2027-01-15T09:00:00.000+01:00", "2027-01-15T08:00:00"] {
             let json = format!(r#"{{"Version":1,"AccessKeyId":"A","SecretAccessKey":"s","Expiration":"{time}"}}"#);
-            let key = run(&format!("echo '{json}'"), "p", Mode::Background).unwrap();
+            let key = run(&format!("echo '{json}'"), "p", Mode::Background, &Target::default()).unwrap();
             assert_eq!(key.expires_at, Some(expected), "{time}");
         }
+    }
+
+    #[test]
+    fn program_is_told_the_cluster() {
+        let script = r#"printf "{\"Version\":1,\"AccessKeyId\":\"%s\",\"SecretAccessKey\":\"s\"}" "$CONCLAVE_ENDPOINTS $CONCLAVE_CA""#;
+        let target = Target { endpoints: Some("a:1".to_owned()), ca: Some("/ca".into()) };
+        assert_eq!(run(&format!("sh -c '{script}'"), "p", Mode::Background, &target).unwrap().id, "a:1 /ca");
     }
 
     #[test]

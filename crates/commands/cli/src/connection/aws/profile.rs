@@ -10,7 +10,7 @@ use zeroize::Zeroizing;
 
 use super::AccessKey;
 use super::ini::{self, Entry, Section};
-use super::process::{self, Mode};
+use super::process::{self, Mode, Target};
 use crate::connection::Environment;
 
 /// Profile used if none is specified.
@@ -214,7 +214,7 @@ impl Profile {
     /// Returns the credentials from the first source that botocore would use. This may run `credential_process`.
     ///
     /// An unsupported source is an error, so that a request is never sent unsigned or under a different identity.
-    pub(super) fn access_key(&self, mode: Mode) -> Result<Option<AccessKey>, String> {
+    pub(super) fn access_key(&self, mode: Mode, target: &Target) -> Result<Option<AccessKey>, String> {
         let of = |scope: Option<Scope<'_>>| scope.map_or(Ok(None), |scope| scope.access_key(&self.name));
         self.reject(&["role_arn", "sso_account_id", "sso_role_name"])?;
         if let Some(key) = of(self.in_credentials())? {
@@ -225,7 +225,9 @@ impl Profile {
             if process::prints_login_session(&command_line, None, System::CURRENT) {
                 return Ok(None);
             }
-            return process::run(&command_line, &self.name, mode).map(Some).map_err(|problem| setting.error(&problem));
+            return process::run(&command_line, &self.name, mode, target)
+                .map(Some)
+                .map_err(|problem| setting.error(&problem));
         }
         if let Some(key) = of(self.in_config())? {
             return Ok(Some(key));

@@ -211,7 +211,7 @@ fn invalid_settings_never_fall_back_silently() {
     }
     let home = home("", "endpoint_url = https://cluster.test\n", &[]);
     home.file(".config/conclave/clusters/other.toml", remembered);
-    assert!(connection(&home).details.ignored_setting.unwrap().contains(".aws/config"));
+    assert!(connection(&home).endpoints_and_ca().unwrap_err().to_string().contains(".aws/config"));
 }
 
 #[test]

@@ -94,7 +94,13 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
         }
         granted => granted,
     }?;
-    Ok(grants::report(visit, &granted, "Access granted, with warnings", &origin_url(visit), "granted"))
+    Ok(grants::report(
+        visit,
+        &granted,
+        (http::StatusCode::OK, "Access granted, with warnings"),
+        &origin_url(visit),
+        "granted",
+    ))
 }
 
 async fn send(visit: &Visit<'_>, identity: &str, seconds: Option<i64>) -> Result<Doc, ApiError> {

@@ -99,14 +99,20 @@ pub(super) async fn revoke(visit: &Visit<'_>) -> Result<Response, ApiError> {
         return confirmation.keep(visit, &["identity", "path"]).show(visit);
     }
     let revoked = call!(visit, RevokeAccessInput { identity_name: identity, secret_paths: vec![path.to_owned()] })?;
-    Ok(report(visit, &revoked, "Grant revoked, but access may remain", &visit.url(), "revoked"))
+    Ok(report(visit, &revoked, (StatusCode::CONFLICT, "Access has not ended"), &visit.url(), "revoked"))
 }
 
 /// Continues to `next` with the flash message `done`, or first shows the response's warnings under `title`.
-pub(super) fn report(visit: &Visit<'_>, response: &Doc, title: &str, next: &str, done: &str) -> Response {
+pub(super) fn report(
+    visit: &Visit<'_>,
+    response: &Doc,
+    (status, title): (StatusCode, &str),
+    next: &str,
+    done: &str,
+) -> Response {
     let warnings: Vec<_> = response["Warnings"].list().iter().map(Doc::text).collect();
     if warnings.is_empty() {
         return redirect_to(next, done);
     }
-    visit.notice(StatusCode::OK, title, &warnings.join("\n"), ("Continue", next))
+    visit.notice(status, title, &warnings.join("\n"), ("Continue", next))
 }

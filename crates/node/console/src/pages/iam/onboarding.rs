@@ -37,7 +37,6 @@ struct NewUser<'a> {
     /// `None` for a service.
     login_command: Option<String>,
     new_groups: Vec<&'a str>,
-    warning: Option<ApiError>,
 }
 
 pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
@@ -50,8 +49,7 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     call!(visit, CreateUserInput { user_name: name })?;
     let link = Link::to_identity(visit, &format!("user/{name}"));
     let credential = Zeroizing::default();
-    let mut user =
-        NewUser { visit, name, link, credential, login_command: None, new_groups: Vec::new(), warning: None };
+    let mut user = NewUser { visit, name, link, credential, login_command: None, new_groups: Vec::new() };
     let result = if visit.page() == "add-person" { user.set_up_person().await } else { user.set_up_service().await };
     let Err(error) = result else { return visit.show(&user) };
     Err(match user.undo().await {
@@ -83,8 +81,7 @@ impl NewUser<'_> {
         call!(visit, CreateLoginProfileInput { user_name: name, password: password, password_reset_required: true })?;
         let connection = visit.connection(visit.visitor.account);
         let (policy, document) = access::own_credentials_policy(&connection.account);
-        self.warning =
-            call!(visit, PutUserPolicyInput { user_name: name, policy_name: policy, policy_document: document }).err();
+        call!(visit, PutUserPolicyInput { user_name: name, policy_name: policy, policy_document: document })?;
         self.login_command = Some(connection.login_command(Login::Password(name)));
         Ok(())
     }

@@ -7,7 +7,7 @@ use api::console::DescribeSecretHistoryInput;
 use api::secrets::{CreateSecretInput, PutSecretValueInput};
 use askama::Template;
 use axum::response::Response;
-use diff::{Change, EditedField, Part};
+use diff::{Change, EditedField, Followed, Part, StaleCopy};
 use http::StatusCode;
 use service::Action;
 use types::{ApiError, ErrorCode, Plaintext, limits};
@@ -175,6 +175,8 @@ pub(super) struct Review<'a> {
     /// Whether the value is the submitted file, which the editor could not preserve.
     is_verbatim: bool,
     warnings: Vec<String>,
+    /// The keys that still contain a changed value, which the user must confirm.
+    copies: Vec<StaleCopy>,
 }
 
 impl<'a> Review<'a> {
@@ -182,9 +184,18 @@ impl<'a> Review<'a> {
         let changes = current.changes(&draft.text);
         let is_blind = current.text.is_none();
         let is_no_longer_json = current.is_json() && diff::json_fields(&draft.text).is_none();
-        let mut warnings = diff::stale_copies(current.text.as_ref().map_or("", |old| old), &draft.text);
-        warnings.extend(env_file::reference_warning(&draft.text).map(|warning| format!("The value {warning}.")));
-        Self { visit, head, draft, changes, is_blind, is_no_longer_json, is_verbatim: false, warnings }
+        let warnings = Vec::from_iter(env_file::reference_warning(&draft.text).map(|it| format!("The value {it}.")));
+        Self {
+            visit,
+            head,
+            draft,
+            changes,
+            is_blind,
+            is_no_longer_json,
+            is_verbatim: false,
+            warnings,
+            copies: Vec::new(),
+        }
     }
 
     /// Shows the review of a value that came from a file. `text` is `None` if it is binary.
@@ -265,7 +276,8 @@ pub(super) async fn switch_mode(visit: &Visit<'_>) -> Result<Response, ApiError>
 }
 
 pub(super) async fn review(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let draft = Draft::edited(&visit.form)?;
+    let mut draft = Draft::edited(&visit.form)?;
+    draft.text = key_value_editor::intended(&visit.form, "The value", &draft.text)?;
     if draft.text.is_empty() {
         return Err(form_error("Enter a secret value."));
     }
@@ -278,7 +290,8 @@ pub(super) async fn review(visit: &Visit<'_>) -> Result<Response, ApiError> {
         let notice = Some("The values are identical. There is nothing to save.".to_owned());
         return visit.show(&Editor { notice, ..Editor::new(visit, head, draft, visit.form.has("in_rows")) });
     }
-    visit.show(&Review::new(visit, head, &current, draft))
+    let Followed { text, copies } = diff::follow_changes(current.text.as_ref().map_or("", |old| old), &draft.text, "");
+    visit.show(&Review { copies, ..Review::new(visit, head, &current, Draft { text, ..draft }) })
 }
 
 /// Saves the reviewed value as a new secret.
@@ -308,6 +321,7 @@ pub(super) async fn save(visit: &Visit<'_>) -> Result<Response, ApiError> {
             client_request_token: token,
             secret_string: Plaintext::copy_from(draft.text.as_bytes()),
             expected_current_version_id: visit.form.non_empty("base"),
+            refuse_if_rotating: !visit.form.has("force"),
         }
     );
     match saved {

@@ -3,7 +3,7 @@
 use askama::Template;
 use axum::response::Response;
 use diff::EditedField;
-use env_file::{Entry, Warning};
+use env_file::Entry;
 use service::Action;
 use types::{ApiError, ErrorCode};
 
@@ -62,7 +62,7 @@ pub(super) fn review(visit: &Visit<'_>, head: Head, current: &Current, text: &st
     if !(1..=MAX_VARIABLES).contains(&entries.len()) {
         return Err(form_error(format!("Nothing was imported: expected 1 to {MAX_VARIABLES} KEY=value lines.")));
     }
-    let mut warnings = warnings(&entries)?;
+    let mut warnings = warnings(&entries);
     // JSON has carriage returns only as whitespace, and a form could alter them.
     let before = diff::Part::new(current.text.as_ref().map(|text| text.replace('\r', "")).unwrap_or_default());
     let fields = diff::editable_fields(&before);
@@ -73,23 +73,29 @@ pub(super) fn review(visit: &Visit<'_>, head: Head, current: &Current, text: &st
     if visit.form.has("replace") {
         fields.retain(|field| entries.iter().any(|entry| entry.name == field.key));
     }
+    let mut stated = Vec::new();
     for entry in entries.into_iter().filter(|entry| !entry.is_reference()) {
+        stated.push(EditedField { key: entry.name.clone(), text: entry.value.clone(), origin: None });
         match fields.iter_mut().rfind(|field| field.key == entry.name) {
             Some(field) => field.text = entry.value,
             None => fields.push(EditedField { key: entry.name, text: entry.value, origin: None }),
         }
     }
-    Review::show_file(visit, head, current, Some(diff::edited_object(&before, &fields)), warnings)
+    let merged = diff::edited_object(&before, &fields);
+    if let Some(lost) = diff::lost_type(&before, &merged) {
+        return Err(form_error(format!("Nothing was imported: {lost}.")));
+    }
+    let followed = diff::follow_changes(&before, &merged, &diff::edited_object("", &stated));
+    if let Some(copy) = followed.copies.first() {
+        return Err(form_error(format!("Nothing was imported: {copy}, so the file must state both keys.")));
+    }
+    Review::show_file(visit, head, current, Some(followed.text), warnings)
 }
 
-fn warnings(entries: &[Entry]) -> Result<Vec<String>, ApiError> {
+fn warnings(entries: &[Entry]) -> Vec<String> {
     let mut warnings = Vec::new();
     for entry in entries {
-        let Entry { name, line, warning, .. } = entry;
-        if let Some(foreign @ Warning::Foreign(_)) = warning {
-            return Err(form_error(format!("Nothing was imported: line {line} {foreign}.")));
-        }
-        warnings.extend(env_file::storage_warnings(entry).iter().map(|it| format!("Line {line}: {name} {it}.")));
+        let Entry { name, line, .. } = entry;
         if entry.is_reference() {
             warnings.push(format!("Line {line}: {name} is not imported, because it is a reference to a secret."));
         }
@@ -100,5 +106,5 @@ fn warnings(entries: &[Entry]) -> Result<Vec<String>, ApiError> {
             warnings.push(format!("{name} is not a valid name for an environment variable."));
         }
     }
-    Ok(warnings)
+    warnings
 }

@@ -8,7 +8,8 @@ use api::secrets::{
 };
 use askama::Template;
 use axum::response::Response;
-use expiry::{AgeOrTime, ExpiryDate, InvalidAgeOrTime};
+use expiry::ExpiryDate;
+use jiff::tz::TimeZone;
 use service::Action;
 use service::UseCases;
 use types::ApiError;
@@ -84,6 +85,7 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
         "tag" => {
             let key = form.get("key").trim();
             let value = form.get("value").trim();
+            expiry::check_tag(key, value).map_err(|error| form_error(format!("Nothing was saved: {error}")))?;
             if let Some(confirmation) = confirm_tag_change(visit, key, value).await? {
                 return confirmation.keep(visit, &["key", "value"]).show(visit);
             }
@@ -95,7 +97,14 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
         "remove-expiry" => call!(visit, UntagResourceInput { secret_id: name, tag_keys: vec![expiry::TAG.to_owned()] }),
         "replicate" => {
             let region = input!(ReplicaRegionInput { region: form.get("to") });
-            call!(visit, ReplicateSecretToRegionsInput { secret_id: name, add_replica_regions: vec![region] })
+            call!(
+                visit,
+                ReplicateSecretToRegionsInput {
+                    secret_id: name,
+                    add_replica_regions: vec![region],
+                    refuse_failed_replica: true
+                }
+            )
         }
         "remove-replica" => call!(
             visit,
@@ -111,12 +120,11 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
 }
 
 async fn set_expiry(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let invalid = |error: InvalidAgeOrTime| form_error(format!("The expiry date was not saved: {error}."));
-    let when: AgeOrTime = visit.form.get("expires").parse().map_err(invalid)?;
-    let date = ExpiryDate::try_from(when.future_start(visit.service.now())).map_err(|error| invalid(error.into()))?;
+    let date = ExpiryDate::from_input(visit.form.get("expires"), visit.service.now(), &TimeZone::UTC);
+    let date = date.map_err(|error| form_error(format!("The expiry date was not saved: {error}.")))?;
     let tag = input!(TagInput { key: expiry::TAG, value: date.to_string() });
     call!(visit, TagResourceInput { secret_id: visit.name(), tags: vec![tag] })?;
-    Ok(visit.redirect_back(if when.minutes_warning().is_some() { "expiry-in-minutes" } else { "saved" }))
+    Ok(visit.redirect_back("saved"))
 }
 
 /// Returns the typed key if there is one, or else the one selected from the list.
@@ -203,8 +211,7 @@ async fn delete(visit: &Visit<'_>) -> Result<Response, ApiError> {
         let effect = "Reads fail immediately, not at the end of the waiting period.";
         let mut confirmation = Confirmation::new("Delete this secret?", effect, "Schedule deletion");
         if head.secret["RotationEnabled"].is_present() {
-            confirmation =
-                confirmation.warning("Rotation is turned off, and stays off if you restore the secret.".to_owned());
+            confirmation = confirmation.warning("Rotation stops until you restore the secret.".to_owned());
         }
         return confirmation
             .note(format!("You can restore it for {days} days. After that, it is permanently deleted."))

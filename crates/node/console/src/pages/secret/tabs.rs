@@ -206,20 +206,14 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     }
 }
 
-/// Cancels a secret's deletion, and returns the name of the flash message.
-pub(crate) async fn restore(visit: &Visit<'_>, name: &str) -> Result<&'static str, ApiError> {
-    call!(visit, RestoreSecretInput { secret_id: name })?;
-    let described = match visit.can_on_secret(Action::DescribeSecret, name) {
-        true => call!(visit, DescribeSecretInput { secret_id: name }).ok(),
-        false => None,
-    };
-    let is_off = |secret: &Doc| secret["RotationRules"].is_present() && !secret["RotationEnabled"].is_present();
-    Ok(if described.is_some_and(|it| is_off(&it["Secret"])) { "restored-without-rotation" } else { "restored" })
+/// Cancels a secret's deletion, and resumes the rotation that it stopped.
+pub(crate) async fn restore(visit: &Visit<'_>, name: &str) -> Result<Doc, ApiError> {
+    call!(visit, RestoreSecretInput { secret_id: name, resume_rotation: true })
 }
 
 pub(crate) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     match (visit.query.get("tab"), visit.action()) {
-        (_, "restore") => Ok(visit.redirect_back(restore(visit, visit.name()).await?)),
+        (_, "restore") => restore(visit, visit.name()).await.map(|_| visit.redirect_back("restored")),
         ("rotation", _) => rotation::submit(visit).await,
         ("access", _) => secret_access::submit(visit).await,
         ("more", _) => settings::submit(visit).await,

@@ -3,7 +3,7 @@
 use api::secrets::PutSecretValueInput;
 use askama::Template;
 use axum::response::Response;
-use types::{ApiError, ErrorCode, Plaintext};
+use types::{ApiError, ErrorCode, Plaintext, value_text};
 use zeroize::Zeroizing;
 
 use super::editor::{Current, Review, check_size};
@@ -26,7 +26,7 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let content = file(visit)?;
     let head = Head::load(visit, "value").await?;
     let current = Current::load(visit, &head).await?;
-    let text = as_text(visit, &content);
+    let text = stored_text(visit, &content)?;
     let mut warnings = Vec::new();
     if let Some(text) = text.filter(|text| env_file::looks_like_dotenv(text)) {
         if !visit.form.has("format") && current.is_json() {
@@ -48,16 +48,24 @@ pub(super) fn file(visit: &Visit<'_>) -> Result<Zeroizing<Vec<u8>>, ApiError> {
     Ok(content)
 }
 
-fn as_text<'c>(visit: &Visit<'_>, content: &'c [u8]) -> Option<&'c str> {
-    std::str::from_utf8(content).ok().filter(|_| visit.form.get("format") != "binary")
+/// Returns the text that the file stands for, or `None` if it is stored as binary.
+fn stored_text<'c>(visit: &Visit<'_>, content: &'c [u8]) -> Result<Option<&'c str>, ApiError> {
+    match (std::str::from_utf8(content), visit.form.get("format")) {
+        (Err(_), _) | (_, "binary") => Ok(None),
+        (Ok(text), "text") => Ok(Some(text)),
+        (Ok(text), _) => value_text::intended(text).map(Some).map_err(|unclear| {
+            form_error(format!("The file {unclear}. Correct it, or store it as “Text, exactly as it is”."))
+        }),
+    }
 }
 
-/// Stores a reviewed file byte for byte.
+/// Stores a reviewed file that a form could not carry as text.
 pub(super) async fn save(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let form = &visit.form;
     let content = file(visit)?;
-    let is_text = as_text(visit, &content).is_some();
-    let value = || Plaintext::copy_from(&content);
+    let text = stored_text(visit, &content)?;
+    let is_text = text.is_some();
+    let value = || Plaintext::copy_from(text.map_or(&content, str::as_bytes));
     let saved = call!(
         visit,
         PutSecretValueInput {
@@ -66,6 +74,7 @@ pub(super) async fn save(visit: &Visit<'_>) -> Result<Response, ApiError> {
             secret_string: is_text.then(value),
             secret_binary: (!is_text).then(value),
             expected_current_version_id: form.non_empty("base"),
+            refuse_if_rotating: !form.has("force"),
         }
     );
     match saved {

@@ -96,6 +96,7 @@ pub(super) async fn roll_back(visit: &Visit<'_>) -> Result<Response, ApiError> {
             version_stage: CURRENT,
             move_to_version_id: visit.form.get("to"),
             remove_from_version_id: visit.form.non_empty("current"),
+            refuse_if_rotating: !visit.has_typed("force"),
         }
     )?;
     Ok(visit.redirect_back("rolled-back"))
@@ -105,15 +106,12 @@ async fn confirm_rollback(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let head = Head::load(visit, "versions").await?;
     let history = call!(visit, DescribeSecretHistoryInput { secret_id: visit.name() })?;
     let target = number(&history, visit.form.get("to"))?;
-    let rotation = if head.secret["RotationEnabled"].is_present() {
-        " Rotation is enabled for this secret, and the database keeps its current password, so their logins may fail."
-    } else if head.is_described() {
-        ""
-    } else {
-        " If the secret is rotated, the database keeps its current password, so their logins may fail."
-    };
-    let effect = format!("Applications receive version {target} immediately.{rotation}");
-    let page = Confirmation::new(format!("Roll back to version {target}?"), effect, "Roll back");
+    let title = format!("Roll back to version {target}?");
+    let mut page = Confirmation::new(title, format!("Applications receive version {target} immediately."), "Roll back");
+    if head.secret["RotationEnabled"].is_present() {
+        let danger = "Rotation is enabled for this secret, and the database keeps its current password, so their logins may fail.";
+        page = page.warning(danger.to_owned()).require_typing("force");
+    }
     let page = match number(&history, visit.form.get("current")) {
         Ok(replaced) => page.note(format!("Version {replaced} becomes AWSPREVIOUS. To undo this, roll back to it.")),
         Err(_) => page,

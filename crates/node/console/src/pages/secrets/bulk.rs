@@ -3,7 +3,7 @@
 //! Each secret is changed by its own operation, so an action can succeed for some secrets and fail for others.
 
 use api::console::SearchSecretsInput;
-use api::secrets::{DeleteSecretInput, RestoreSecretInput, TagInput, TagResourceInput, UntagResourceInput};
+use api::secrets::{DeleteSecretInput, TagInput, TagResourceInput, UntagResourceInput};
 use askama::Template;
 use axum::response::{IntoResponse, Redirect, Response};
 use http::StatusCode;
@@ -15,6 +15,7 @@ use super::list::count_secrets;
 use super::receipt::{BulkAction, MAX_SELECTED, Receipt, TaggedName, decode_names, form_fields};
 use crate::confirmation::{AffectedSecret, Confirmation};
 use crate::layout::{render_page, status_of};
+use crate::pages::secret::tabs::restore;
 use crate::request::{Visit, call, form_error, input, is_signed_out, redirect_to, unknown_action};
 use crate::response_tree::Doc;
 
@@ -27,7 +28,8 @@ const NOT_ATTEMPTED: &str = "Not attempted, because an earlier request failed.";
 pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let list_url = format!("/{}/secrets{}", visit.region, Filters::parse(&visit.query).url());
     if let Some(name) = visit.form.non_empty("restore") {
-        return Ok(redirect_to(&list_url, crate::pages::secret::tabs::restore(visit, &name).await?));
+        restore(visit, &name).await?;
+        return Ok(redirect_to(&list_url, "restored"));
     }
     let plan = Plan::load(visit).await?;
     if let Some(confirmation) = plan.confirmation(visit) {
@@ -74,6 +76,9 @@ impl Plan {
         let tag_key = visit.form.get("key").trim().to_owned();
         if action.changes_tag() && tag_key.is_empty() {
             return Err(form_error("Enter a tag key."));
+        }
+        for value in selected.iter().filter_map(|(_, value)| value.as_ref()) {
+            expiry::check_tag(&tag_key, value).map_err(|error| form_error(format!("Nothing was saved: {error}")))?;
         }
         let names: Vec<String> = selected.iter().map(|(name, _)| name.clone()).collect();
         let accessible_only = visit.searches_accessible_only().then_some(true);
@@ -211,7 +216,7 @@ impl Step {
         } else if !visit.can_on_secret(Action::DeleteSecret, &self.name) {
             "You do not have permission to delete this secret.".to_owned()
         } else if self.secret["NextRotationDate"].is_present() {
-            "Its rotation is turned off, and stays off if you restore it.".to_owned()
+            "Its rotation stops until you restore it.".to_owned()
         } else {
             String::new()
         };
@@ -228,7 +233,7 @@ impl Step {
             (BulkAction::Delete, _) => {
                 call!(visit, DeleteSecretInput { secret_id: name, recovery_window_in_days: RECOVERY_DAYS })
             }
-            (BulkAction::Restore, _) => call!(visit, RestoreSecretInput { secret_id: name }),
+            (BulkAction::Restore, _) => restore(visit, name).await,
             (_, Some(value)) => {
                 let tag = input!(TagInput { key: tag_key, value: value.as_str() });
                 call!(visit, TagResourceInput { secret_id: name, tags: vec![tag] })

@@ -5,9 +5,9 @@
 
 use api::console::SearchSecretsInput;
 use api::keys::{
-    CancelKeyDeletionInput, DescribeKeyInput, DisableKeyInput, DisableKeyRotationInput, EnableKeyInput,
-    EnableKeyRotationInput, GetKeyPolicyInput, GetKeyRotationStatusInput, GetPublicKeyInput, ListAliasesInput,
-    ListGrantsInput, PutKeyPolicyInput, RotateKeyOnDemandInput, ScheduleKeyDeletionInput,
+    CancelKeyDeletionInput, CountDependentSecretsInput, DescribeKeyInput, DisableKeyInput, DisableKeyRotationInput,
+    EnableKeyInput, EnableKeyRotationInput, GetKeyPolicyInput, GetKeyRotationStatusInput, GetPublicKeyInput,
+    ListAliasesInput, ListGrantsInput, PutKeyPolicyInput, RotateKeyOnDemandInput, ScheduleKeyDeletionInput,
 };
 use askama::Template;
 use axum::response::{IntoResponse, Response};
@@ -355,7 +355,18 @@ async fn confirm_deletion(visit: &Visit<'_>, key: &str) -> Result<Response, ApiE
         .note("Until then you can cancel the deletion. The key then stays disabled until you enable it.")
         .keep(visit, &["days"])
         .require_typing("delete");
-    if encrypts { list_secrets(visit, key, confirmation).await?.show(visit) } else { confirmation.show(visit) }
+    if !encrypts {
+        return confirmation.show(visit);
+    }
+    let mut confirmation = list_secrets(visit, key, confirmation).await?;
+    // The list has only the secrets that this user may see, in this account.
+    if visit.can_on_key(Action::DescribeKey, key) {
+        let count = call_optional!(visit, CountDependentSecretsInput { key_id: key })?["Count"].integer();
+        if count > 0 {
+            confirmation = confirmation.warning(format!("In all accounts, {} would be lost.", count_secrets(count)));
+        }
+    }
+    confirmation.show(visit)
 }
 
 /// Adds the secrets that use `key` to a confirmation. A failed search must not look like an unused key.

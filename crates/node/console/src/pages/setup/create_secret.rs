@@ -174,6 +174,7 @@ async fn create_secret(visit: &Visit<'_>, new: &NewSecret) -> Result<(), ApiErro
             secret_string: Plaintext::copy_from(new.value.as_bytes()),
             tags: tags(form.get("tags")),
             add_replica_regions: Some(replicas).filter(|replicas| !replicas.is_empty()),
+            refuse_failed_replica: true,
         }
     );
     result.map(drop).map_err(|error| if error.code == ErrorCode::ResourceExists { name_taken() } else { error })
@@ -227,17 +228,13 @@ async fn master_secret(visit: &Visit<'_>) -> Result<Option<String>, ApiError> {
 
 /// Returns the secret value from the selected input mode.
 fn value(form: &Fields, master: Option<String>) -> Result<Part, ApiError> {
-    let (value, field) = match (form.get("type"), form.get("form")) {
-        ("database", _) => (credentials(form, master)?, "password"),
-        (_, "plain") if form.has("plaintext") => (form.lines("plaintext"), "plaintext"),
-        (_, "plain") => return Err(form_error("Enter a secret value.")),
-        _ => (key_value_editor::to_json(form, "")?, "value"),
+    let value = match (form.get("type"), form.get("form")) {
+        ("database", _) => credentials(form, master)?,
+        (_, "plain") => key_value_editor::intended(form, "The value", &form.lines("plaintext"))?,
+        _ => key_value_editor::to_json(form, "")?,
     };
-    // Without the script, Enter adds a line break to a masked field and nothing points it out.
-    if form.has("unreviewed") && !form.has("keep_whitespace") && form.all(field).any(|text| text.trim() != text) {
-        return Err(form_error(
-            "A value starts or ends with a space or a line break. Remove it, or select “Keep whitespace around values”.",
-        ));
+    if value.is_empty() {
+        return Err(form_error("Enter a secret value."));
     }
     if value.len() > limits::SECRET_VALUE_BYTES {
         return Err(form_error(format!("The secret value exceeds the limit of {} bytes.", limits::SECRET_VALUE_BYTES)));
@@ -257,7 +254,8 @@ fn credentials(form: &Fields, master: Option<String>) -> Result<Part, ApiError> 
     let texts =
         ["engine", "host", "dbname", "username"].into_iter().filter_map(|key| Some((key, form.non_empty(key)?.into())));
     let master = master.map(|arn| ("masterarn", arn.into()));
-    let members: Vec<_> = texts.chain([("password", form.lines("password"))]).chain(port).chain(master).collect();
+    let password = key_value_editor::intended(form, "The password", &form.lines("password"))?;
+    let members: Vec<_> = texts.chain([("password", password)]).chain(port).chain(master).collect();
     // This template makes the port a JSON number.
     Ok(diff::object(r#"{"port":0}"#, &members))
 }

@@ -26,13 +26,8 @@ fn rows(text: &str) -> Result<String, String> {
     if let Some(entry) = entries.iter().find(|entry| entry.value.contains('\r')) {
         return Err(format!("line {} has a carriage return, which this editor cannot preserve", entry.line));
     }
-    for entry in &entries {
-        if let Some(foreign @ env_file::Warning::Foreign(_)) = entry.warning {
-            return Err(format!("line {} {foreign}", entry.line));
-        }
-        if entry.is_reference() {
-            return Err(format!("line {} is a reference to a secret, which works only in an env file", entry.line));
-        }
+    if let Some(entry) = entries.iter().find(|entry| entry.is_reference()) {
+        return Err(format!("line {} is a reference to a secret, which works only in an env file", entry.line));
     }
     let pairs: Vec<[&str; 2]> = entries.iter().map(|entry| [entry.name.as_str(), entry.value.as_str()]).collect();
     serde_json::to_string(&pairs).map_err(|error| error.to_string())

@@ -123,7 +123,14 @@ impl Procedure for Grant {
             ctx.work.steps.take(STEPS_PER_EDIT * drafts.len() as u64);
             ctx.work.yield_if_needed().await?;
         }
-        self.edit.plan_saving(drafts, ctx)
+        let changed = drafts.iter().filter(|draft| !draft.changed.is_empty());
+        let documents: Vec<_> = changed.map(|draft| draft.document.text()).collect();
+        let steps = self.edit.plan_saving(drafts, ctx)?;
+        // The refusal names keys, so it must follow the authorization of the steps.
+        if !self.has_progressed() {
+            review::before_grant(ctx, &self.edit.identity, &self.edit.paths, self.terms.level, &documents).await?;
+        }
+        Ok(steps)
     }
 
     fn advance(&mut self, action: Action) {
@@ -216,8 +223,11 @@ impl Procedure for Revoke {
     }
 
     async fn finish(self, ctx: Option<&RequestContext<'_>>) -> ChangedAccess {
+        // A path without a grant may be a folder whose slash was omitted.
+        let folders = self.0.paths.difference(&self.0.written).filter_map(SecretPath::as_folder);
+        let paths = self.0.paths.iter().cloned().chain(folders).collect();
         let warnings = match ctx {
-            Some(ctx) => review::after_revocation(ctx, &self.0.identity, &self.0.paths).await.ok(),
+            Some(ctx) => review::after_revocation(ctx, &self.0.identity, &paths).await.ok(),
             None => None,
         };
         self.0.into_output(warnings)

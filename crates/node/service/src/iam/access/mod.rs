@@ -10,6 +10,7 @@ mod identity;
 mod listing;
 mod path;
 mod reach;
+mod remedies;
 mod removal;
 mod review;
 mod steps;

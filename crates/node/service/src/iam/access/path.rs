@@ -52,6 +52,16 @@ impl SecretPath {
         self.as_str().ends_with('/')
     }
 
+    /// Returns the folder of the same name, if this is not a folder already.
+    pub(super) fn as_folder(&self) -> Option<Self> {
+        Self::parse(&format!("{self}/")).ok().filter(|_| !self.is_folder())
+    }
+
+    /// Returns whether some secret could be at both paths.
+    pub(super) fn overlaps(&self, other: &Self) -> bool {
+        self.covers(&other.0) || other.covers(&self.0)
+    }
+
     /// Returns the ARN pattern that matches the path's secrets in every region.
     pub(super) fn pattern(&self, account: AccountId) -> String {
         self.partial_arn(account) + if self.is_folder() { "*" } else { ANY_SUFFIX }

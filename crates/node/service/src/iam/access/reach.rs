@@ -91,7 +91,7 @@ impl Reach {
 /// An identity with its policies loaded.
 pub(super) struct Holder<'v> {
     pub(super) principal: Principal,
-    policies: PrincipalPolicies<'v>,
+    pub(super) policies: PrincipalPolicies<'v>,
     callers: Callers,
     /// The time for date conditions, if it is not the present.
     time: Option<Timestamp>,

@@ -1,19 +1,47 @@
 //! Checks whether a grant or a revocation has had the effect that the administrator expects.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use types::ApiError;
+use policy::Policy;
+use state::LoadedPolicy;
+use types::{ApiError, ErrorCode};
 
 use super::document::{AccessLevel, Terms};
 use super::identity::{Identity, Kind};
 use super::path::SecretPath;
 use super::reach::{Holder, Reach, STEPS_PER_ANALYSIS, Scope, existing};
+use super::remedies;
 use crate::pipeline::RequestContext;
 use crate::pipeline::authorize::access_analysis::Analysis;
 use crate::pipeline::authorize::{Action, KeyObject, Object, must_be_allowed};
 
 /// The number of keys that the warnings about one path name.
 const KEYS_PER_PATH: usize = 10;
+
+/// Fails if, even with the policy `documents`, a key would keep the identity from using each secret at one of the paths.
+pub(super) async fn before_grant(
+    ctx: &RequestContext<'_>,
+    identity: &Identity,
+    paths: &BTreeSet<SecretPath>,
+    level: AccessLevel,
+    documents: &[String],
+) -> Result<(), ApiError> {
+    let mut holder = Holder::of(identity, ctx)?;
+    for text in documents {
+        let policy = Policy::parse(text, policy::Kind::Identity).map_err(|_| ErrorCode::InternalService)?;
+        holder.policies.identity.push(LoadedPolicy { name: "grant", policy: Arc::new(policy) });
+    }
+    for path in paths {
+        let scopes = Scope::in_all_regions(path, ctx);
+        let obstacles = Obstacles::find(ctx, &holder, &scopes, level, |found| found.has_unblocked_secret).await?;
+        if !obstacles.has_unblocked_secret && !obstacles.keys.is_empty() {
+            let message = format!("{} Nothing was granted.", obstacles.describe(identity, path).join(" "));
+            return Err(ApiError::new(ErrorCode::InvalidInput, message));
+        }
+    }
+    Ok(())
+}
 
 /// Returns warnings about paths that match nothing, policies and keys that block the grant, and access that exceeds it.
 pub(super) async fn after_grant(
@@ -31,7 +59,7 @@ pub(super) async fn after_grant(
             let advice = if path.is_folder() { "" } else { " For a folder, add a trailing slash." };
             warnings.push(format!("No secret matches {path} yet.{advice}"));
         }
-        warnings.extend(Obstacles::find(ctx, &holder, &scopes, level).await?.describe(identity, path));
+        warnings.extend(Obstacles::find(ctx, &holder, &scopes, level, |_| false).await?.describe(identity, path));
         if level == AccessLevel::Read
             && let Some(reach) = holder.reach(ctx, &mut scopes, AccessLevel::Write).await?
             && !reach.is_partial
@@ -49,7 +77,7 @@ pub(super) async fn after_grant(
     Ok(warnings)
 }
 
-/// Returns warnings about the access that the identity has in other ways.
+/// Describes the access that the identity has in other ways, and how to end it.
 pub(super) async fn after_revocation(
     ctx: &RequestContext<'_>,
     identity: &Identity,
@@ -62,13 +90,18 @@ pub(super) async fn after_revocation(
         let mut scopes = Scope::in_all_regions(path, ctx);
         for level in AccessLevel::ALL {
             if let Some(reach) = holder.reach(ctx, &mut scopes, level).await? {
-                warnings.push(format!("{identity} still has {}.", describe(&reach, level, path, ctx)));
+                let remedy = remedies::describe(ctx, identity, (path, &mut scopes), level).await?;
+                warnings.push(format!("{identity} still has {}. {remedy}", describe(&reach, level, path, ctx)));
                 continue;
             }
             for role in &roles {
                 if let Some(reach) = Holder::of(role, ctx)?.reach(ctx, &mut scopes, level).await? {
                     let access = describe(&reach, level, path, ctx);
-                    warnings.push(format!("{identity} can still assume {role}, which has {access}."));
+                    let remedy = remedies::describe(ctx, role, (path, &mut scopes), level).await?;
+                    warnings.push(format!(
+                        "{identity} can still assume {role}, which has {access}. {remedy} If the role needs that \
+                         access, change its trust policy and revoke its sessions instead."
+                    ));
                     break;
                 }
             }
@@ -96,25 +129,33 @@ fn describe(reach: &Reach, level: AccessLevel, path: &SecretPath, ctx: &RequestC
 #[derive(Default)]
 struct Obstacles {
     is_denied: bool,
+    /// Whether there is a secret for which no key is an obstacle.
+    has_unblocked_secret: bool,
     /// The actions that each key does not allow, by the key's ARN.
     keys: BTreeMap<String, BTreeSet<&'static str>>,
 }
 
 impl Obstacles {
+    /// Examines the secrets until the findings are `enough`.
     async fn find(
         caller: &RequestContext<'_>,
         holder: &Holder<'_>,
         scopes: &[Scope<'_>],
         level: AccessLevel,
+        enough: fn(&Self) -> bool,
     ) -> Result<Self, ApiError> {
         let mut obstacles = Self::default();
         for scope in scopes {
             let ctx = caller.as_principal(holder.principal.clone(), &scope.namespace);
             let analysis = holder.analysis(&ctx);
             for secret in &scope.secrets {
-                obstacles.check(&analysis, Action::GetSecretValue, &existing(secret));
+                let mut is_blocked = obstacles.check(&analysis, Action::GetSecretValue, &existing(secret));
                 if level == AccessLevel::Write {
-                    obstacles.check(&analysis, Action::PutSecretValue, &existing(secret));
+                    is_blocked |= obstacles.check(&analysis, Action::PutSecretValue, &existing(secret));
+                }
+                obstacles.has_unblocked_secret |= !is_blocked;
+                if enough(&obstacles) {
+                    return Ok(obstacles);
                 }
                 ctx.work.steps.take(STEPS_PER_ANALYSIS);
                 ctx.work.yield_if_needed().await?;
@@ -123,15 +164,19 @@ impl Obstacles {
         Ok(obstacles)
     }
 
-    fn check(&mut self, analysis: &Analysis<'_>, action: Action, secret: &Object<'_>) {
+    /// Returns whether a key blocks the action.
+    fn check(&mut self, analysis: &Analysis<'_>, action: Action, secret: &Object<'_>) -> bool {
         if analysis.on(action, secret).is_none() {
             self.is_denied = true;
-            return;
+            return false;
         }
+        let mut is_blocked = false;
         for used in analysis.customer_keys(action, secret).filter(|used| analysis.on_key(used).is_none()) {
             let arn = KeyObject::found(used.key, analysis.ctx).arn;
             self.keys.entry(arn).or_default().insert(used.action.name());
+            is_blocked = true;
         }
+        is_blocked
     }
 
     fn describe(self, identity: &Identity, path: &SecretPath) -> Vec<String> {

@@ -39,6 +39,7 @@ pub(crate) struct ApiServerParams {
     pub(crate) server: Arc<str>,
     pub(crate) credential: Plaintext,
     pub(crate) authorities: Option<Arc<str>>,
+    pub(crate) keeps_authorities: bool,
 }
 
 /// Conclave's registration as an OAuth client of a provider.
@@ -46,6 +47,7 @@ pub(crate) struct ApiServerParams {
 pub(crate) struct SsoParams {
     pub(crate) client_id: Arc<str>,
     pub(crate) client_secret: Option<Plaintext>,
+    pub(crate) keeps_client_secret: bool,
     pub(crate) name_claim: Arc<str>,
     /// Without duplicates, and without `openid`.
     pub(crate) scopes: Vec<Arc<str>>,
@@ -212,10 +214,12 @@ pub(crate) fn update_open_id_connect_provider_token_review(
     let credential = credential.filter(is_token).ok_or_else(|| {
         invalid("The API server credential must be a service account token of 4 to 20,000 characters.")
     })?;
+    let keeps_authorities = input.authorities.as_ref().is_some_and(String::is_empty);
     let params = ApiServerParams {
         server: server.trim_end_matches('/').into(),
         credential,
-        authorities: authorities(input.authorities)?,
+        keeps_authorities,
+        authorities: authorities(input.authorities.filter(|_| !keeps_authorities))?,
     };
     Ok(IdentityRequest::new(request.entity, Some(params)))
 }
@@ -224,7 +228,9 @@ pub(crate) fn update_open_id_connect_provider_sign_in(
     input: UpdateOpenIDConnectProviderSignInInput,
     _: &Namespace,
 ) -> Result<IdentityRequest<Option<SsoParams>>, ApiError> {
-    let secret = input.client_secret.map(|given| Plaintext::copy_from(given.expose_secret().trim_ascii()));
+    let keeps_client_secret = input.client_secret.as_ref().is_some_and(Plaintext::is_empty);
+    let secret = input.client_secret.filter(|_| !keeps_client_secret);
+    let secret = secret.map(|given| Plaintext::copy_from(given.expose_secret().trim_ascii()));
     let given_scopes = input.scopes.unwrap_or_default();
     let request = provider_request(input.open_id_connect_provider_arn, |constraints| {
         constraints.text("clientID", input.client_id.clone(), URL_CHARS);
@@ -234,7 +240,7 @@ pub(crate) fn update_open_id_connect_provider_sign_in(
         constraints.each("scopes", &given_scopes, URL_CHARS, None);
     })?;
     let Some(client_id) = input.client_id else {
-        if secret.is_some() || input.name_claim.is_some() || !given_scopes.is_empty() {
+        if secret.is_some() || keeps_client_secret || input.name_claim.is_some() || !given_scopes.is_empty() {
             return Err(invalid("A client secret, a name claim or scopes can only be specified with a client ID."));
         }
         return Ok(IdentityRequest::new(request.entity, None));
@@ -247,6 +253,7 @@ pub(crate) fn update_open_id_connect_provider_sign_in(
     let params = SsoParams {
         client_id: client_id.into(),
         client_secret: secret,
+        keeps_client_secret,
         name_claim: input.name_claim.as_deref().unwrap_or(DEFAULT_NAME_CLAIM).into(),
         scopes: scopes(&given_scopes)?,
     };

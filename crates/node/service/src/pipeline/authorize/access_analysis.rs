@@ -47,6 +47,8 @@ pub(crate) struct AccessConditions {
     pub(crate) reason: String,
     /// When that statement stops applying. Another one may allow access for longer.
     pub(crate) expiration: Option<Timestamp>,
+    /// The position of that statement's policy among the principal's identity policies, if it is one of them.
+    pub(crate) identity_policy: Option<usize>,
 }
 
 /// The callers for which the analyzed principal stands.
@@ -146,7 +148,7 @@ impl<'v> Analysis<'v> {
     fn on_any_request(&self, action: Action, object: &Object<'_>) -> Option<AccessConditions> {
         let ctx = self.ctx;
         if bypasses_policies(ctx, action, object) {
-            return Some(AccessConditions { conditions: Vec::new(), reason: AS_ROOT.to_owned(), expiration: None });
+            return Some(AccessConditions::new(Vec::new(), AS_ROOT));
         }
         let evaluate = |arn: &str, granted| self.evaluate(action, object, (arn, granted), Requests::All);
         let arn = ctx.principal.arn();
@@ -244,7 +246,11 @@ impl<'v> Analysis<'v> {
 impl AccessConditions {
     /// Stands in for an analysis that exceeds the work limit. A review must not overlook anyone.
     pub(crate) fn not_analyzed() -> Self {
-        Self { conditions: vec![NOT_ANALYZED.to_owned()], reason: "not analyzed".to_owned(), expiration: None }
+        Self::new(vec![NOT_ANALYZED.to_owned()], "not analyzed")
+    }
+
+    fn new(conditions: Vec<String>, reason: &str) -> Self {
+        Self { conditions, reason: reason.to_owned(), expiration: None, identity_policy: None }
     }
 
     fn and(mut self, condition: &str) -> Self {
@@ -379,6 +385,8 @@ fn describe_access(access: Access<'_>, layers: &Layers<'_>) -> AccessConditions 
         let named = layers.identity.iter().chain(of_resource).find(|named| ptr::eq(named.name, by.statement.policy))?;
         named.policy.statements().get(by.statement.statement)?.expiration()
     });
+    let identity_policy =
+        access.by.as_ref().and_then(|by| layers.identity.iter().position(|it| ptr::eq(it.name, by.statement.policy)));
     let reason = access.by.map_or_else(
         || AS_ROOT.to_owned(),
         |by| {
@@ -388,5 +396,5 @@ fn describe_access(access: Access<'_>, layers: &Layers<'_>) -> AccessConditions 
             format!("{policy}, statement {}, line {}", by.statement.statement + 1, by.position.line)
         },
     );
-    AccessConditions { conditions: access.conditions, reason, expiration }
+    AccessConditions { conditions: access.conditions, reason, expiration, identity_policy }
 }

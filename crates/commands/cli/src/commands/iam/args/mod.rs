@@ -335,8 +335,8 @@ pub enum CertificateCommand {
     /// Bind a client certificate to a user or role.
     ///
     /// Clients that present the certificate then authenticate as that user or role. If you specify neither, the
-    /// certificate is bound to the caller. A binding accepts every certificate with the URI, so the command warns if the
-    /// audit trail shows that the URI was bound before.
+    /// certificate is bound to the caller. A binding accepts every certificate with the URI, so the command asks for
+    /// confirmation unless the audit trail shows that the URI was never unbound.
     BindCertificate {
         /// The certificate's URI, as passed to `operator issue-client`. The certificate must have exactly one URI.
         #[arg(long)]
@@ -350,6 +350,9 @@ pub enum CertificateCommand {
         /// Role session name, shown in the session's ARN and in audit records.
         #[arg(long, requires = "role_name")]
         role_session_name: Option<String>,
+        /// Bind the URI even if that makes earlier certificates work again.
+        #[arg(long)]
+        yes: bool,
     },
     /// Remove a client certificate binding.
     UnbindCertificate {

@@ -162,6 +162,9 @@ pub enum ManagedPolicyCommand {
         /// Managed policy name or ARN.
         #[arg(long)]
         policy_arn: String,
+        /// Do not ask for confirmation.
+        #[arg(long)]
+        yes: bool,
     },
     /// Create a new version of a managed policy.
     CreatePolicyVersion {
@@ -198,6 +201,9 @@ pub enum ManagedPolicyCommand {
         /// Version ID, such as `v2`.
         #[arg(long)]
         version_id: String,
+        /// Do not ask for confirmation.
+        #[arg(long)]
+        yes: bool,
     },
     /// Set the default version of a managed policy.
     SetDefaultPolicyVersion {

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
 
+use crate::input::path_or_empty;
 use crate::values::parse_provider_arn;
 
 /// STS commands, named as in the AWS CLI.
@@ -153,7 +154,7 @@ pub struct KeyArgs {
     #[arg(long, value_name = "URL")]
     pub(crate) jwks_url: Option<String>,
     /// Trust only the CAs in this PEM file when fetching the signing keys [default: each node's system trust store].
-    #[arg(long = "ca-file", value_name = "FILE")]
+    #[arg(long = "ca-file", value_name = "FILE", value_parser = path_or_empty())]
     pub(crate) authorities: Option<PathBuf>,
 }
 
@@ -166,13 +167,13 @@ pub struct SignInArgs {
     #[arg(long, value_name = "ID")]
     pub(crate) client_id: Option<String>,
     /// File containing the client secret [default: none; a public client].
-    #[arg(long, value_name = "FILE", requires = "client_id", conflicts_with = "off")]
+    #[arg(long, value_name = "FILE", conflicts_with = "off", value_parser = path_or_empty())]
     pub(crate) client_secret_file: Option<PathBuf>,
     /// ID token claim that names the person in sessions and the audit trail [default: preferred_username].
-    #[arg(long, value_name = "CLAIM", requires = "client_id", conflicts_with = "off")]
+    #[arg(long, value_name = "CLAIM", conflicts_with = "off")]
     pub(crate) name_claim: Option<String>,
     /// Scope to request in addition to `openid` (repeatable) [default: profile and email].
-    #[arg(long = "scope", value_name = "SCOPE", requires = "client_id", conflicts_with = "off")]
+    #[arg(long = "scope", value_name = "SCOPE", conflicts_with = "off")]
     pub(crate) scopes: Vec<String>,
     /// Disable single sign-on through this provider and revoke its sessions.
     #[arg(long, conflicts_with = "client_id")]
@@ -210,6 +211,9 @@ pub enum OidcProviderCommand {
         arn: String,
     },
     /// Change a provider's signing keys or JWKS URL.
+    ///
+    /// Without --jwks, the nodes fetch the keys. An omitted --jwks-url or --ca-file then keeps its value, and an empty one
+    /// restores the default.
     SetKeys {
         /// Provider ARN.
         arn: String,
@@ -218,7 +222,8 @@ pub enum OidcProviderCommand {
     },
     /// Validate a provider's tokens with the Kubernetes TokenReview API.
     ///
-    /// Tokens of deleted service accounts are then rejected.
+    /// Tokens of deleted service accounts are then rejected. An omitted --ca-file keeps its value, and an empty one
+    /// restores the default.
     ReviewTokens {
         /// Provider ARN.
         arn: String,
@@ -230,7 +235,7 @@ pub enum OidcProviderCommand {
         credential_file: Option<PathBuf>,
         /// Trust only the CAs in this PEM file when connecting to the API server [default: each node's system trust
         /// store].
-        #[arg(long = "ca-file", value_name = "FILE", conflicts_with = "off")]
+        #[arg(long = "ca-file", value_name = "FILE", conflicts_with = "off", value_parser = path_or_empty())]
         authorities: Option<PathBuf>,
         /// Disable token review.
         #[arg(long)]
@@ -238,8 +243,8 @@ pub enum OidcProviderCommand {
     },
     /// Set up, show or disable single sign-on through a provider.
     ///
-    /// With `--client-id`, replaces all settings, including the client secret. Without options, shows them. At the
-    /// provider, register the console's address followed by the `RedirectPath` of the output as a redirect URI.
+    /// Without options, shows the settings. Omitted options keep their values, and an empty value restores the default.
+    /// At the provider, register the console's address followed by the `RedirectPath` of the output as a redirect URI.
     SignIn(SignInArgs),
     /// Add a client ID.
     AddClientId {

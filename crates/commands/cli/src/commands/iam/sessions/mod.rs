@@ -5,6 +5,7 @@ mod sign_in;
 pub(crate) mod subject;
 
 use std::io::Write;
+use std::path::Path;
 
 use anyhow::Context;
 use client::identity::GetUserRequest;
@@ -301,18 +302,18 @@ async fn execute_oidc_provider(command: OidcProviderCommand, connection: &Connec
             let request = DeleteOidcProviderRequest { open_id_connect_provider_arn: arn };
             connect(connection)?.oidc_providers().delete_oidc_provider(request).await?.json()
         }
-        OidcProviderCommand::SetKeys { arn, keys } => {
-            let (keys, keys_url, authorities) = key_source(&keys)?;
-            let request =
-                UpdateOidcProviderKeysRequest { open_id_connect_provider_arn: arn, keys, keys_url, authorities };
-            connect(connection)?.oidc_providers().update_oidc_provider_keys(request).await?.json()
-        }
+        OidcProviderCommand::SetKeys { arn, keys } => set_keys(arn, &keys, connection).await?,
         OidcProviderCommand::ReviewTokens { arn, api_server, credential_file, authorities, off: _ } => {
+            let keeps_authorities = api_server.is_some() && authorities.is_none();
             let request = UpdateOidcProviderTokenReviewRequest {
                 open_id_connect_provider_arn: arn,
                 server: api_server,
                 server_credential: credential_file.as_deref().map(read_token).transpose()?,
-                authorities: authorities.as_deref().map(read_certificates).transpose()?,
+                authorities: if keeps_authorities {
+                    Some(String::new())
+                } else {
+                    read_authorities(authorities.as_deref())?
+                },
             };
             connect(connection)?.oidc_providers().update_oidc_provider_token_review(request).await?.json()
         }
@@ -332,7 +333,29 @@ type KeySource = (Option<String>, Option<String>, Option<String>);
 
 pub(crate) fn key_source(args: &KeyArgs) -> anyhow::Result<KeySource> {
     let keys = args.jwks.as_deref().map(read_jwks).transpose()?;
-    Ok((keys, args.jwks_url.clone(), args.authorities.as_deref().map(read_certificates).transpose()?))
+    let url = args.jwks_url.clone().filter(|url| !url.is_empty());
+    Ok((keys, url, read_authorities(args.authorities.as_deref())?))
+}
+
+fn read_authorities(path: Option<&Path>) -> anyhow::Result<Option<String>> {
+    path.filter(|path| !path.as_os_str().is_empty()).map(read_certificates).transpose()
+}
+
+async fn set_keys(arn: String, args: &KeyArgs, connection: &Connection) -> anyhow::Result<Value> {
+    let (keys, mut keys_url, mut authorities) = key_source(args)?;
+    let providers = connect(connection)?.oidc_providers();
+    if keys.is_none() && (args.jwks_url.is_none() || args.authorities.is_none()) {
+        let lookup = GetOidcProviderRequest { open_id_connect_provider_arn: arn.clone() };
+        let stored = providers.get_oidc_provider(lookup).await?;
+        if args.jwks_url.is_none() {
+            keys_url = stored.keys_url;
+        }
+        if args.authorities.is_none() {
+            authorities = stored.authorities;
+        }
+    }
+    let request = UpdateOidcProviderKeysRequest { open_id_connect_provider_arn: arn, keys, keys_url, authorities };
+    Ok(providers.update_oidc_provider_keys(request).await?.json())
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use client::sessions::{GetOidcProviderRequest, GetOidcProviderResponse, UpdateOidcProviderSignInRequest};
 use serde_json::{Value, json};
+use types::report::Usage;
 
 use super::args::SignInArgs;
 use crate::commands::connect;
@@ -10,29 +11,24 @@ use crate::input::read_client_secret;
 use crate::output::{stdio, warn};
 
 pub(super) async fn run(args: SignInArgs, connection: &Connection) -> anyhow::Result<Value> {
-    let SignInArgs { arn: open_id_connect_provider_arn, client_id, client_secret_file, name_claim, scopes, off } = args;
-    let client_secret = client_secret_file.as_deref().map(read_client_secret).transpose()?;
     let providers = connect(connection)?.oidc_providers();
-    let redirect_path = redirect_path(&open_id_connect_provider_arn);
-    let lookup = GetOidcProviderRequest { open_id_connect_provider_arn: open_id_connect_provider_arn.clone() };
-    if client_id.is_some() || off {
-        // The update does not require permission to read the provider, so a failed read only omits the warnings.
-        let before = if off { None } else { providers.get_oidc_provider(lookup).await.ok() };
-        let request = UpdateOidcProviderSignInRequest {
-            open_id_connect_provider_arn,
-            client_id,
-            client_secret,
-            name_claim,
-            scopes,
-        };
-        let warnings = before.map(|before| side_effects(&before, &request)).unwrap_or_default();
+    if args.off {
+        let mut request = UpdateOidcProviderSignInRequest::default();
+        request.open_id_connect_provider_arn = args.arn;
+        providers.update_oidc_provider_sign_in(request).await?;
+        return Ok(json!({}));
+    }
+    let redirect_path = redirect_path(&args.arn);
+    let lookup = GetOidcProviderRequest { open_id_connect_provider_arn: args.arn.clone() };
+    let provider = providers.get_oidc_provider(lookup).await?;
+    if let Some(request) = update(args, &provider)? {
+        let warnings = side_effects(&provider, &request);
         providers.update_oidc_provider_sign_in(request).await?;
         for warning in warnings {
             warn(&stdio::escape(&warning));
         }
-        return Ok(if off { json!({}) } else { json!({ "RedirectPath": redirect_path }) });
+        return Ok(json!({ "RedirectPath": redirect_path }));
     }
-    let provider = providers.get_oidc_provider(lookup).await?;
     Ok(match &provider.sign_in_client_id {
         Some(client_id) => json!({
             // Removing the client ID from the provider suspends single sign-on.
@@ -47,6 +43,41 @@ pub(super) async fn run(args: SignInArgs, connection: &Connection) -> anyhow::Re
     })
 }
 
+/// Applies the options to the stored settings. Returns `None` if there are no options.
+fn update(
+    args: SignInArgs,
+    stored: &GetOidcProviderResponse,
+) -> anyhow::Result<Option<UpdateOidcProviderSignInRequest>> {
+    let SignInArgs { arn, client_id, client_secret_file, name_claim, mut scopes, off: _ } = args;
+    if client_id.is_none() && client_secret_file.is_none() && name_claim.is_none() && scopes.is_empty() {
+        return Ok(None);
+    }
+    let Some(client_id) = client_id.or_else(|| stored.sign_in_client_id.clone()) else {
+        return Err(Usage("single sign-on is not set up for this provider: pass --client-id".to_owned()).into());
+    };
+    let keep_client_secret = client_secret_file.is_none() && stored.sign_in_has_client_secret == Some(true);
+    if keep_client_secret && stored.sign_in_client_id.as_ref() != Some(&client_id) {
+        let message = "the stored client secret belongs to another client ID: pass --client-secret-file, with an empty \
+                       value for a public client";
+        return Err(Usage(message.to_owned()).into());
+    }
+    if scopes.is_empty() && stored.sign_in_client_id.is_some() {
+        // An empty list would select the default scopes, so it is written as the one scope that is always requested.
+        scopes =
+            if stored.sign_in_scopes.is_empty() { vec!["openid".to_owned()] } else { stored.sign_in_scopes.clone() };
+    }
+    scopes.retain(|scope| !scope.is_empty());
+    let secret_file = client_secret_file.filter(|path| !path.as_os_str().is_empty());
+    let given_secret = secret_file.as_deref().map(read_client_secret).transpose()?;
+    Ok(Some(UpdateOidcProviderSignInRequest {
+        open_id_connect_provider_arn: arn,
+        client_id: Some(client_id),
+        client_secret: given_secret.or_else(|| keep_client_secret.then(String::new)),
+        name_claim: name_claim.or_else(|| stored.sign_in_name_claim.clone()).filter(|claim| !claim.is_empty()),
+        scopes,
+    }))
+}
+
 /// Describes the effects of an update that its options do not state.
 fn side_effects(before: &GetOidcProviderResponse, update: &UpdateOidcProviderSignInRequest) -> Vec<String> {
     let Some(client_id) = &update.client_id else { return Vec::new() };
@@ -56,9 +87,6 @@ fn side_effects(before: &GetOidcProviderResponse, update: &UpdateOidcProviderSig
     }
     if let Some(old) = before.sign_in_client_id.as_ref().filter(|old| *old != client_id) {
         effects.push(format!("the client ID was {old:?}, so all single sign-on sessions of this provider are revoked"));
-    }
-    if before.sign_in_has_client_secret == Some(true) && update.client_secret.is_none() {
-        effects.push("removed the client secret; to keep one, repeat the command with --client-secret-file".to_owned());
     }
     effects
 }
@@ -71,24 +99,52 @@ fn redirect_path(arn: &str) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use clap::{Args, Command, FromArgMatches};
+
     use super::*;
 
+    fn stored() -> GetOidcProviderResponse {
+        GetOidcProviderResponse {
+            client_id_list: vec!["conclave".to_owned()],
+            sign_in_client_id: Some("conclave".to_owned()),
+            sign_in_has_client_secret: Some(true),
+            sign_in_name_claim: Some("upn".to_owned()),
+            sign_in_scopes: vec!["groups".to_owned()],
+            ..GetOidcProviderResponse::default()
+        }
+    }
+
+    fn request(options: &[&str]) -> anyhow::Result<UpdateOidcProviderSignInRequest> {
+        let command = SignInArgs::augment_args(Command::new("sign-in"));
+        let matches = command.try_get_matches_from([&["sign-in", "arn"], options].concat())?;
+        Ok(update(SignInArgs::from_arg_matches(&matches)?, &stored())?.unwrap())
+    }
+
     #[test]
-    fn replacing_the_client_reports_its_side_effects() {
-        let effects = |client_id: &str, has_secret: bool| {
-            let before = GetOidcProviderResponse {
-                client_id_list: vec!["conclave".to_owned()],
-                sign_in_client_id: Some("conclave".to_owned()),
-                sign_in_has_client_secret: Some(has_secret),
-                ..GetOidcProviderResponse::default()
-            };
-            let mut update = UpdateOidcProviderSignInRequest::default();
-            update.client_id = Some(client_id.to_owned());
-            side_effects(&before, &update).join("\n")
-        };
-        assert_eq!(effects("conclave", false), "");
-        assert!(effects("conclave", true).starts_with("removed the client secret"));
-        let replaced = effects("other", false);
-        assert!(replaced.contains("added \"other\"") && replaced.contains("sessions of this provider are revoked"));
+    fn omitted_settings_are_kept() {
+        let renamed = request(&["--name-claim", "email"]).unwrap();
+        assert_eq!(renamed.client_id.as_deref(), Some("conclave"));
+        assert_eq!(renamed.name_claim.as_deref(), Some("email"));
+        assert_eq!(renamed.scopes, ["groups"]);
+        assert_eq!(renamed.client_secret.as_deref(), Some(""));
+        assert_eq!(side_effects(&stored(), &renamed), [""; 0]);
+        assert_eq!(request(&["--scope", "email"]).unwrap().name_claim.as_deref(), Some("upn"));
+    }
+
+    #[test]
+    fn empty_values_restore_the_defaults() {
+        let cleared = request(&["--name-claim=", "--scope=", "--client-secret-file="]).unwrap();
+        assert_eq!(cleared.name_claim, None);
+        assert_eq!(cleared.scopes, [""; 0]);
+        assert_eq!(cleared.client_secret, None);
+    }
+
+    #[test]
+    fn another_client_does_not_inherit_the_secret() {
+        assert!(request(&["--client-id", "other"]).is_err_and(|error| error.is::<Usage>()));
+        let replaced = request(&["--client-id", "other", "--client-secret-file="]).unwrap();
+        let effects = side_effects(&stored(), &replaced).join("\n");
+        assert!(effects.contains("added \"other\""), "{effects}");
+        assert!(effects.contains("sessions of this provider are revoked"), "{effects}");
     }
 }

@@ -14,6 +14,7 @@ use serde_json::Value;
 
 use crate::commands::audit::record_fields;
 use crate::commands::iam::json::Json;
+use crate::error::Incomplete;
 use crate::output::{stdio, warn};
 
 /// How far back the trail is searched. No session lasts longer than half of this.
@@ -48,7 +49,7 @@ pub(crate) async fn revoke(client: &Client, provider: &str, subject: &str) -> an
                 subjects.join(", ")
             );
         }
-        Err(error) => warn(&stdio::escape(&format!(
+        Err(error) => anyhow::bail!(Incomplete(format!(
             "the subject's sessions are revoked, but the audit trail could not be searched to confirm that \
              {subject:?} is a `sub` claim and not a name: {error}"
         ))),

@@ -7,17 +7,18 @@
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 
 use anyhow::{Context, anyhow, bail, ensure};
-use env_file::{Binding, Entry, Expansion, MAX_EXPANDED_BYTES};
+use env_file::{Entry, Expansion, MAX_EXPANDED_BYTES, Problem, Text};
 use inject::variables::Variable;
 use inject::{Reference, SCHEME};
-use zeroize::Zeroizing;
 
 use super::selection::{self, Selection};
 
 /// Maximum number of variables that can wait for each other's values.
 const MAX_DEPTH: usize = 32;
+const ONLY_PLAIN: &str = "a reference can use only ${CONCLAVE_ENVIRONMENT} and plain values from env files";
 
 pub(super) struct EnvFile {
     pub(super) name: String,
@@ -34,12 +35,7 @@ pub(super) struct Assignments {
     list: Vec<Assignment>,
     /// The positions in `list` at which each name is assigned.
     positions: BTreeMap<String, Vec<usize>>,
-    /// For each position in `list`, whether the parser's result is the value.
-    is_plain: Vec<bool>,
     selection: Option<Selection>,
-    /// Whether `${CONCLAVE_ENVIRONMENT:-default}` uses the selection. An exported variable alone does not change the
-    /// result of a file that already worked without it.
-    overrides_defaults: bool,
 }
 
 struct Assignment {
@@ -63,24 +59,13 @@ pub(super) struct Named {
     pub(super) is_secret: bool,
 }
 
-/// Where an expansion gets its value.
-enum Target {
-    Assignment(usize),
-    /// The selected environment, a path or a secret.
-    Outside,
-    /// The parser's result stands.
-    Parsed,
-}
-
 impl Assignments {
     pub(super) fn new(
         files: Vec<EnvFile>,
         options: Vec<(String, Reference)>,
         selection: Option<Selection>,
-        overrides_defaults: bool,
     ) -> anyhow::Result<Self> {
-        let mut assignments =
-            Self { list: Vec::new(), positions: BTreeMap::new(), is_plain: Vec::new(), selection, overrides_defaults };
+        let mut assignments = Self { list: Vec::new(), positions: BTreeMap::new(), selection };
         let last_source = files.len();
         for (source, EnvFile { name: file, entries, is_local }) in files.into_iter().enumerate() {
             for entry in entries {
@@ -106,7 +91,6 @@ impl Assignments {
                 reference: Some(reference),
             });
         }
-        assignments.find_plain_values();
         assignments.check_literals()?;
         assignments.parse_references()?;
         Ok(assignments)
@@ -120,70 +104,22 @@ impl Assignments {
         self.list.iter().filter_map(|assignment| assignment.reference.as_ref())
     }
 
-    /// Returns the variables in order of increasing precedence, and adds to `warnings`. `read` resolves a reference.
+    /// Returns the variables in order of increasing precedence. `read` resolves a reference, and `shell` has the
+    /// variables of this process, which are never expanded.
     pub(super) fn evaluate(
         &self,
         derived: &Derived<'_>,
         read: &dyn Fn(&str, &Reference) -> anyhow::Result<Variable>,
-        warnings: &mut Vec<String>,
+        shell: &BTreeMap<String, String>,
     ) -> anyhow::Result<Vec<Named>> {
-        let mut evaluation = Evaluation::new(self, Some(Secrets { derived, read }));
+        let mut evaluation = Evaluation::new(self, Some(Outside { derived, read, shell }));
         let mut named = Vec::new();
         for (position, assignment) in self.list.iter().enumerate().filter(|(_, it)| !it.is_superseded) {
-            let Value { text, origin, is_secret } = evaluation.value(position, 0)?;
-            let variable = Variable { name: assignment.name.clone(), value: text, origin };
-            named.push(Named { variable, is_local: assignment.is_local, is_secret });
+            let Value { text, origin } = evaluation.value(position, 0)?;
+            let variable = Variable { name: assignment.name.clone(), value: text.value.clone(), origin };
+            named.push(Named { variable, is_local: assignment.is_local, is_secret: text.is_secret });
         }
-        warnings.append(&mut evaluation.warnings);
         Ok(named)
-    }
-
-    /// Describes the lines that other dotenv readers would read differently.
-    pub(super) fn syntax_warnings(&self) -> Vec<String> {
-        let warning = |it: &Assignment| Some(format!("{}: {} {}", it.origin, it.name, it.entry.as_ref()?.warning?));
-        self.list.iter().filter(|assignment| !assignment.is_superseded).filter_map(warning).collect()
-    }
-
-    /// Describes the expansions that ignore a value from outside their file.
-    pub(super) fn ignored_values(&self, derived: &Derived<'_>, inherited: &BTreeMap<String, String>) -> Vec<String> {
-        let mut warnings = Vec::new();
-        for (position, entry, expansion) in self.expansions() {
-            let own = &self.list[position];
-            let name = expansion.name.as_str();
-            let is_ignored = match self.target(position, expansion) {
-                Target::Parsed => true,
-                Target::Assignment(target) => self.list[target].source == own.source,
-                Target::Outside => false,
-            };
-            if !is_ignored || expansion.binding == Binding::Deferred {
-                continue;
-            }
-            let is_unset = expansion.binding == Binding::Unset;
-            let used = &entry.value[expansion.range.clone()];
-            let differs = |value: &str| expansion.apply(Some(value)).is_some_and(|text| *text != used);
-            let other = self.positions_of(name).iter().rev().find(|other| self.list[**other].source != own.source);
-            let other = other.map(|other| &self.list[*other]);
-            let other = other.filter(|other| is_unset || other.source > own.source && name != own.name);
-            let setter = if let Some(other) = other.filter(|it| it.entry.as_ref().is_none_or(|it| differs(&it.value))) {
-                other.origin.as_str()
-            } else if is_unset && derived.get(name).is_some_and(|value| differs(value)) {
-                "a secret"
-            } else if (is_unset || entry.is_reference()) && inherited.get(name).is_some_and(|value| differs(value)) {
-                "your shell"
-            } else {
-                continue;
-            };
-            let reason = match setter {
-                _ if !is_unset => "an earlier line of the file sets it".to_owned(),
-                "your shell" if name != selection::VARIABLE => {
-                    "the shell's variables are never expanded. To switch environments, use ${CONCLAVE_ENVIRONMENT}"
-                        .to_owned()
-                }
-                _ => format!("`:-` and `:+` see only earlier lines. To use that value, write ${{{name}}}"),
-            };
-            warnings.push(format!("{}: {} ignores {name} from {setter}, because {reason}", own.origin, own.name));
-        }
-        warnings
     }
 
     fn push(&mut self, assignment: Assignment) {
@@ -195,28 +131,13 @@ impl Assignments {
         self.list.push(assignment);
     }
 
-    fn find_plain_values(&mut self) {
-        for (position, assignment) in self.list.iter().enumerate() {
-            let is_settled = |expansion: &Expansion| match self.target(position, expansion) {
-                Target::Parsed => true,
-                Target::Assignment(target) => {
-                    expansion.binding == Binding::EarlierLine && self.is_plain.get(target) == Some(&true)
-                }
-                Target::Outside => false,
-            };
-            let literal = assignment.entry.as_ref().filter(|entry| !entry.is_reference());
-            let is_plain = literal.is_some_and(|entry| entry.expansions.iter().all(is_settled));
-            self.is_plain.push(is_plain);
-        }
-    }
-
     fn check_literals(&self) -> anyhow::Result<()> {
         for Assignment { name, origin, is_superseded, entry, .. } in &self.list {
             let Some(entry) = entry else { continue };
             let is_mistyped = !is_superseded && !entry.is_reference() && resembles_reference(&entry.value);
             ensure!(!is_mistyped, "{origin}: a reference must start with exactly {SCHEME}");
             // The program would get secrets from two environments.
-            if let Some(selected) = self.selection.as_ref().filter(|_| self.overrides_defaults) {
+            if let Some(selected) = self.selection.as_ref() {
                 ensure!(
                     name != selection::VARIABLE || *entry.value == selected.name || !entry.expansions.is_empty(),
                     "{origin}: an env file cannot change the environment, which is {}: pass --environment, or export \
@@ -230,19 +151,13 @@ impl Assignments {
 
     /// Determines the secret of each reference that is still in effect, or that another line uses.
     fn parse_references(&mut self) -> anyhow::Result<()> {
-        let mut used = BTreeSet::new();
-        for (position, _, expansion) in self.expansions() {
-            if let Target::Assignment(target) = self.target(position, expansion) {
-                used.insert(target);
-            }
-        }
+        let used = self.used();
         let mut evaluation = Evaluation::new(self, None);
         let mut references = Vec::new();
         for (position, Assignment { origin, is_superseded, entry, .. }) in self.list.iter().enumerate() {
             let is_needed = !is_superseded || used.contains(&position);
             if let Some(entry) = entry.as_ref().filter(|entry| is_needed && entry.is_reference()) {
-                let text = evaluation.expand(position, entry, 0)?.text;
-                ensure!(text.starts_with(SCHEME), "{origin}: a reference must start with exactly {SCHEME}");
+                let text = evaluation.expand(position, entry, 0)?.value;
                 let reference = text.parse().map_err(|error| anyhow!("{origin}: invalid reference: {error}"))?;
                 references.push((position, reference));
             }
@@ -253,61 +168,59 @@ impl Assignments {
         Ok(())
     }
 
-    fn expansions(&self) -> impl Iterator<Item = (usize, &Entry, &Expansion)> {
-        let entries = self.list.iter().enumerate().filter_map(|(position, it)| Some((position, it.entry.as_ref()?)));
-        entries.flat_map(|(position, entry)| entry.expansions.iter().map(move |expansion| (position, entry, expansion)))
+    /// Returns the positions of the assignments that other lines expand.
+    fn used(&self) -> BTreeSet<usize> {
+        let mut used = BTreeSet::new();
+        for (position, assignment) in self.list.iter().enumerate() {
+            let expansions = assignment.entry.iter().flat_map(|entry| &entry.expansions);
+            used.extend(expansions.filter_map(|expansion| self.target(position, expansion)));
+        }
+        used
     }
 
-    fn positions_of(&self, name: &str) -> &[usize] {
-        self.positions.get(name).map_or(&[], Vec::as_slice)
-    }
-
-    /// An override from a later source applies, unless the file has a complete result by itself. A personal override
-    /// always applies. A variable that extends itself, as in `A=${A}:b`, gets its earlier value.
-    fn target(&self, position: usize, expansion: &Expansion) -> Target {
+    /// Returns the assignment that an expansion uses: an override from a later source, or else the last one before it. A
+    /// variable that extends itself, as in `A=${A}:b`, always gets its earlier value.
+    fn target(&self, position: usize, expansion: &Expansion) -> Option<usize> {
         let own = &self.list[position];
-        let positions = self.positions_of(&expansion.name);
-        if let Some(&last) = positions.last().filter(|_| expansion.name != own.name)
-            && self.list[last].source > own.source
-            && (expansion.binding == Binding::Deferred || self.list[last].is_local)
-        {
-            return Target::Assignment(last);
-        }
-        if expansion.binding == Binding::Unset {
-            let is_selected = expansion.name == selection::VARIABLE && self.selection.is_some();
-            return if is_selected && self.overrides_defaults { Target::Outside } else { Target::Parsed };
-        }
+        let positions = self.positions.get(&expansion.name)?;
+        let overriding =
+            positions.last().filter(|last| expansion.name != own.name && self.list[**last].source > own.source);
         let earlier = &positions[..positions.partition_point(|other| *other < position)];
-        earlier.last().map_or(Target::Outside, |earlier| Target::Assignment(*earlier))
+        overriding.or(earlier.last()).copied()
     }
 }
 
 #[derive(Clone)]
 struct Value {
-    text: Zeroizing<String>,
+    text: Rc<Text>,
     origin: String,
-    is_secret: bool,
 }
 
+/// The values from outside the env files.
 #[derive(Clone, Copy)]
-struct Secrets<'a> {
+struct Outside<'a> {
     derived: &'a Derived<'a>,
     read: &'a dyn Fn(&str, &Reference) -> anyhow::Result<Variable>,
+    shell: &'a BTreeMap<String, String>,
 }
 
 struct Evaluation<'a> {
     assignments: &'a Assignments,
     /// `None` while the references are being determined.
-    secrets: Option<Secrets<'a>>,
+    outside: Option<Outside<'a>>,
     values: BTreeMap<usize, Value>,
     /// The number of bytes that have been inserted into each source.
     expanded_bytes: BTreeMap<usize, usize>,
-    warnings: Vec<String>,
 }
 
 impl<'a> Evaluation<'a> {
-    const fn new(assignments: &'a Assignments, secrets: Option<Secrets<'a>>) -> Self {
-        Self { assignments, secrets, values: BTreeMap::new(), expanded_bytes: BTreeMap::new(), warnings: Vec::new() }
+    fn new(assignments: &'a Assignments, outside: Option<Outside<'a>>) -> Self {
+        let mut evaluation = Self { assignments, outside, values: BTreeMap::new(), expanded_bytes: BTreeMap::new() };
+        // In this order, a long chain of lines needs no recursion. An error returns if the value is needed.
+        for position in assignments.used() {
+            let _cached = evaluation.value(position, 0);
+        }
+        evaluation
     }
 
     fn value(&mut self, position: usize, depth: usize) -> anyhow::Result<Value> {
@@ -315,78 +228,86 @@ impl<'a> Evaluation<'a> {
             return Ok(value.clone());
         }
         let Assignment { name, origin, entry, reference, .. } = &self.assignments.list[position];
-        let value = match (entry, reference.as_ref().zip(self.secrets)) {
-            (_, Some((reference, secrets))) => {
-                let Variable { value, origin, .. } = (secrets.read)(name, reference)?;
-                Value { text: value, origin, is_secret: true }
+        let value = match (entry, reference.as_ref().zip(self.outside)) {
+            (_, Some((reference, outside))) => {
+                if let Some(entry) = entry.as_ref().filter(|entry| !entry.expansions.is_empty()) {
+                    // The reference was determined with the defaults of variables that a secret may have set since.
+                    let current = self.expand(position, entry, depth)?.value.parse::<Reference>();
+                    ensure!(
+                        current.as_ref().ok() == Some(reference),
+                        "{origin}: {ONLY_PLAIN}, but a secret sets one of its variables"
+                    );
+                }
+                let Variable { value, origin, .. } = (outside.read)(name, reference)?;
+                Value { text: Rc::new(Text::new(&value, true)), origin }
             }
-            (Some(entry), None) if self.assignments.is_plain[position] => {
-                Value { text: entry.value.clone(), origin: origin.clone(), is_secret: false }
+            (Some(entry), None) if !entry.is_reference() => {
+                Value { text: Rc::new(self.expand(position, entry, depth)?), origin: origin.clone() }
             }
-            (Some(entry), None) if !entry.is_reference() => self.expand(position, entry, depth)?,
             _ => bail!("{origin}: {name} comes from a secret, so it cannot be part of another reference"),
         };
         self.values.insert(position, value.clone());
         Ok(value)
     }
 
-    fn expand(&mut self, position: usize, entry: &Entry, depth: usize) -> anyhow::Result<Value> {
+    fn expand(&mut self, position: usize, entry: &Entry, depth: usize) -> anyhow::Result<Text> {
         let Assignment { name, origin, source, .. } = &self.assignments.list[position];
         ensure!(depth < MAX_DEPTH, "{origin}: {name} depends on itself, or on a chain of over {MAX_DEPTH} variables");
-        let mut value = Value { text: Zeroizing::default(), origin: origin.clone(), is_secret: false };
-        let mut end = 0;
+        let too_large = || anyhow!("{origin}: the file expands variables to more than 1 MiB");
+        if self.expanded_bytes.get(source).is_some_and(|bytes| *bytes > MAX_EXPANDED_BYTES) {
+            return Err(too_large());
+        }
+        let mut variables = Vec::new();
         for expansion in &entry.expansions {
-            let used = &expansion.name;
-            let (text, is_secret) = match self.assignments.target(position, expansion) {
-                Target::Parsed => continue,
-                Target::Assignment(target) => self.value(target, depth + 1).map(|it| (it.text, it.is_secret))?,
-                Target::Outside => self.outside(used).with_context(|| format!("{origin}: cannot set {name}"))?,
+            let cannot_set = || format!("{origin}: cannot set {name}");
+            let variable = match self.assignments.target(position, expansion) {
+                Some(target) => Some(self.value(target, depth + 1)?.text),
+                None => self.unassigned(expansion).with_context(cannot_set)?.map(Rc::new),
             };
-            let inserted = expansion.apply(Some(&text));
-            let inserted = inserted.with_context(|| format!("{origin}: {name} requires {used}, which is empty"))?;
-            let expanded_bytes = self.expanded_bytes.entry(*source).or_default();
-            *expanded_bytes += inserted.len();
-            ensure!(*expanded_bytes <= MAX_EXPANDED_BYTES, "{origin}: the file expands variables to more than 1 MiB");
-            if is_secret && breaks_url(entry, expansion, &inserted) {
-                self.warnings.push(format!(
-                    "{origin}: {used} has characters that break the URL in {name}: write ${{{used}|urlencode}}"
-                ));
-            }
-            value.text.extend([&entry.value[end..expansion.range.start], inserted.as_str()]);
-            value.is_secret |= is_secret;
-            end = expansion.range.end;
+            self.check_shell(entry, expansion, variable.as_deref()).with_context(cannot_set)?;
+            variables.push(variable);
         }
-        value.text.push_str(&entry.value[end..]);
-        Ok(value)
-    }
-
-    /// Returns a value that no assignment sets, and whether it comes from a secret.
-    fn outside(&self, name: &str) -> anyhow::Result<(Zeroizing<String>, bool)> {
-        if name == selection::VARIABLE {
-            let selected = self.assignments.selection.as_ref().context(selection::NOT_SELECTED)?;
-            return Ok((Zeroizing::new(selected.name.clone()), false));
-        }
-        let Some(secrets) = self.secrets else {
-            bail!(
-                "a reference can use only ${{CONCLAVE_ENVIRONMENT}} and plain values from env files, but not ${{{name}}}"
-            );
-        };
-        let value = secrets.derived.get(name).with_context(|| {
-            format!(
-                "no secret, earlier line or other env file sets {name}, and the shell's variables are never expanded. \
-                 For literal text, use single quotes"
-            )
+        let text = entry.expand(&variables).map_err(|(used, problem)| match problem {
+            Problem::Interpolation => anyhow!("{origin}: {name} requires {used}, which is empty"),
+            problem => anyhow!("{origin}: {name} {problem}"),
         })?;
-        Ok((Zeroizing::new((*value).to_owned()), true))
+        let expanded_bytes = self.expanded_bytes.entry(*source).or_default();
+        *expanded_bytes += text.value.len() - entry.value.len();
+        if *expanded_bytes > MAX_EXPANDED_BYTES { Err(too_large()) } else { Ok(text) }
     }
-}
 
-/// Returns whether the text would end the user name or password of the URL that it is inserted into.
-fn breaks_url(entry: &Entry, expansion: &Expansion, inserted: &str) -> bool {
-    let authority = || entry.value[..expansion.range.start].split_once("://").map(|(_, rest)| rest);
-    inserted.contains(['@', '/', '#', '?'])
-        && authority().is_some_and(|start| !start.contains(['@', '/']))
-        && entry.value[expansion.range.end..].contains('@')
+    /// Returns a variable that no assignment sets, or `None` if the expansion can do without it.
+    fn unassigned(&self, expansion: &Expansion) -> anyhow::Result<Option<Text>> {
+        let name = expansion.name.as_str();
+        let variable = if name == selection::VARIABLE {
+            self.assignments.selection.as_ref().map(|selected| Text::new(&selected.name, false))
+        } else {
+            self.outside.and_then(|outside| outside.derived.get(name)).map(|value| Text::new(value, true))
+        };
+        if variable.is_some() || expansion.apply(None).is_some() {
+            return Ok(variable);
+        }
+        ensure!(name != selection::VARIABLE, selection::NOT_SELECTED);
+        ensure!(self.outside.is_some(), "{ONLY_PLAIN}, but not ${{{name}}}");
+        bail!(
+            "no secret, earlier line or other env file sets {name}, and the shell's variables are never expanded. For \
+             literal text, use single quotes"
+        )
+    }
+
+    /// Fails if a default, or the choice of a secret, would contradict a variable that the user has exported.
+    fn check_shell(&self, entry: &Entry, expansion: &Expansion, variable: Option<&Text>) -> anyhow::Result<()> {
+        let name = &expansion.name;
+        let Some(exported) = self.outside.and_then(|outside| outside.shell.get(name)) else { return Ok(()) };
+        let is_relevant = name != selection::VARIABLE && (variable.is_none() || entry.is_reference());
+        let used = expansion.apply(variable.map(|variable| variable.value.as_str()));
+        ensure!(
+            !is_relevant || used == expansion.apply(Some(exported)),
+            "your shell sets {name} to another value, but its variables are never expanded: unset it, or give it that \
+             value in an env file. To switch environments, use ${{CONCLAVE_ENVIRONMENT}}"
+        );
+        Ok(())
+    }
 }
 
 /// Returns whether a literal value is probably a mistyped reference, such as `Conclave://db` or `conclave:/db`.

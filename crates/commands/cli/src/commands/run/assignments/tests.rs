@@ -7,7 +7,6 @@ const STORED: &str = "p@ss/%#é ~${HOST}";
 struct Outcome {
     variables: BTreeMap<String, String>,
     secrets: Vec<String>,
-    warnings: Vec<String>,
 }
 
 /// Evaluates files in `dev`, with `STAGE=staging` in the shell. A file that starts with `#local` is a personal one.
@@ -18,18 +17,17 @@ fn evaluate(texts: &[&str]) -> Result<Outcome, String> {
         is_local: text.starts_with("#local"),
     };
     let files = texts.iter().enumerate().map(file).collect();
-    let selection = Selection::first(Some("dev"), None, None).unwrap();
-    let assignments = Assignments::new(files, Vec::new(), selection, true).map_err(|error| format!("{error:#}"))?;
+    let selection = Some(Selection { name: "dev".to_owned(), origin: "--environment" });
+    let assignments = Assignments::new(files, Vec::new(), selection).map_err(|error| format!("{error:#}"))?;
     let derived = Derived::from([("HOST", "db"), ("EMPTY", ""), ("LINK", "conclave://prod/db")]);
     let read = |name: &str, _: &Reference| {
         Ok(Variable { name: name.to_owned(), value: STORED.to_owned().into(), origin: "secret".to_owned() })
     };
-    let mut warnings = assignments.ignored_values(&derived, &[("STAGE".to_owned(), "staging".to_owned())].into());
-    let named = assignments.evaluate(&derived, &read, &mut warnings).map_err(|error| format!("{error:#}"))?;
+    let shell = [("STAGE".to_owned(), "staging".to_owned())].into();
+    let named = assignments.evaluate(&derived, &read, &shell).map_err(|error| format!("{error:#}"))?;
     Ok(Outcome {
         variables: named.into_iter().map(|it| (it.variable.name, it.variable.value.to_string())).collect(),
         secrets: assignments.references().map(|reference| reference.source.secret_id.clone()).collect(),
-        warnings,
     })
 }
 
@@ -39,7 +37,6 @@ fn url_is_built_from_secrets() {
     // The password is the result of Python's `urllib.parse.quote(STORED, safe="")`.
     assert_eq!(outcome.variables["URL"], "pg://shop:p%40ss%2F%25%23%C3%A9%20~%24%7BHOST%7D@db/shop");
     assert_eq!(outcome.secrets, ["dev/db"]);
-    assert_eq!(outcome.warnings, [""; 0]);
 }
 
 #[test]
@@ -62,27 +59,23 @@ fn overrides_reach_the_values_that_are_built_from_them() {
     ] {
         let outcome = evaluate(&files).unwrap();
         assert_eq!(outcome.variables["URL"], url);
-        assert_eq!(outcome.warnings, [""; 0], "{files:?}");
     }
 }
 
 #[test]
-fn self_contained_files_keep_their_result_with_a_warning() {
-    for (files, value, warning) in [
-        (["A=${STAGE:-dev}", ""], "dev", Some("ignores STAGE from your shell")),
-        (["A=${STAGE+x}", ""], "", Some("ignores STAGE from your shell")),
-        (["STAGE=dev\nA=conclave://${STAGE}/db", ""], STORED, Some("ignores STAGE from your shell")),
-        (["A=${HOST:-localhost}", ""], "localhost", Some("ignores HOST from a secret")),
-        (["B=1", "A=${B:-2}"], "2", Some("ignores B from file0:1")),
-        (["B=1\nA=${B}", "B=2"], "1", Some("ignores B from file1:1")),
-        (["B=1", "B=2\nA=${B}"], "2", None),
-        (["A=${STAGE:-staging}${UNSET:-}${EMPTY:-x}", ""], "stagingx", None),
-        (["B=conclave://db\nA=${B:+set}", ""], "set", None),
+fn default_never_hides_a_value() {
+    for (files, value) in [
+        (["A=${HOST:-localhost}", ""], "db"),
+        (["A=${HOST:+set}", ""], "set"),
+        (["B=1", "A=${B:-2}"], "1"),
+        (["A=${B:-2}", "B=1"], "1"),
+        (["B=1\nA=${B}", "B=2"], "2"),
+        (["B=1", "B=2\nA=${B}"], "2"),
+        (["A=${STAGE:-staging}${UNSET:-}${EMPTY:-x}", ""], "stagingx"),
+        (["B=conclave://db\nA=${B:+set}", ""], "set"),
+        (["A=conclave://${UNSET:-dev}/db", ""], STORED),
     ] {
-        let outcome = evaluate(&files).unwrap();
-        assert_eq!(outcome.variables["A"], value);
-        assert_eq!(outcome.warnings.len(), usize::from(warning.is_some()), "{files:?}");
-        assert!(outcome.warnings.concat().contains(warning.unwrap_or_default()), "{outcome:?}");
+        assert_eq!(evaluate(&files).unwrap().variables["A"], value, "{files:?}");
     }
 }
 
@@ -93,9 +86,12 @@ fn superseded_reference_is_read_only_if_it_is_used() {
 }
 
 #[test]
-fn unencoded_password_in_a_url_is_reported() {
-    let outcome = evaluate(&["PW=conclave://db\nURL=pg://shop:${PW}@${HOST}/shop"]).unwrap();
-    assert!(outcome.warnings.concat().contains("write ${PW|urlencode}"), "{outcome:?}");
+fn password_in_a_url_is_encoded_once() {
+    let expected = &evaluate(&[SHOP]).unwrap().variables["URL"];
+    for line in ["A=${PW}", "A=${PW|urlencode}"] {
+        let text = format!("PW=conclave://db\n{line}\nURL=pg://shop:${{A}}@${{HOST}}/shop");
+        assert_eq!(&evaluate(&[&text]).unwrap().variables["URL"], expected, "{line}");
+    }
 }
 
 #[test]
@@ -106,6 +102,10 @@ fn impossible_values_are_errors() {
         (["PW=conclave://db\nA=conclave://${PW}", ""], "PW comes from a secret"),
         (["A=${STAGE}", ""], "file0:1: cannot set A: no secret"),
         (["A=${B}\nB=later", ""], "file0:1: cannot set A: no secret"),
+        (["A=${STAGE:-dev}", ""], "your shell sets STAGE"),
+        (["A=${STAGE+x}", ""], "your shell sets STAGE"),
+        (["STAGE=dev\nA=conclave://${STAGE}/db", ""], "your shell sets STAGE"),
+        (["A=conclave://${HOST:-dev}/db", ""], "a secret sets one of its variables"),
         (["A=${EMPTY:?}", ""], "requires EMPTY"),
         (["A=${B}", "B=${A}"], "depends on itself"),
         ([SHOP, "#local\nCONCLAVE_ENVIRONMENT=prod"], "cannot change the environment"),

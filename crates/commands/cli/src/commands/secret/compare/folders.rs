@@ -92,7 +92,7 @@ impl Folder {
         // A policy for `prod/*` also covers the name `prod/`.
         let denial =
             if is_limited { predict_denial(client, "secretsmanager:DescribeSecret", path).await? } else { None };
-        // A denial gets its own warning.
+        // A denial gets its own error.
         if is_limited && denial.is_none() && !covers(client, path).await {
             note(LIMITED);
         }

@@ -1,12 +1,13 @@
 //! Prints the comparison of two folders, and chooses the exit code.
 
+use anyhow::anyhow;
 use diff::folder::{Side, Status};
 use serde_json::json;
 
 use super::folders::{Folder, Row};
 use crate::error::grant::{self, Need};
-use crate::error::{Different, Inconclusive, with_hint};
-use crate::output::{Output, Table, note, warn};
+use crate::error::{Different, Incomplete, with_hint};
+use crate::output::{Output, Table, note};
 
 pub(super) fn finish(
     first: &Folder,
@@ -15,9 +16,6 @@ pub(super) fn finish(
     exit_code: bool,
     output: Output,
 ) -> anyhow::Result<()> {
-    for folder in [first, second].into_iter().filter(|folder| folder.denial.is_some()) {
-        warn(&format!("you have access to only a part of {}, so it may hold other secrets", folder.path));
-    }
     let reasons = rows.iter().map(|row| &row.reason);
     let obstacle = [&first.denial, &second.denial].into_iter().chain(reasons).flatten().next();
     // A closed stdout must not let a deployment pass.
@@ -26,7 +24,10 @@ pub(super) fn finish(
         return Err(Different.into());
     }
     let Some(obstacle) = obstacle else { return printed };
-    let error = anyhow::Error::new(Inconclusive).context("cannot compare every secret in the folders");
+    let partial = [first, second].into_iter().find(|folder| folder.denial.is_some());
+    let hidden =
+        partial.map(|folder| format!(": you have access to only a part of {}", folder.path)).unwrap_or_default();
+    let error = anyhow!(Incomplete(format!("cannot compare every secret in the folders{hidden}")));
     Err(match grant::for_message(obstacle, Need::DeniedAction) {
         Some(hint) => with_hint(error, hint),
         None => error,

@@ -22,6 +22,7 @@ use crate::connection::Connection;
 use crate::error::grant::{self, Need};
 use crate::error::{Incomplete, with_hint};
 use crate::output::{Output, note};
+use crate::period::{AgeOrTime, Written};
 use crate::prompt;
 
 /// Maximum number of secrets that are planned or changed concurrently.
@@ -40,12 +41,13 @@ pub struct RollbackArgs {
     label_only: bool,
     /// Return to the values that were current at this time, such as 14:00, 2027-01-04T14:00:00Z or 2h (ago). A time
     /// without a zone is local. Choose one just before the bad change.
-    #[arg(long, value_name = "TIME", value_parser = Moment::parse, conflicts_with_all = ["to", "label_only"])]
-    pub(super) at: Option<Moment>,
+    #[arg(long, value_name = "TIME", conflicts_with_all = ["to", "label_only"])]
+    pub(super) at: Option<AgeOrTime>,
     /// With --at, show the plan and change nothing.
     #[arg(long, requires = "at", conflicts_with_all = ["to", "label_only"])]
     dry_run: bool,
-    /// With --at, do not ask for confirmation. Required in scripts.
+    /// With --at, do not ask for confirmation. Required in scripts. Needs a time instead of an age, as in the command
+    /// that the plan prints.
     #[arg(long, short, requires = "at", conflicts_with_all = ["to", "label_only"])]
     yes: bool,
 }
@@ -62,8 +64,15 @@ pub(super) async fn run(args: RollbackArgs, connection: &Connection, output: Out
     result
 }
 
-async fn return_to(at: Moment, args: &RollbackArgs, client: &Client, output: Output) -> anyhow::Result<()> {
+async fn return_to(written: AgeOrTime, args: &RollbackArgs, client: &Client, output: Output) -> anyhow::Result<()> {
+    let at = Moment::resolve(written)?;
     let mut plan = Box::pin(Plan::new(client, &args.secret_id, at)).await?;
+    // An age has moved on since the user saw its plan, perhaps past the change that was to be undone.
+    if args.yes && !args.dry_run && matches!(*written, Written::Age(_)) {
+        Report { plan: &plan, is_preview: true }.print(output)?;
+        let advice = "use the command that a plan prints, which has a fixed time";
+        return Err(Usage(format!("nothing was changed: --yes does not accept an age; {advice}")).into());
+    }
     if args.dry_run || !plan.has_changes() {
         let printed = Report { plan: &plan, is_preview: args.dry_run }.print(output);
         return verdict(&plan).and(printed);
@@ -72,13 +81,13 @@ async fn return_to(at: Moment, args: &RollbackArgs, client: &Client, output: Out
     if !args.yes {
         if !prompt::is_interactive() {
             preview.print(output)?;
-            return Err(Usage("nothing was changed: pass --yes to apply this plan".to_owned()).into());
+            return Err(Usage(format!("nothing was changed: to apply this plan, run `{}`", plan.command())).into());
         }
         prompt::confirm(preview.text()?.trim_end(), "yes")?;
     }
 
     // The process can be killed at any point from here on, so both commands are printed first.
-    let repeat = undo::command_at(&plan.target, at.time()) + if args.yes { " --yes" } else { "" };
+    let repeat = plan.command();
     if output != Output::Json {
         note(&format!("if this is interrupted, finish it with `{repeat}`"));
         note(&format!("or undo its value changes with `{}`", undo::command_at(&plan.target, plan.last_change)));

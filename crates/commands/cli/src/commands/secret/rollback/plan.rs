@@ -11,8 +11,8 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use inject::listing::{Filter, Listed, Listing, predict_denial};
 use types::shell::quoted;
 
-use super::MAX_IN_FLIGHT;
 use super::moment::Moment;
+use super::{MAX_IN_FLIGHT, undo};
 use crate::error::{not_found, with_hint};
 use crate::output::format::date;
 
@@ -39,8 +39,6 @@ pub(super) struct Item {
     /// Why the secret had no readable value at the time, although it exists now.
     pub(super) absence: Option<&'static str>,
     pub(super) obstacle: Option<Obstacle>,
-    /// Whether the secret has a rotation schedule that is turned off.
-    pub(super) has_idle_rotation: bool,
 }
 
 /// A move of AWSCURRENT.
@@ -85,6 +83,11 @@ impl Plan {
         })
     }
 
+    /// Returns the command that applies this plan, however much later it runs.
+    pub(super) fn command(&self) -> String {
+        undo::command_at(&self.target, self.at.time()) + " --yes"
+    }
+
     pub(super) fn has_changes(&self) -> bool {
         self.items.iter().any(Item::has_changes)
     }
@@ -118,7 +121,6 @@ impl Item {
             change: None,
             absence: None,
             obstacle: None,
-            has_idle_rotation: false,
         };
         if last_changed.is_some_and(|changed| changed <= at.time()) {
             return Ok(item);
@@ -141,7 +143,6 @@ impl Item {
         };
         self.arn.clone_from(&secret.arn);
         self.last_changed = secret.last_changed_date;
-        self.has_idle_rotation = secret.rotation.as_ref().is_some_and(|it| it.rules.is_some() && !it.enabled);
         let is_deleted = secret.deleted_date.is_some();
         if secret.created_date > at.time() {
             self.absence = (!is_deleted).then_some("created since");

@@ -86,7 +86,14 @@ impl Report<'_> {
             count(|item| item.absence.is_some()),
             count(|item| item.obstacle.is_some()),
         )?;
+        if let Some(command) = self.apply_command() {
+            writeln!(out, "To apply this plan: {command}")?;
+        }
         undo::write(out, &self.undo_commands())
+    }
+
+    fn apply_command(&self) -> Option<String> {
+        (self.is_preview && self.plan.has_changes()).then(|| self.plan.command())
     }
 
     fn undo_commands(&self) -> Vec<String> {
@@ -125,6 +132,7 @@ impl Report<'_> {
             "DryRun": self.is_preview,
             "Complete": self.plan.denial.is_none() && self.plan.items.iter().all(|item| item.obstacle.is_none()),
             "Secrets": secrets.collect::<Vec<_>>(),
+            "Apply": self.apply_command(),
             "Undo": self.undo_commands(),
         })
     }
@@ -143,9 +151,7 @@ fn action(item: &Item) -> &'static str {
 fn write_item(out: &mut dyn Write, item: &Item) -> io::Result<()> {
     let name = &item.name;
     if item.restores {
-        let rotation =
-            if item.has_idle_rotation { ". Its rotation stays off until `conclave secret rotate`" } else { "" };
-        writeln!(out, "{:<8} {name}: deleted since{rotation}", "restore")?;
+        writeln!(out, "{:<8} {name}: deleted since", "restore")?;
     }
     if let Some(change) = &item.change {
         write_change(out, name, change)?;

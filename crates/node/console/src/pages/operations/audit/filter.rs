@@ -5,6 +5,7 @@
 
 use api::audit::{LookupAttributeInput, SearchEventsInput};
 use expiry::AgeOrTime;
+use jiff::tz::TimeZone;
 use types::shell::quoted;
 use types::{ApiError, Timestamp};
 
@@ -12,6 +13,7 @@ use super::event::Event;
 use super::names;
 use crate::form::Fields;
 use crate::request::{form_error, input};
+use crate::response_tree::format_timestamp;
 
 /// Each preset's value of `show`, label and description.
 pub(super) const PRESETS: [(&str, &str, &str); 5] = [
@@ -131,22 +133,37 @@ impl Filter {
             }
             Some((ALL, ..)) => {}
             Some(_) => {
-                self.from = self.parse_bound("--since", query.get("from"))?.map(|from| from.start(self.now));
-                self.until = self.parse_bound("--until", query.get("until"))?.map(|until| until.end(self.now));
+                self.from = self.parse_bound("--since", query.get("from"), AgeOrTime::start)?;
+                self.until = self.parse_bound("--until", query.get("until"), AgeOrTime::end)?;
+                if self.from.is_some_and(|from| from > self.now) {
+                    return Err(form_error("The time range starts in the future. Times without a zone are in UTC."));
+                }
             }
             None => return Err(form_error("Choose one of the time ranges.")),
         }
         Ok(())
     }
 
-    fn parse_bound(&mut self, option: &'static str, text: &str) -> Result<Option<AgeOrTime>, ApiError> {
+    fn parse_bound(
+        &mut self,
+        option: &'static str,
+        text: &str,
+        resolve: fn(AgeOrTime, Timestamp) -> Timestamp,
+    ) -> Result<Option<Timestamp>, ApiError> {
         let text = text.trim();
         if text.is_empty() {
             return Ok(None);
         }
-        let bound = text.parse().map_err(|error| form_error(format!("The time range is invalid: {error}.")))?;
-        self.range_options.push((option, text.to_owned()));
-        Ok(Some(bound))
+        let bound = AgeOrTime::parse(text, self.now, &TimeZone::UTC);
+        let bound = bound.map_err(|error| form_error(format!("The time range is invalid: {error}.")))?;
+        let instant = resolve(bound, self.now);
+        // The command would read a time without a zone as local.
+        let argument = match bound {
+            AgeOrTime::Age(_) => text.to_owned(),
+            AgeOrTime::Time(_) => format_timestamp(instant, "%Y-%m-%dT%H:%M:%SZ"),
+        };
+        self.range_options.push((option, argument));
+        Ok(Some(instant))
     }
 
     /// Returns the same search with partial matching, unless that would change nothing.
@@ -289,13 +306,21 @@ mod tests {
         let filter = parse("from=2d&until=1970-01-04").unwrap();
         assert_eq!(filter.from, Some(Timestamp::from_millis(52 * HOUR_MS)));
         assert_eq!(filter.until, Some(Timestamp::from_millis(96 * HOUR_MS - 1)));
-        assert_eq!(filter.command_options(), " --since 2d --until 1970-01-04");
+        assert_eq!(filter.command_options(), " --since 2d --until 1970-01-04T23:59:59Z");
         assert_eq!(parse("from=1970-01-01T14:00-02:00").unwrap().from, Some(Timestamp::from_millis(16 * HOUR_MS)));
     }
 
     #[test]
+    fn one_minute_is_a_range() {
+        let filter = parse("from=1970-01-01T01:00&until=1970-01-01T01:00").unwrap();
+        assert_eq!(filter.command_options(), " --since 1970-01-01T01:00:00Z --until 1970-01-01T01:00:59Z");
+    }
+
+    #[test]
     fn invalid_filters_are_rejected_rather_than_ignored() {
-        for query in ["from=yesterday", "range=dates&until=2026-13-01", "range=1y", "show=everything"] {
+        for query in
+            ["from=yesterday", "from=1971-01-01", "range=dates&until=2026-13-01", "range=1y", "show=everything"]
+        {
             assert!(parse(query).is_err(), "{query}");
         }
     }

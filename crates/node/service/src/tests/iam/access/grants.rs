@@ -205,9 +205,40 @@ async fn grant_names_what_a_key_policy_lacks() {
     let (key, arn) = people.key(Some(root_only)).await;
     people.secret_under("dev/db", &key).await;
     for name in ["ann", "team", "app"] {
-        let warning = grant(&people, "dev/", name, true).await.unwrap();
-        assert!(warning.contains(&arn) && warning.contains("kms:Decrypt and kms:GenerateDataKey"), "{warning}");
+        let refusal = grant(&people, "dev/", name, true).await.unwrap_err().message;
+        assert!(refusal.contains(&arn), "{refusal}");
+        assert!(refusal.contains("kms:Decrypt and kms:GenerateDataKey"), "{refusal}");
     }
+    assert_eq!(granted(&people).await, [""; 0]);
+
+    // A key that guards only some of a folder's secrets limits the grant, as a Deny statement does.
+    people.secret_under("dev/open", &people.key(None).await.0).await;
+    let warning = grant(&people, "dev/", "ann", false).await.unwrap();
+    assert!(warning.contains(&arn), "{warning}");
+    people.get("dev/open").await.unwrap();
+}
+
+#[tokio::test]
+async fn revocation_names_the_commands_that_end_remaining_access() {
+    let people = with_secrets(&["prod/db"]).await;
+    create_group(&people, "team");
+    grant(&people, "prod/", "team", false).await.unwrap();
+    grant(&people, "prod/", "ann", false).await.unwrap();
+
+    for path in ["prod/db", "prod"] {
+        let remaining = revoke(&people, path, "ann").await.unwrap();
+        assert!(remaining.contains("`conclave access revoke prod/ --from user/ann`"), "{remaining}");
+        let leave = "`conclave iam remove-user-from-group --user-name ann --group-name team`";
+        assert!(remaining.contains(leave), "{remaining}");
+    }
+
+    revoke(&people, "prod/", "team").await.unwrap();
+    for _ in 0..2 {
+        assert_eq!(revoke(&people, "prod/", "ann").await.unwrap(), "");
+    }
+    people.allow("secretsmanager:GetSecretValue", "*");
+    let remaining = revoke(&people, "prod/", "ann").await.unwrap();
+    assert!(remaining.contains("`conclave iam delete-user-policy --user-name ann --policy-name "), "{remaining}");
 }
 
 #[tokio::test]

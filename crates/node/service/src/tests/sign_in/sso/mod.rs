@@ -177,6 +177,23 @@ fn signed_with(issued: Credentials) -> Caller {
 }
 
 #[tokio::test]
+async fn kept_client_secret_works_only_for_its_client() {
+    let sso = Fixture::new().await;
+    let keep = |client_id| UpdateOpenIDConnectProviderSignInInput {
+        open_id_connect_provider_arn: text(&sso.arn),
+        client_id: text(client_id),
+        client_secret: bytes(""),
+        ..Default::default()
+    };
+
+    let refused = sso.world.write::<UpdateOpenIDConnectProviderSignIn>(keep("other")).await;
+    assert_eq!(refused.unwrap_err().code, ErrorCode::InvalidInput);
+
+    sso.world.write::<UpdateOpenIDConnectProviderSignIn>(keep(CLIENT_ID)).await.unwrap();
+    sso.sign_in(json!({})).await;
+}
+
+#[tokio::test]
 async fn client_secret_is_encrypted_and_never_shown() {
     let sso = Fixture::new().await;
     let input = GetOpenIDConnectProviderInput { open_id_connect_provider_arn: text(&sso.arn) };
