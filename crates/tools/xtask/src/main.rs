@@ -31,6 +31,8 @@ mod docs;
 mod layers;
 #[cfg(test)]
 mod layout;
+#[cfg(test)]
+mod warnings;
 
 use std::io::Write;
 use std::process::ExitCode;
