@@ -33,6 +33,11 @@ pub fn without_line_end(text: &str) -> &str {
     text[content..].find(['\r', '\n']).map_or(text, |spaces| &text[..content + spaces])
 }
 
+/// Returns `True` and `FALSE` as JSON spells them, and any other text unchanged.
+pub fn with_json_boolean(text: &str) -> &str {
+    ["true", "false"].into_iter().find(|word| word.eq_ignore_ascii_case(text)).unwrap_or(text)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

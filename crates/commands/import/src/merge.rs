@@ -179,7 +179,7 @@ mod tests {
     fn type_never_changes_by_accident() {
         let untyped = |text| Secret { is_untyped: true, ..Secret::from_text(text) };
         let old = || existing(Some(r#"{"DEBUG":true,"PORT":5432}"#));
-        for new in [r#"{"DEBUG":"False"}"#, r#"{"PORT":"007"}"#] {
+        for new in [r#"{"DEBUG":"no"}"#, r#"{"PORT":"007"}"#] {
             assert!(merge(&mut untyped(new), &mut old()).unwrap_err().to_string().contains("--json"));
             assert!(keep_types(&mut untyped(new), &mut old()).unwrap_err().to_string().contains("--json"));
         }

@@ -9,6 +9,7 @@ use anyhow::Context;
 use serde::de::{Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
 use types::text::strip_byte_order_mark;
+use types::value_text;
 use zeroize::Zeroizing;
 
 /// Why a text cannot be read as a JSON object.
@@ -60,7 +61,7 @@ impl<'t> Field<'t> {
         if self.0.starts_with(['"', 'n']) {
             return Some(quote(text));
         }
-        let raw: &RawValue = serde_json::from_str(strip_byte_order_mark(text)).ok()?;
+        let raw: &RawValue = serde_json::from_str(value_text::with_json_boolean(strip_byte_order_mark(text))).ok()?;
         (Field(raw.get()).type_name() == self.type_name()).then(|| Zeroizing::new(raw.get().to_owned()))
     }
 

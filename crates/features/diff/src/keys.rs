@@ -62,7 +62,7 @@ impl KeyChanges {
     }
 }
 
-/// A key that has become a string, although it was a number, a boolean, a list or an object.
+/// A key that was a number, a boolean, a list or an object, and has become something else.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LostType {
     key: String,
@@ -78,16 +78,21 @@ impl fmt::Display for LostType {
 /// Returns the first key whose type is lost when `after`, which was built from untyped text, replaces `before`.
 pub fn lost_type(before: &str, after: &str) -> Option<LostType> {
     let before = object(before)?;
-    object(after)?.into_iter().filter(|(_, new)| is_json_string(new.get())).find_map(|(key, _)| {
-        let was = match before.get(&key)?.get().as_bytes().first()? {
-            b'"' | b'n' => return None,
-            b'[' => "a list",
-            b'{' => "an object",
-            b't' | b'f' => "a boolean (true or false)",
-            _ => "a number",
-        };
-        Some(LostType { key, was })
+    object(after)?.into_iter().find_map(|(key, new)| {
+        let was = type_of(before.get(&key)?)?;
+        (type_of(new) != Some(was)).then_some(LostType { key, was })
     })
+}
+
+/// Returns `None` for a string and for null, which any text can replace.
+fn type_of(value: &RawValue) -> Option<&'static str> {
+    match value.get().as_bytes().first()? {
+        b'"' | b'n' => None,
+        b'[' => Some("a list"),
+        b'{' => Some("an object"),
+        b't' | b'f' => Some("a boolean"),
+        _ => Some("a number"),
+    }
 }
 
 pub(crate) fn is_object(text: &str) -> bool {

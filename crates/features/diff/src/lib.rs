@@ -22,6 +22,7 @@ use serde_json::value::RawValue;
 use similar::algorithms::{Capture, Replace, diff_slices_deadline};
 use similar::{Algorithm, DiffTag};
 use types::text::strip_byte_order_mark;
+use types::value_text::with_json_boolean;
 use zeroize::Zeroizing;
 
 pub use crate::keys::{KeyChanges, LostType, lost_type};
@@ -121,9 +122,10 @@ pub fn edited_object(before: &str, fields: &[EditedField]) -> Part {
         !is_json_string(text) && serde_json::from_str::<&RawValue>(text).is_ok_and(|raw| raw.get() == text)
     };
     let encode = |field: &EditedField| {
+        let bare = with_json_boolean(&field.text);
         let value = match field.origin.and_then(|origin| old.get(origin)) {
             Some((_, raw)) if unquoted(raw) == field.text => Part::new((*raw).to_owned()),
-            Some((_, raw)) if !is_json_string(raw) && is_bare(&field.text) => field.text.clone(),
+            Some((_, raw)) if !is_json_string(raw) && is_bare(bare) => Part::new(bare.to_owned()),
             _ => quoted(&field.text),
         };
         Part::new([quoted(&field.key).as_str(), ":", value.as_str()].concat())

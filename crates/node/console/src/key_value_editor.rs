@@ -84,9 +84,9 @@ mod tests {
     #[test]
     fn rows_store_what_the_person_meant() {
         let edited = |rows: &str| to_json(&Fields::parse(rows.as_bytes()).unwrap(), r#"{"on":true,"pad":" "}"#);
-        let text = edited("key=on&value=false&origin=0&key=pad&value=+&origin=1&key=pw&value=a%0D%0A").unwrap();
+        let text = edited("key=on&value=False&origin=0&key=pad&value=+&origin=1&key=pw&value=a%0D%0A").unwrap();
         assert_eq!(text.as_str(), r#"{"on":false,"pad":" ","pw":"a"}"#);
-        assert!(edited("key=on&value=False&origin=0").unwrap_err().message.contains("is a boolean"));
+        assert!(edited("key=on&value=1&origin=0").unwrap_err().message.contains("is a boolean"));
         assert!(edited("key=pw&value=a+").unwrap_err().message.contains("white space"));
     }
 

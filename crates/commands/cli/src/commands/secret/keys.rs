@@ -82,7 +82,7 @@ mod tests {
     fn type_changes_only_with_json() {
         for (old, text, expected) in [
             ("1", "1.10", "1.10"),
-            ("true", "false", "false"),
+            ("true", "False", "false"),
             ("\"1\"", "2", "\"2\""),
             ("null", "1,\"a\":2", r#""1,\"a\":2""#),
             ("[1]", "[2, 3]\n", "[2, 3]"),
@@ -94,7 +94,7 @@ mod tests {
         }
         for (document, text) in [
             (r#"{"k":1}"#, "007"),
-            (r#"{"k":true}"#, "False"),
+            (r#"{"k":true}"#, "no"),
             (r#"{"k":[1]}"#, "hunter2"),
             (r#"{"k":[1]}"#, "{}"),
             (r#"{"k":{}}"#, "{hunter2"),
