@@ -204,7 +204,7 @@ impl Template {
             outline = Some(encoded);
         }
         let slots = printer.slots();
-        if let Some(syntax) = syntax.filter(|_| slots.has_unfiltered) {
+        if let Some(syntax) = syntax {
             syntax.check(&text, outline.as_deref().map(String::as_str), &slots).context(self.name.clone())?;
         }
         Ok(content)

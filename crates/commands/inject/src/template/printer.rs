@@ -73,9 +73,6 @@ impl Printer {
     /// Returns the text of a value that becomes part of a longer text.
     pub(super) fn inserted(&self, value: &Value) -> Result<String, Error> {
         let text = self.text(value)?;
-        if value.downcast_object_ref::<Json>().is_some() {
-            self.slots().has_unfiltered = true;
-        }
         let is_text = matches!(value.kind(), ValueKind::String | ValueKind::Bytes);
         Ok(if is_text && !value.is_safe() { self.slots().insert(&Zeroizing::new(text)) } else { text })
     }

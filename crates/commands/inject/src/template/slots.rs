@@ -24,8 +24,6 @@ pub(super) struct Slots {
     credentials: BTreeMap<usize, Credential>,
     prefix: String,
     pass: Pass,
-    /// Whether the template prints any part of a secret without a filter.
-    pub(super) has_unfiltered: bool,
 }
 
 /// What a rendering writes for a slot.
@@ -59,7 +57,6 @@ impl Default for Slots {
             credentials: BTreeMap::new(),
             prefix: fastrand::u64(1_000_000_000..9_000_000_000).to_string(),
             pass: Pass::Plain,
-            has_unfiltered: false,
         }
     }
 }
@@ -80,7 +77,6 @@ impl Slots {
         if !self.secrets.0.contains(text) || self.filtered.0.contains(text) {
             return text.to_owned();
         }
-        self.has_unfiltered = true;
         let is_word = text.starts_with(|c: char| c.is_ascii_alphanumeric()) && text.bytes().all(is_unreserved);
         if is_word && !changes_type(text) {
             return text.to_owned();

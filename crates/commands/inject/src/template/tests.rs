@@ -207,6 +207,7 @@ fn password_in_a_url_is_encoded_once() {
 fn value_survives_json_and_yaml_or_the_filter_is_named() {
     for (path, text, intact, damaged) in [
         ("app.json", r#"{"pw": "{{ pw }}"}"#, &["a #b'c", "007"][..], &["a\"b", r"a\nb", r#"a", "admin": "b"#][..]),
+        ("app.json", r#"{"pw": "{{ pw | json }}"}"#, &[], &["word"]),
         ("app.json", r#"{"port": {{ pw }}}"#, &["5432", "true"], &["word", "[1]", "1.10"]),
         (
             "app.yaml",
