@@ -143,7 +143,9 @@ impl Plan {
         let derived = || groups.iter().flatten();
         let by_name: Derived<'_> = derived().map(|it| (it.name.as_str(), it.value.as_str())).collect();
         let mut warnings = variables::traffic_warnings(derived().filter(|it| !is_assigned(it)), system);
-        let named = self.assignments.evaluate(&by_name, read, &self.inheritance.variables)?;
+        let mut shell = self.inheritance.variables.clone();
+        shell.retain(|name, _| !self.inheritance.withheld.contains(name));
+        let named = self.assignments.evaluate(&by_name, read, &shell)?;
 
         let mut secret_values = Vec::new();
         for reference in self.assignments.references() {

@@ -120,31 +120,35 @@ pub(super) fn own_variables(inherited: &BTreeMap<String, String>, facts: &Facts)
     own.into_iter().filter(|name| inherited.contains_key(*name)).map(str::to_owned).collect()
 }
 
-/// Returns the inherited variables that would lead a nested command elsewhere, for a program that is not isolated.
-pub(super) fn contradicting(inherited: &BTreeMap<String, String>, choice: &Choice) -> BTreeSet<String> {
-    let mut names = BTreeSet::from([CLUSTER.to_owned(), OWN_REGION.to_owned()]);
-    if let Source::Login { saved, .. } = &choice.source
-        && inherited.get(ENDPOINTS).is_some_and(|endpoints| !saved.lists_any(endpoints))
-    {
-        names.insert(ENDPOINTS.to_owned());
-    }
-    names
+/// Returns whether the shell is set up for another cluster than the chosen one, so that its credential is of no use.
+pub(super) fn shell_has_other_cluster(inherited: &BTreeMap<String, String>, choice: &Choice) -> bool {
+    let Source::Login { saved, .. } = &choice.source else { return false };
+    inherited.get(ENDPOINTS).is_some_and(|endpoints| !saved.lists_any(endpoints))
 }
 
-/// Returns the variables with which a nested command makes the same choices. It finds a project's defaults by itself.
+/// Returns the inherited variables that [`choices`] replaces, for a program that is not isolated.
+pub(super) fn outdated_choices() -> BTreeSet<String> {
+    BTreeSet::from([CLUSTER.to_owned(), OWN_REGION.to_owned()])
+}
+
+/// Returns the variables with which a nested command makes the same choices. It finds the defaults of the nearest
+/// project by itself, but not those of one that `--project` names.
 pub(super) fn choices(
     choice: &Choice,
     options: &ConnectionOptions,
     connection: &Connection,
 ) -> BTreeMap<&'static str, String> {
     let mut variables = BTreeMap::new();
-    if let Some(selected) = choice.environment.as_ref().filter(|it| it.origin != FILE_NAME) {
+    let names_project = options.project.is_some();
+    if let Some(selected) = choice.environment.as_ref().filter(|it| names_project || it.origin != FILE_NAME) {
         variables.insert(ENVIRONMENT, selected.name.clone());
     }
     if let Some(region) = &choice.region {
         variables.insert(OWN_REGION, region.clone());
     }
-    if let Source::Login { name, is_explicit: true, .. } = &choice.source {
+    if let Source::Login { name, is_explicit, .. } = &choice.source
+        && (*is_explicit || names_project)
+    {
         variables.insert(CLUSTER, name.clone());
     }
     // With an address, a nested command cannot reach a saved login instead.

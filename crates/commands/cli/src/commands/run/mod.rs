@@ -190,12 +190,16 @@ fn start(args: &RunArgs, facts: &Facts<'_>, output: Output) -> anyhow::Result<Ex
     let masks = Masks::choose(args.mask, facts.variables)?;
     let connection = Connection::of(&choice, args.connection.clone(), facts.variables);
     let variables = inherited_variables();
-    let withheld = if is_isolated(args, project) {
+    let withheld = if is_isolated(args, project) || isolation::shell_has_other_cluster(&variables, &choice) {
         isolation::own_variables(&variables, &isolation::Facts::collect(&connection, facts.variables))
     } else {
-        isolation::contradicting(&variables, &choice)
+        isolation::outdated_choices()
     };
-    let choices = if args.only { BTreeMap::new() } else { isolation::choices(&choice, &args.connection, &connection) };
+    let mut choices =
+        if args.only { BTreeMap::new() } else { isolation::choices(&choice, &args.connection, &connection) };
+    if args.mask == Some(mask::Mode::Off) && !args.only {
+        choices.insert(mask::VARIABLE, mask::OFF.to_owned());
+    }
     let inheritance = Inheritance { variables, withheld, choices };
     let plan = plan(args, project, choice.environment, inheritance)?;
     expired_login::log_in_if_expired(&connection, facts.variables)?;

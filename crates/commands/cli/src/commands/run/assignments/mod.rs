@@ -105,7 +105,7 @@ impl Assignments {
     }
 
     /// Returns the variables in order of increasing precedence. `read` resolves a reference, and `shell` has the
-    /// variables of this process, which are never expanded.
+    /// variables that the program inherits.
     pub(super) fn evaluate(
         &self,
         derived: &Derived<'_>,
@@ -262,7 +262,10 @@ impl<'a> Evaluation<'a> {
             let cannot_set = || format!("{origin}: cannot set {name}");
             let variable = match self.assignments.target(position, expansion) {
                 Some(target) => Some(self.value(target, depth + 1)?.text),
-                None => self.unassigned(expansion).with_context(cannot_set)?.map(Rc::new),
+                None => {
+                    let variable = self.unassigned(expansion).with_context(cannot_set)?;
+                    variable.or_else(|| self.inherited(position, entry, expansion)).map(Rc::new)
+                }
             };
             self.check_shell(entry, expansion, variable.as_deref()).with_context(cannot_set)?;
             variables.push(variable);
@@ -293,6 +296,14 @@ impl<'a> Evaluation<'a> {
             "no secret, earlier line or other env file sets {name}, and the shell's variables are never expanded. For \
              literal text, use single quotes"
         )
+    }
+
+    /// Returns the shell's value for `NAME=${NAME:-default}`, which the program would inherit without that line. It can
+    /// reach no other variable, so the shell never chooses a secret or a part of a URL.
+    fn inherited(&self, position: usize, entry: &Entry, expansion: &Expansion) -> Option<Text> {
+        let name = &self.assignments.list[position].name;
+        let exported = self.outside?.shell.get(name).filter(|_| *name == expansion.name && !entry.is_reference())?;
+        (!self.assignments.used().contains(&position)).then(|| Text::new(exported, false))
     }
 
     /// Fails if a default, or the choice of a secret, would contradict a variable that the user has exported.

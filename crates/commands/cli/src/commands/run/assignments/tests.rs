@@ -80,6 +80,11 @@ fn default_never_hides_a_value() {
 }
 
 #[test]
+fn default_for_a_variable_itself_yields_to_the_shell() {
+    assert_eq!(evaluate(&["STAGE=${STAGE:-dev}"]).unwrap().variables["STAGE"], "staging");
+}
+
+#[test]
 fn superseded_reference_is_read_only_if_it_is_used() {
     assert_eq!(evaluate(&["A=conclave://old\nA=conclave://new"]).unwrap().secrets, ["new"]);
     assert_eq!(evaluate(&["A=conclave://old\nA=${A}!"]).unwrap().secrets, ["old"]);
@@ -103,6 +108,7 @@ fn impossible_values_are_errors() {
         (["A=${STAGE}", ""], "file0:1: cannot set A: no secret"),
         (["A=${B}\nB=later", ""], "file0:1: cannot set A: no secret"),
         (["A=${STAGE:-dev}", ""], "your shell sets STAGE"),
+        (["STAGE=${STAGE:-dev}\nA=${STAGE}", ""], "your shell sets STAGE"),
         (["A=${STAGE+x}", ""], "your shell sets STAGE"),
         (["STAGE=dev\nA=conclave://${STAGE}/db", ""], "your shell sets STAGE"),
         (["A=conclave://${HOST:-dev}/db", ""], "a secret sets one of its variables"),

@@ -16,6 +16,9 @@ use self::streams::{Kind, Streams};
 use crate::connection::Environment;
 use crate::output::stdio;
 
+/// Passes `--mask off` on to nested commands, whose streams are redirected in the same way.
+pub(super) const VARIABLE: &str = "CONCLAVE_MASK";
+pub(super) const OFF: &str = "off";
 const GITHUB_ACTIONS: &str = "GITHUB_ACTIONS";
 /// Variables that CI systems set, including those that would print the commands into their logs.
 const CI_MARKERS: [&str; 4] = ["CI", "GITLAB_CI", "JENKINS_URL", "TF_BUILD"];
@@ -64,7 +67,7 @@ impl Masks {
                 Ok(Some(Self { stdout: true, stderr: stderr != Kind::FileOrTerminal && !are_same }))
             }
             // Standard output may be captured by `$(...)` or a pipeline.
-            None if is_github => {
+            None if is_github && variables.text(VARIABLE).as_deref() != Some(OFF) => {
                 let Streams { stderr, are_same, .. } = inspect();
                 ensure!(
                     stderr == Kind::Pipe && !are_same,
