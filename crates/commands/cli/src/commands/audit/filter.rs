@@ -1,6 +1,7 @@
 //! Translates `audit lookup` options into a search. Each option accepts any form of a name that Conclave displays.
 
 use client::audit::{LookupAttribute, SearchEventsRequest};
+use policy::Action;
 use proto::to_wire_time;
 use types::Timestamp;
 
@@ -15,7 +16,7 @@ pub(super) fn search_request(args: &EventArgs, now: Timestamp) -> SearchEventsRe
     // ARNs and certificate URIs have a colon, which no secret's name has.
     let is_folder = args.resource.as_ref().is_some_and(|it| it.ends_with('/') && !it.contains(':'));
     let attributes = [
-        ("EventName", action.map(|(_, name)| name)),
+        ("EventName", action.map(|(_, name)| event_name(name))),
         (audit_event::caller_attribute_key(user.unwrap_or_default()), user),
         ("Subject", args.subject.as_deref()),
         ("IdentityProvider", args.provider.as_deref()),
@@ -34,6 +35,13 @@ pub(super) fn search_request(args: &EventArgs, now: Timestamp) -> SearchEventsRe
         all_accounts: args.all_accounts,
         ..SearchEventsRequest::default()
     }
+}
+
+/// Accepts an operation in any letter case, and with hyphens as the AWS CLI spells it.
+fn event_name(given: &str) -> &str {
+    let letters = given.replace('-', "");
+    let mut names = Action::ALL.iter().filter_map(|action| action.name().split(':').nth(1));
+    names.find(|name| name.eq_ignore_ascii_case(&letters)).unwrap_or(given)
 }
 
 fn event_source(service: &str) -> String {
