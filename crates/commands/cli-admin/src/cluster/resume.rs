@@ -22,7 +22,7 @@ const REPAIR_STEPS: &str = "\
 For each of them, starting with master secrets:
   1. Check that the nodes can reach the database. `conclave secret rotation ARN` shows why the rotation failed.
   2. As a database administrator, set the user's password to the one in `conclave secret get ARN`. If you know the
-     password that works, store it with `conclave secret put ARN` instead.
+     password that works, store it with `conclave secret put ARN --force` instead.
   3. Run `conclave cluster resume` again";
 const RETEST_STEPS: &str = "\
 Their passwords were not changed. Fix the cause, and run `conclave cluster resume` again";

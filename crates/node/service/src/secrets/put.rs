@@ -45,7 +45,8 @@ pub(crate) fn plan_value<T>(
 /// Rejects a secret whose current value belongs to its rotator.
 pub(super) fn must_not_rotate(secret: &Secret) -> Result<(), ApiError> {
     let rotates = secret.rotation.as_ref().is_some_and(|rotation| rotation.enabled);
-    if rotates { Err(ApiError::SECRET_ROTATES) } else { Ok(()) }
+    let has_value = secret.version_with_label(&StagingLabel::Current).is_some();
+    if rotates && has_value { Err(ApiError::SECRET_ROTATES) } else { Ok(()) }
 }
 
 /// Extends a version quota error with the time at which the next version will be accepted, and with how to raise the
