@@ -75,10 +75,10 @@ pub(crate) struct Checks {
 impl Checks {
     /// `left` is the text before the `=`.
     pub(crate) fn new(purpose: Purpose, left: &str, name: &str) -> Self {
-        let dialect = if left.trim_matches(BLANKS) != name {
-            Dialect::Shell
-        } else if left.ends_with(BLANKS) || !crate::name::is_valid(name) {
+        let dialect = if left.ends_with(BLANKS) || !crate::name::is_valid(name) {
             Dialect::Dotenv
+        } else if left.trim_matches(BLANKS) != name {
+            Dialect::Shell
         } else {
             Dialect::Either
         };
