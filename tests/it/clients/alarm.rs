@@ -32,7 +32,7 @@ fn alarms_are_managed_and_unknown_names_are_reported() {
     for line in ["describe typo", "mute typo", "unmute typo", "rm typo", "history typo"] {
         assert_eq!(run(line).code, Some(4), "{line}");
     }
-    for line in [&format!("unsubscribe {}", subscription.trim()), "unmute denied", "rm denied"] {
+    for line in [&format!("unsubscribe {}", subscription.trim()), "unmute denied", "rm denied --yes"] {
         stdout(line);
     }
     assert_eq!(stdout("list") + &stdout("subscriptions"), "");

@@ -61,8 +61,7 @@ const EVERYDAY: &[(Access, &str, &str)] = &[
 ];
 
 /// Commands that create the secret `{name}`, which a write grant allows.
-const CREATIONS: &[&str] =
-    &["secret create {name} --expires 30d", "secret copy dev/db {name} --overwrite", "import env dotenv --to {name}"];
+const CREATIONS: &[&str] = &["secret create {name} --expires 30d", "import env dotenv --to {name}"];
 
 /// Commands that no grant allows.
 const ESCALATIONS: &[&str] = &[
@@ -73,6 +72,7 @@ const ESCALATIONS: &[&str] = &[
     "secret untag dev/db team",
     "secret update dev/db --kms-key-id alias/aws/secretsmanager",
     "secret create dev/tagged --tag team=red",
+    "secret copy dev/db dev/tagged",
     "secret create dev/replicated --replica-region us-west-2",
     "secret replicate dev/db us-west-2",
     "secret rotate dev/db",
@@ -370,11 +370,18 @@ impl Holder {
                 self.can(&line, "");
                 self.can(&format!("secret get {name}"), "password");
             }
+            self.can("secret copy dev/new0 prod/new2", "");
+            self.can("secret get prod/new2", "password");
         }
     }
 
     fn is_denied_the_rest(&self) {
         for (needed, line, _) in EVERYDAY {
+            // A copy first describes its source.
+            if self.access == Access::GetOnly && line.starts_with("secret copy") {
+                self.cannot(&fill(line, GRANTED[0]));
+                continue;
+            }
             let targets = if *needed <= self.access { &FORBIDDEN[..] } else { &GRANTED[..1] };
             for &(name, path) in targets {
                 let wanted = if line.contains("{path}") { path } else { name };

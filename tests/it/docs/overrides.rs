@@ -54,7 +54,11 @@ pub(super) const README: &[Page] = &[
         ..Page::new("deploy/docs/getting-started/clients.md")
     },
     Page::new("deploy/docs/guides/secrets.md"),
-    Page::new("deploy/docs/guides/programs.md"),
+    Page {
+        // The quickstart's project file lists other secrets.
+        before: &[("conclave run --secret shop/db -- printenv host", "rm .conclave.toml")],
+        ..Page::new("deploy/docs/guides/programs.md")
+    },
     Page {
         before: &[(
             "conclave agent status --config agent.toml",

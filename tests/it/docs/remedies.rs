@@ -46,6 +46,7 @@ const VALUES: &[(&str, &str)] = &[
     ("set-quota {} BYTES", "set-quota stored-bytes {}"),
     ("stored-bytes {}", "stored-bytes 100000000"),
     ("{}", "99"),
+    ("remove-node 99", "remove-node 99 --yes"),
     ("NAME", "prod/db"),
     ("my-twitter-api-key", "prod/db"),
     ("DIR", "$HOME"),
@@ -56,6 +57,7 @@ const VALUES: &[(&str, &str)] = &[
 
 /// Commands that are authorized, but may then fail on the test's cluster, with a part of their output.
 const EXPECTED_FAILURES: &[(&str, &str)] = &[
+    ("audit lookup --since 2020", "covers only the last 90 days"),
     ("cluster health", "unhealthy"),
     ("cluster join-token revoke", "no join token"),
     ("cluster transfer-leader", "no other voter"),

@@ -16,7 +16,7 @@ async fn review_page_size_is_bounded() {
     let address = console_address(&cluster);
     let cookie = sign_in(&cluster).await;
     for (lines, expected) in [(limits::SECRET_VALUE_BYTES, "lines 1-65536"), (520_000, "the limit is 65536")] {
-        let form = format!("do=review&token=token&base={base}&text={}", "\n".repeat(lines));
+        let form = format!("do=review&keep_whitespace=on&token=token&base={base}&text={}", "\n".repeat(lines));
         let page = post_form(address, "/us-east-1/secret?name=edited&tab=value", &cookie, &form).await;
         assert!(page.len() < 1 << 20, "{} bytes for {lines} lines", page.len());
         assert!(page.contains(expected), "{}", page.replace("\n\n", ""));

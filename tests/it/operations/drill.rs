@@ -123,7 +123,7 @@ impl Site {
             self.rotate(secret);
         }
         self.database.create_user("app_other", FIRST_PASSWORD).await.unwrap();
-        succeed(&self.at(1, "secret put forged").stdin(value("app_other", "a guess")));
+        succeed(&self.at(1, "secret put forged --force").stdin(value("app_other", "a guess")));
     }
 
     /// Writes to production until the sender is dropped. The thread returns the names of the acknowledged secrets.

@@ -25,6 +25,7 @@ fn backup_progress_requires_a_terminal() {
         let screen = terminal.screen();
         assert!(screen.contains(phase) && screen.contains(" \rc"), "{screen:?}");
         let piped = command.run().unwrap();
-        assert!(piped.code == Some(0) && piped.stderr.is_empty(), "{piped:?}");
+        assert_eq!(piped.code, Some(0), "{piped:?}");
+        assert!(piped.stderr.lines().all(|line| line.starts_with("to apply this plan")), "{piped:?}");
     }
 }

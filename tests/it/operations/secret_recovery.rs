@@ -67,7 +67,7 @@ fn copy_keeps_protection_and_recovery_names_what_differs() {
     run("secret copy prod/db stage/db", "");
     assert_eq!(run("secret get stage/db", ""), "password");
     assert!(run("secret describe stage/db", "").contains(key["KeyMetadata"]["KeyId"].as_str().unwrap()));
-    assert!(attempt("secret tag stage/db a=b", "").stderr.contains("explicit deny"));
+    assert_eq!(attempt("secret policy get stage/db", "").json().unwrap(), json!({ "Statement": [deny] }));
     run("secret copy prod/db stage/db --overwrite", "");
     for (options, cause) in
         [("", "does not use the KMS key"), (" --kms-key-id alias/aws/secretsmanager", "denies access")]

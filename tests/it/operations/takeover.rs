@@ -16,7 +16,10 @@ const SURVIVOR: u64 = 2;
 #[test]
 fn destroyed_site_is_rebuilt() {
     let mut sites = Sites::start(JoinedCluster::init(&[], "").0, String::new());
-    succeed(sites.cluster.conclave(["cluster", "config", "set", "client.trusted_proxies=['10.0.0.9']"]));
+    // One standby is down, and cannot confirm the change.
+    let set =
+        sites.cluster.conclave(["cluster", "config", "set", "client.trusted_proxies=['10.0.0.9']"]).run().unwrap();
+    assert_eq!(set.code, Some(6), "{set:?}");
     let account = ServiceAccount::create(&sites.cluster.conclave(["access"]), "before", &sites.cluster.env());
     let mut pod = account.start_pod("takeover", &sites.cluster.machine(SURVIVOR).client_address());
     assert_eq!(pod.read("before"), "kept");
@@ -56,7 +59,7 @@ fn site_with_old_data_returns_with_shares() {
     });
     let finding = finding.unwrap();
     let lookup = finding["command"].as_str().unwrap().split(' ').skip(1);
-    let listed = succeed(sites.cluster.at(&[sites.node], lookup));
+    let listed = sites.cluster.at(&[sites.node], lookup).run().unwrap().ignoring_audit_gaps().success().unwrap();
     assert!(listed.contains("DeleteUser"), "{listed}");
     assert!(!listed.contains("CreateUser"), "{listed}");
     assert!(listed.lines().all(|line| line.ends_with("abandoned")), "{listed}");
@@ -180,8 +183,10 @@ impl Sites {
             return self.cluster.start_node(self.node);
         }
         let command = self.cluster.conclave(line.split(' ').skip(1)).args(["--output", "json"]);
+        // An operator would answer the question about having only one voter.
+        let command = command.args(line.contains(" set-voters ").then_some("--yes"));
         let command = command.envs([("CONCLAVE_ENDPOINTS", &self.endpoints)]).stdin(self.shares.clone());
-        let output = until(line, WAIT_TIMEOUT, || Ok(command.run()?.json().ok()));
+        let output = until(line, WAIT_TIMEOUT, || Ok(command.run()?.ignoring_audit_gaps().json().ok()));
         let output = output.unwrap_or_else(|error| panic!("{error}: {:?}", command.run()));
         if let Some(token) = output["token"].as_str() {
             self.node = output["id"].as_u64().unwrap();

@@ -12,6 +12,7 @@ use client::{
 };
 use proto::rotator::v1::rotator_server::{Rotator, RotatorServer};
 use proto::rotator::v1::{RotateRequest, RotateResponse, Step};
+use proto::secrets::v1::RestoreSecretRequest;
 use serde_json::Value;
 use testkit::{Canary, Cluster, scaled};
 use tokio::net::TcpListener;
@@ -395,9 +396,10 @@ async fn missed_window_and_ended_schedule_are_reported_until_rotated() {
     overdue.printed("rotations", "conclave secret rotate NAME --region {}").with("NAME", "private").run();
     overdue.clears();
 
-    for verb in ["delete", "restore"] {
-        succeed(cluster.conclave(["secret", verb, "private"]));
-    }
+    // As on AWS, a plain RestoreSecret leaves the rotation off.
+    succeed(cluster.conclave(["secret", "delete", "private"]));
+    let restore = RestoreSecretRequest { secret_id: "private".to_owned(), resume_rotation: false };
+    cluster.secrets(1).unwrap().restore_secret(restore).await.unwrap();
     let ended = Health::of(&cluster).expect("rotation", "turned off the rotation of 1 secret");
     let lookup = ended.printed("rotations", "conclave audit lookup --event RestoreSecret --region {}").program();
     let names_secret = || Ok(lookup.run()?.success()?.contains("private").then_some(()));

@@ -154,7 +154,8 @@ fn tenant_root_is_not_a_cluster_admin(tenants: &Tenants) {
     cluster.conclave(issue).run().unwrap().success().unwrap();
     let by_tenant = |arguments: &[&str]| {
         let own = [("CONCLAVE_CERT", format!("{out}/root.pem")), ("CONCLAVE_KEY", format!("{out}/root.key"))];
-        cluster.conclave(arguments.iter().copied()).envs(own).run().unwrap()
+        let no_access_key = [("AWS_ACCESS_KEY_ID", ""), ("AWS_SECRET_ACCESS_KEY", "")];
+        cluster.conclave(arguments.iter().copied()).envs(own).envs(no_access_key).run().unwrap()
     };
     let listed = by_tenant(&["secret", "list", "--output", "json"]).json().unwrap();
     assert!(listed.to_string().contains(TENANT) && !listed.to_string().contains(FIRST), "{listed}");

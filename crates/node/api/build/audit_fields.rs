@@ -123,8 +123,6 @@ pub(crate) const RECORDED: &[&str] = &[
     "InsufficientDataActions",
     "IsAttachable",
     "IsDefaultVersion",
-    "KeepAuthorities",
-    "KeepClientSecret",
     "KeepSeconds",
     "Key",
     "KeyId",

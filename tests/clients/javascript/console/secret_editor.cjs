@@ -49,6 +49,7 @@ async function exactText(page) {
   for (const [index, [before, after]] of kept.entries()) {
     await edit(page, `kept-${index}`, before);
     await page.textbox("New value").fill((await page.textbox("New value").inputValue()).replace("old", "new"));
+    await page.checkbox("Keep whitespace around values").check();
     await save(page);
     assert.equal(await read(`kept-${index}`), after);
   }

@@ -127,6 +127,7 @@ async function uploading(page, Name) {
   await page.send("Save");
   assert(bytes.equals((await secrets.getSecretValue({ SecretId: Name })).SecretBinary));
   await choose(Buffer.from("\ufeffa\r\nb\n\0"));
+  await page.getByLabel("Store as").selectOption("text");
   await page.send("Review changes");
   await page.send("Save");
   assert.equal(await read(Name), "\ufeffa\r\nb\n\0");

@@ -25,8 +25,8 @@ pub(super) struct Production {
 
 impl Production {
     pub(super) async fn start() -> Self {
-        let settings = [("CONCLAVE_NOTIFY_ALLOW_HOSTS", "['localhost']"), ("CONCLAVE_NOTIFY_ALLOW_LOOPBACK", "true")];
-        let production = Self { cluster: Cluster::start_with(1, &settings).unwrap() };
+        let production = Self { cluster: Cluster::start(1).unwrap() };
+        production.run("cluster config set notify.allow_hosts=['localhost'] notify.allow_loopback=true");
         production.run_with("secret create db", "stolen");
         production.run("key create --alias alias/encryption");
         for (alias, spec) in SIGNING_KEYS {

@@ -135,19 +135,20 @@ async fn mariadb_rotates_expired_password() {
     secret.rotate(&*served.rotator()).await;
 }
 
-#[ignore = "mariadb, on-change=rotation"]
+#[ignore = "mysql, on-change=rotation"]
 #[tokio::test]
-async fn mariadb_password_has_special_characters_only_for_a_policy() {
-    let served = TestDatabase::start(DatabaseKind::MariaDb).await;
+async fn mysql_password_has_special_characters_only_for_a_policy() {
+    let served = TestDatabase::start(DatabaseKind::MySql).await;
     let secret = served.user("app", true).await;
     let special_characters =
         || secret.current().1["password"].as_str().unwrap().matches(|c: char| !c.is_ascii_alphanumeric()).count();
     secret.rotate(&*served.rotator()).await;
     assert_eq!(special_characters(), 0);
 
-    // Unlike a node's, the mock store's passwords can lack a digit.
-    let policy = "SET GLOBAL simple_password_check_digits = 0, simple_password_check_other_characters = 2";
-    served.execute_all(&["INSTALL SONAME 'simple_password_check'", policy]).await;
+    // Unlike a node's, the mock store's passwords can lack a digit or a letter case.
+    let policy = "SET GLOBAL validate_password.number_count = 0, validate_password.mixed_case_count = 0, \
+                  validate_password.special_char_count = 2";
+    served.execute_all(&["INSTALL COMPONENT 'file://component_validate_password'", policy]).await;
     secret.rotate(&*served.rotator()).await;
     assert_eq!(special_characters(), 2);
 }
