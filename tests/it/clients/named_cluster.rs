@@ -127,7 +127,8 @@ fn write_reaches_only_the_named_cluster() {
             // The program does not inherit a credential, so only a saved login works inside it.
             Some(index) => {
                 let is_by_address = case.option.map_or(case.env_file.is_some(), |_| case.is_option_an_address);
-                assert!(case.is_nested && is_by_address, "{} in {case:?}: {output:?}", NAMES[index]);
+                assert!(case.is_nested, "{} in {case:?}: {output:?}", NAMES[index]);
+                assert!(is_by_address, "{} in {case:?}: {output:?}", NAMES[index]);
             }
             None => assert_eq!(output.code, Some(if case.is_nested { 125 } else { 2 }), "{case:?}: {output:?}"),
         }
