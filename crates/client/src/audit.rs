@@ -4,8 +4,9 @@
 //! CloudTrail format.
 
 pub use proto::audit::v1::{
-    Event, EventResource, ListSecretReadersRequest, ListSecretReadersResponse, LookupAttribute, LookupEventsRequest,
-    LookupEventsResponse, SearchEventsRequest, SearchEventsResponse, SecretReader, TrailGap,
+    DecisionChange, Event, EventResource, ListSecretReadersRequest, ListSecretReadersResponse, LookupAttribute,
+    LookupEventsRequest, LookupEventsResponse, ReplayPolicyRequest, ReplayPolicyResponse, SearchEventsRequest,
+    SearchEventsResponse, SecretReader, TrailGap,
 };
 
 use crate::messages::services;
@@ -15,6 +16,8 @@ services! {
     Audit as audit {
         /// Looks up events in the caller's account and region by a single attribute, newest first.
         Read lookup_events(LookupEventsRequest) -> LookupEventsResponse;
+        /// Decides recorded calls again under a new policy. A difference can appear on several pages.
+        Read replay_policy(ReplayPolicyRequest) -> ReplayPolicyResponse;
         /// Searches events by multiple attributes across all regions. Operators can also search all accounts.
         Read search_events(SearchEventsRequest) -> SearchEventsResponse;
         /// Counts each caller's reads of a secret. A caller can appear on several pages.

@@ -2,6 +2,7 @@
 
 use types::{AccountId, Timestamp, TlsDetails};
 
+use crate::record::question::{Question, Requirement};
 use crate::record::{
     Actor, ActorKind, Decided, Failure, Federation, Kind, Record, Resource, Session, SessionIssuer, Value,
 };
@@ -88,6 +89,13 @@ pub(crate) fn full() -> Record {
             layer: "identity".to_owned(),
             policy: Some("policy".to_owned()),
             statement: Some("statement".to_owned()),
+            questions: Some(vec![Question {
+                action: "secretsmanager:ListSecrets".into(),
+                resource: None,
+                region: Some("eu-west-1".to_owned()),
+                requirement: Requirement::NoDeny,
+                is_allowed: false,
+            }]),
         }),
         details: vec![("count".to_owned(), Value::Integer(3))],
         version_id: Some("5bb2a2f3-4f0e-4d3a-9c39-0c2b7a1d6e8f".to_owned()),

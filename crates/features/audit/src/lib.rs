@@ -55,6 +55,7 @@ pub use gaps::{Gap, GapCause, KNOWN_GAP};
 pub use query::resource::AliasFilter;
 pub use query::{Attribute, LocatedRecord, Page, RecordPosition, Search};
 pub use record::error_names::matches_error_name;
+pub use record::question::{Question, Requirement};
 pub use record::{
     Actor, ActorKind, Decided, Failure, Federation, IN_BATCH, Kind, Record, Resource, Session, SessionIssuer,
     UNAUTHENTICATED, Value, is_global_service,

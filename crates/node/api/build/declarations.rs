@@ -35,6 +35,7 @@ pub(crate) const NON_AWS_OPERATIONS: &[&str] = &[
     "SignOut",
     "StartDeviceSignIn",
     "PollDeviceSignIn",
+    "ReplayPolicy",
     "SearchEvents",
     "ListSecretReaders",
 ];

@@ -60,6 +60,7 @@ fn located(actor: Actor) -> LocatedRecord {
             layer: "identity-based policy".to_owned(),
             policy: Some("readers".to_owned()),
             statement: Some("1".to_owned()),
+            questions: None,
         }),
         version_id: Some("v1".to_owned()),
         applied_index: Some(7),

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use types::{AccountId, Reason, Timestamp, TlsDetails};
 use uuid::Uuid;
 
+use crate::record::question::{Question, Requirement};
 use crate::record::schema as pb;
 use crate::record::schema::value::Kind as ValueKind;
 use crate::record::{
@@ -29,6 +30,7 @@ pub(crate) fn decode_record(message: pb::Record) -> Result<Record, Malformed> {
         pb::Kind::Service => Kind::Service,
         pb::Kind::Unspecified => return Err(Malformed("an unknown kind")),
     };
+    let decision = message.decision.map(|decided| decision_from(decided, &message.action, message.resources.first()));
     let request_id = decode_id(&message.request_uuid, message.request_id);
     Ok(Record {
         time: Timestamp::from_millis(message.time_ms),
@@ -48,12 +50,7 @@ pub(crate) fn decode_record(message: pb::Record) -> Result<Record, Malformed> {
         parameters: members_from(message.parameters)?,
         response: members_from(message.response)?,
         resources: message.resources.into_iter().map(resource_from).collect::<Result<_, _>>()?,
-        decision: message.decision.map(|pb::Decided { is_allowed, layer, policy, statement }| Decided {
-            is_allowed,
-            layer,
-            policy,
-            statement,
-        }),
+        decision,
         version_id: match message.version_uuid.as_slice() {
             [] => message.version_id,
             uuid => Some(decode_id(uuid, String::new())),
@@ -62,6 +59,24 @@ pub(crate) fn decode_record(message: pb::Record) -> Result<Record, Malformed> {
         details: members_from(message.details)?,
         count: message.count.max(1),
     })
+}
+
+fn decision_from(decided: pb::Decided, action: &str, first: Option<&pb::Resource>) -> Decided {
+    let pb::Decided { is_allowed, layer, policy, statement, questions } = decided;
+    let question = |question: pb::Question| Question {
+        requirement: match question.requirement() {
+            pb::Requirement::Unspecified => Requirement::Allow,
+            pb::Requirement::NoDeny => Requirement::NoDeny,
+            pb::Requirement::Unsatisfiable => Requirement::Unsatisfiable,
+            pb::Requirement::Folder => Requirement::Folder,
+        },
+        action: if question.action.is_empty() { action.to_owned() } else { question.action }.into(),
+        resource: question.resource.or_else(|| Some(first?.arn.clone())).filter(|arn| !arn.is_empty()),
+        region: question.region,
+        is_allowed: !question.is_denied,
+    };
+    let questions = questions.map(|questions| questions.list.into_iter().map(question).collect());
+    Decided { is_allowed, layer, policy, statement, questions }
 }
 
 /// Earlier releases recorded only the message, and later ones may record reasons that this release does not know.

@@ -9,6 +9,7 @@ use types::{AccountId, Reason};
 use uuid::Uuid;
 use uuid::fmt::Hyphenated;
 
+use crate::record::question::{Question, Requirement};
 use crate::record::schema as pb;
 use crate::record::{Actor, ActorKind, Decided, Kind, Record, Resource, Session, Value};
 
@@ -54,7 +55,7 @@ pub(crate) fn record(bytes: &mut Vec<u8>, record: &Record) {
         fields.message(16, |fields| fields.resource(resource));
     }
     if let Some(decision) = &record.decision {
-        fields.message(17, |fields| fields.decision(decision));
+        fields.message(17, |fields| fields.decision(decision, record));
     }
     fields.optional_text(18, record.version_id.as_deref().filter(|_| version_uuid.is_none()));
     fields.optional_number(19, record.applied_index);
@@ -144,11 +145,38 @@ impl Fields<'_> {
         self.optional_number(4, resource.account.map(AccountId::number));
     }
 
-    fn decision(&mut self, decision: &Decided) {
+    fn decision(&mut self, decision: &Decided, record: &Record) {
         self.number(1, decision.is_allowed.into());
         self.text(2, &decision.layer);
         self.optional_text(3, decision.policy.as_deref());
         self.optional_text(4, decision.statement.as_deref());
+        if let Some(questions) = &decision.questions {
+            self.message(5, |list| {
+                for question in questions {
+                    list.message(1, |fields| fields.question(question, record));
+                }
+            });
+        }
+    }
+
+    /// Omits what the record already says, so that an ordinary request's question is an empty message.
+    fn question(&mut self, question: &Question, record: &Record) {
+        if question.action != record.action {
+            self.text(1, &question.action);
+        }
+        let resource = question.resource.as_deref();
+        if resource != record.resources.first().map(|first| first.arn.as_str()) {
+            self.optional_text(2, Some(resource.unwrap_or_default()));
+        }
+        self.optional_text(3, question.region.as_deref());
+        let requirement = match question.requirement {
+            Requirement::Allow => pb::Requirement::Unspecified,
+            Requirement::NoDeny => pb::Requirement::NoDeny,
+            Requirement::Unsatisfiable => pb::Requirement::Unsatisfiable,
+            Requirement::Folder => pb::Requirement::Folder,
+        };
+        self.number(4, requirement as u64);
+        self.number(5, (!question.is_allowed).into());
     }
 
     fn members(&mut self, field: u64, members: &[(String, Value)]) {
@@ -254,6 +282,25 @@ mod tests {
             assert_eq!(message.encode_to_vec(), bytes);
             assert_eq!(decode_record(message), Ok(record));
         }
+    }
+
+    #[test]
+    fn question_of_an_ordinary_read_takes_four_bytes() {
+        let read = read(7);
+        let own = Question {
+            action: read.action.clone().into(),
+            resource: Some(read.resources[0].arn.clone()),
+            region: None,
+            requirement: Requirement::Allow,
+            is_allowed: true,
+        };
+        let with =
+            |questions| Record { decision: Some(Decided { questions, ..full().decision.unwrap() }), ..read.clone() };
+        let record = with(Some(vec![own]));
+        let bytes = encoded(&record);
+
+        assert_eq!(bytes.len() - encoded(&with(None)).len(), 4);
+        assert_eq!(decode_record(pb::Record::decode(&*bytes).unwrap()), Ok(record));
     }
 
     #[test]

@@ -5,6 +5,7 @@ pub(crate) mod decode;
 pub(crate) mod encode;
 pub(crate) mod error_names;
 pub(crate) mod event_id;
+pub(crate) mod question;
 pub(crate) mod schema;
 pub(crate) mod secret_read;
 
@@ -302,6 +303,8 @@ pub struct Decided {
     pub policy: Option<String>,
     /// The deciding statement.
     pub statement: Option<String>,
+    /// Every permission that the request needed, or `None` if they are unknown.
+    pub questions: Option<Vec<question::Question>>,
 }
 
 /// The value of a record field. There is deliberately no variant for secrets.

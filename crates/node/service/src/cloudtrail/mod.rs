@@ -4,10 +4,12 @@ mod events;
 mod filters;
 mod lookup;
 mod readers;
+mod replay;
 mod token;
 mod trails;
 pub(crate) mod verify;
 
 pub(crate) use lookup::{LookupEvents, SearchEvents, search_trail};
 pub(crate) use readers::ListSecretReaders;
+pub(crate) use replay::ReplayPolicy;
 pub(crate) use trails::{DescribeTrails, GetEventSelectors, GetTrail, GetTrailStatus, ListTrails};

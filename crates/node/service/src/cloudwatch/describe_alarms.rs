@@ -16,6 +16,7 @@ use super::targets::{ResourceRequest, Subject};
 use super::validate::{
     self, NAME, bad_token, dimensions_output, metric_bytes, over_budget, page, page_length, page_size, validation_error,
 };
+use crate::pipeline::authorize::questions::optional;
 use crate::pipeline::authorize::{Action, Authorized, Object, also_allowed, must_be_allowed};
 use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::validate::Constraints;
@@ -55,9 +56,9 @@ fn target(home: &Namespace, name: Option<&String>) -> Subject {
 /// composite alarm also needs the permission on `*`, because its rule names other alarms.
 fn is_visible(ctx: &RequestContext<'_>, action: Action, name: &str, is_composite: bool) -> Result<bool, ApiError> {
     ctx.work.steps.take(ALARM_STEPS);
-    let mut decided = also_allowed(ctx, action, &Subject::alarm(&ctx.namespace, name));
+    let mut decided = optional(ctx, || also_allowed(ctx, action, &Subject::alarm(&ctx.namespace, name)));
     if is_composite && decided.is_ok() {
-        decided = must_be_allowed(ctx, action, &Object::Any, None).map(drop);
+        decided = optional(ctx, || must_be_allowed(ctx, action, &Object::Any, None)).map(drop);
     }
     match decided {
         Err(error) if error.code == ErrorCode::AccessDenied => Ok(false),

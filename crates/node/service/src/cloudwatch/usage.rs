@@ -12,6 +12,7 @@ use types::{ApiError, ErrorCode, Month, Namespace, limits};
 
 use super::Monitor;
 use super::validate::validation_error;
+use crate::pipeline::authorize::questions::optional;
 use crate::pipeline::authorize::{Action, Authorized, Object, Target, also_allowed};
 use crate::pipeline::macros::use_case;
 use crate::pipeline::{Read, RequestContext};
@@ -52,7 +53,7 @@ fn parse(input: GetUsageReportInput, _: &Namespace) -> Result<UsageQuery, ApiErr
 /// Returns whether the caller may see other accounts' usage, which reveals their principals and tags.
 fn sees_all_accounts(query: &UsageQuery, ctx: &RequestContext<'_>) -> Result<bool, ApiError> {
     let of_all = UsageQuery { month: query.month, by: query.by.clone(), scope: Scope::AllAccounts };
-    match also_allowed(ctx, Action::DescribeUsage, &of_all) {
+    match optional(ctx, || also_allowed(ctx, Action::DescribeUsage, &of_all)) {
         Ok(()) => Ok(ctx.state().is_first_account(ctx.namespace.account)),
         Err(error) if error.code == ErrorCode::AccessDenied => Ok(false),
         Err(error) => Err(error),

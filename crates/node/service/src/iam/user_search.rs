@@ -11,6 +11,7 @@ use state::{Owner, User};
 use types::{ApiError, GroupName, Timestamp, UserName};
 
 use crate::pipeline::audit::{OpenRecord, RecordableInput};
+use crate::pipeline::authorize::questions::optional;
 use crate::pipeline::authorize::{Action, Authorized, also_allowed};
 use crate::pipeline::caller::Caller;
 use crate::pipeline::macros::{no_resource, use_case};
@@ -75,7 +76,7 @@ impl Read for SearchUsers {
 fn summarize(user: &User, ctx: &RequestContext<'_>) -> UserSummary {
     let state = ctx.state();
     let target = crate::iam::validate::user_target(&user.name);
-    let may = |action| also_allowed(ctx, action, &target).is_ok();
+    let may = |action| optional(ctx, || also_allowed(ctx, action, &target)).is_ok();
     let owner = Owner::User(user.id);
     let active_keys = || state.access_keys_of(&owner).filter(|key| key.active);
     let groups = || user.groups.iter().filter_map(|id| state.group(id)).map(|group| group.name.clone()).collect();

@@ -400,6 +400,7 @@ operations! {
 
     // CloudTrail
     read cloudtrail::LookupEvents;
+    read cloudtrail::ReplayPolicy;
     read cloudtrail::SearchEvents;
     read cloudtrail::ListSecretReaders;
     administer cloudtrail::verify::VerifyTrail;

@@ -13,18 +13,19 @@ use parking_lot::Mutex;
 use types::{ApiError, ErrorCode, Steps};
 
 use super::authorize::Decision;
+use super::authorize::questions::Questions;
 
 const BUDGET_EXCEEDED: &str = "The request exceeds the work limit for a single request. Use fewer filters, fewer search terms, or simpler \
      policies.";
 
-/// One request's budget, and the authorization decisions for the secrets of a batch. All contexts of the request share
-/// it.
+/// One request's budget, and what the authorizer collects for its audit records. All contexts of the request share it.
 #[derive(Debug)]
 pub(crate) struct RequestBudget {
     pub(crate) steps: Steps,
     deadline: Instant,
     /// Decisions for the per-secret audit records, keyed by the secret ID as given in the request.
     decisions: Mutex<Vec<(String, Decision)>>,
+    pub(crate) questions: Mutex<Questions>,
 }
 
 impl RequestBudget {
@@ -33,8 +34,8 @@ impl RequestBudget {
         Arc::new(Self::new(Steps::default(), deadline))
     }
 
-    pub(crate) const fn new(steps: Steps, deadline: Instant) -> Self {
-        Self { steps, deadline, decisions: Mutex::new(Vec::new()) }
+    pub(crate) fn new(steps: Steps, deadline: Instant) -> Self {
+        Self { steps, deadline, decisions: Mutex::default(), questions: Mutex::default() }
     }
 
     /// Stores the decision for one secret of a batch.

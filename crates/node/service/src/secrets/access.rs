@@ -210,7 +210,7 @@ impl Read for ExplainOwnAccess {
         };
         let mut denials = BTreeMap::new();
         for action in actions {
-            denials.extend(denial(action));
+            denials.extend(crate::pipeline::authorize::questions::optional(ctx, || denial(action)));
             ctx.work.yield_if_needed().await?;
         }
         Ok(Denials(denials))

@@ -12,6 +12,7 @@ use types::{ApiError, VersionId};
 use super::validate::GetSecretValueRequest;
 use super::{encryption, fields};
 use crate::pipeline::audit::{OpenRecord, RecordableInput};
+use crate::pipeline::authorize::questions::optional;
 use crate::pipeline::authorize::{Action, Authorized, also_allowed};
 use crate::pipeline::caller::Caller;
 use crate::pipeline::encryption::SecretValue;
@@ -91,8 +92,10 @@ fn readable_value(
 ) -> Option<SecretValue> {
     let read =
         GetSecretValueRequest { secret: target.clone(), version_id: Some(version.id.clone()), version_stage: None };
-    also_allowed(ctx, Action::GetSecretValue, &read).ok()?;
-    encryption::open(secret, version, ctx).ok()?
+    optional(ctx, || {
+        also_allowed(ctx, Action::GetSecretValue, &read).ok()?;
+        encryption::open(secret, version, ctx).ok()?
+    })
 }
 
 pub(crate) struct ChangedKeys(Vec<VersionChange>);

@@ -9,6 +9,7 @@ use state::{Current, CurrentPeriod};
 use types::{ApiError, ErrorCode, Namespace, StagingLabel, Timestamp, VersionId, limits};
 
 use crate::pipeline::authorize::any_caller::AnyCaller;
+use crate::pipeline::authorize::questions::optional;
 use crate::pipeline::authorize::{Action, Authorized, also_allowed};
 use crate::pipeline::macros::use_case;
 use crate::pipeline::resource_id::{SecretTarget, secret_target};
@@ -52,7 +53,7 @@ impl Read for DescribeSecretHistory {
                 author: entry.version.author.as_deref().map(Into::into),
             });
         let jobs = state.past_rotations(secret.uid).iter().chain(state.rotation_job(secret.uid).map(Arc::as_ref));
-        let may_see = also_allowed(ctx, Action::DescribeSecret, &*request).is_ok();
+        let may_see = optional(ctx, || also_allowed(ctx, Action::DescribeSecret, &*request)).is_ok();
         Ok(History {
             versions: versions.collect(),
             rotations: jobs.rev().filter(|_| may_see).map(progress).collect(),

@@ -14,6 +14,7 @@ use super::encryption;
 use super::messages::SecretUsage;
 use crate::pipeline::RequestContext;
 use crate::pipeline::audit::{durable_by, not_recordable};
+use crate::pipeline::authorize::questions::optional;
 use crate::pipeline::authorize::{Action, Object, must_be_allowed};
 use crate::pipeline::encryption::SecretValue;
 
@@ -122,7 +123,9 @@ impl Dependent<'_> {
     fn describe(&self, ctx: &RequestContext<'_>) -> Option<String> {
         let account = ctx.principal.account().filter(|own| *own == ctx.namespace.account)?;
         let is_operator = ctx.state().is_first_account(account);
-        let may = |ctx: &RequestContext<'_>, action| must_be_allowed(ctx, action, &Object::Any, None).is_ok();
+        let may = |ctx: &RequestContext<'_>, action| {
+            optional(ctx, || must_be_allowed(ctx, action, &Object::Any, None)).is_ok()
+        };
         match self {
             Self::Rotator(rotator) => {
                 let home = &rotator.namespace;

@@ -254,6 +254,13 @@ fn read(actor: Actor, pod: usize, secret: &Secret) -> Record {
             layer: "identity-based policy".to_owned(),
             policy: Some("readers".to_owned()),
             statement: Some("Read".to_owned()),
+            questions: Some(vec![audit::Question {
+                action: "secretsmanager:GetSecretValue".into(),
+                resource: Some(secret.arn.clone()),
+                region: None,
+                requirement: audit::Requirement::Allow,
+                is_allowed: true,
+            }]),
         }),
         version_id: Some(secret.version.clone()),
         ..Record::new(Timestamp::ZERO, Kind::Call, "secretsmanager:GetSecretValue".to_owned())

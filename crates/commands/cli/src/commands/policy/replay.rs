@@ -3,37 +3,20 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use anyhow::Context as _;
 use clap::Args;
-use client::audit::Event;
-use policy::{Context, Kind, Layers, Named, Policy, Subject, SubjectKind, evaluate};
-use serde_json::{Value, json};
+use client::Client;
+use client::audit::ReplayPolicyRequest;
+use proto::{from_wire_time, to_wire_time};
+use serde_json::json;
 use types::format::counted;
 
-use crate::commands::audit::args::EventArgs;
-use crate::commands::audit::{Coverage, for_each_event, record_fields};
+use crate::commands::audit::{Coverage, SearchProgress};
 use crate::commands::connect;
 use crate::connection::Connection;
 use crate::error::Incomplete;
 use crate::input::read_policy;
 use crate::output::{Output, Table, note, stdio};
 use crate::period::{self, AgeOrTime};
-
-/// Condition keys whose values can be recovered from an audit record.
-const KNOWN_KEYS: [&str; 9] = [
-    "aws:currenttime",
-    "aws:principalaccount",
-    "aws:principalarn",
-    "aws:requestedregion",
-    "aws:securetransport",
-    "aws:sourceip",
-    "aws:useragent",
-    "aws:userid",
-    "aws:username",
-];
-
-/// The principal, action and resource of a call, used as the key for grouping identical calls.
-type Call = (String, String, String);
 
 /// Selects the recorded calls to replay against a policy.
 #[derive(Debug, Args)]
@@ -49,46 +32,37 @@ pub struct ReplayArgs {
     pub(crate) since: AgeOrTime,
 }
 
-/// A group of calls whose decision the policy would change.
-struct DecisionChange {
-    calls: u64,
-    is_allowed: bool,
+/// The sum of a replay's pages.
+#[derive(Default)]
+struct Totals {
+    /// The number of calls by principal, action, resource and new decision.
+    changed: BTreeMap<[String; 4], u64>,
+    replayed: u64,
+    denied: u64,
+    unknown: u64,
+    missing_keys: Vec<String>,
 }
 
 /// Reports the calls that a policy would decide differently if it were each caller's only policy.
 pub(crate) async fn replay(args: ReplayArgs, connection: &Connection, output: Output) -> anyhow::Result<()> {
     period::announce_until_now(Some(args.since))?;
-    let text = read_policy(Some(&args.document))?;
-    let policy = Policy::parse(&text, Kind::Identity).context("cannot parse the policy")?;
-    let mut missing_keys = policy.context_keys();
-    missing_keys.retain(|key| !KNOWN_KEYS.contains(&key.to_ascii_lowercase().as_str()));
-    let event_args = EventArgs { user: args.user, since: Some(args.since), ..EventArgs::default() };
-    let mut replayed = 0_u64;
-    let mut changed = BTreeMap::<Call, DecisionChange>::new();
-    let replay = |event: Event| {
-        let Some((was_allowed, is_allowed, call)) = reevaluate(&policy, &event, &record_fields(&event)) else { return };
-        replayed += 1;
-        if was_allowed != is_allowed {
-            changed.entry(call).or_insert(DecisionChange { calls: 0, is_allowed }).calls += 1;
-        }
+    let request = ReplayPolicyRequest {
+        policy_document: read_policy(Some(&args.document))?,
+        user: args.user,
+        start_time: Some(to_wire_time(args.since.start(period::now()))),
+        next_token: None,
     };
     let client = connect(connection)?;
     let mut coverage = Coverage::default();
-    for_each_event(&client, &event_args, &mut coverage, replay).await?;
+    let totals = Totals::fetch(&client, request, &mut coverage).await?;
     let has_all_calls = coverage.report(Some(args.since.age(period::now())));
-    let doubt = doubt(replayed, has_all_calls, &missing_keys);
-    let denied: u64 = changed.values().filter(|changed| !changed.is_allowed).map(|changed| changed.calls).sum();
-    let json = changed.iter().map(|((principal, action, resource), changed)| {
-        json!({
-            "principal": principal,
-            "action": action,
-            "resource": resource,
-            "calls": changed.calls,
-            "would_be": effect(changed.is_allowed),
-        })
+    let doubt = totals.doubt(has_all_calls);
+    let Totals { changed, replayed, denied, .. } = totals;
+    let json = changed.iter().map(|([principal, action, resource, would_be], calls)| {
+        json!({ "principal": principal, "action": action, "resource": resource, "calls": calls, "would_be": would_be })
     });
-    let cells = |((principal, action, resource), changed): (&Call, &DecisionChange)| {
-        [effect(changed.is_allowed), principal, action, resource, &changed.calls.to_string()].map(str::to_owned)
+    let cells = |([principal, action, resource, would_be], calls): (&[String; 4], &u64)| {
+        [would_be, principal, action, resource, &calls.to_string()].map(String::clone)
     };
     let printed = output.print_table(
         &json!({
@@ -110,139 +84,62 @@ pub(crate) async fn replay(args: ReplayArgs, connection: &Connection, output: Ou
     printed
 }
 
-/// Returns the reason why a replay proves less than it should.
-fn doubt(replayed: u64, has_all_calls: bool, missing_keys: &[&str]) -> Option<String> {
-    if !missing_keys.is_empty() {
-        let keys = missing_keys.join(", ");
-        Some(format!("audit records do not include {keys}, so the result is unknown for calls that depend on them"))
-    } else if replayed == 0 {
-        Some("the policy was not tested. Check --user and --since. Root's calls are not replayed".to_owned())
-    } else if !has_all_calls {
-        Some("the audit trail may lack other calls".to_owned())
-    } else {
-        None
-    }
-}
-
-const fn effect(is_allowed: bool) -> &'static str {
-    if is_allowed { "allowed" } else { "denied" }
-}
-
-/// Returns the recorded decision and the new policy's decision, or `None` if policies do not apply to the call.
-fn reevaluate(policy: &Policy, event: &Event, record: &Value) -> Option<(bool, bool, Call)> {
-    let was_allowed = record["additionalEventData"]["decision"]["effect"].as_str()? == "Allow";
-    let principal = record["userIdentity"]["arn"].as_str()?;
-    let subject = Subject::from_arn(principal).filter(|subject| !matches!(subject.kind, SubjectKind::Root))?;
-    let service = event.event_source.strip_suffix(".amazonaws.com").unwrap_or("conclave");
-    let action = match (service, event.event_name.as_str()) {
-        // These operations are authorized under a different action name.
-        ("kms", "ReEncrypt") => "kms:ReEncryptTo".to_owned(),
-        ("kms", "CountDependentSecrets") => "kms:DescribeKey".to_owned(),
-        ("iam", "CheckOpenIDConnectProviderKeys") => "iam:GetOpenIDConnectProvider".to_owned(),
-        ("cloudtrail", "SearchEvents" | "ListSecretReaders") => "cloudtrail:LookupEvents".to_owned(),
-        ("iam", "ListAccessGrants") => "iam:ListPolicies".to_owned(),
-        ("iam", "ListPathAccess" | "ListAllowedPrincipals") => "iam:SimulatePrincipalPolicy".to_owned(),
-        ("secretsmanager", "ListSecretFields") => "secretsmanager:GetSecretValue".to_owned(),
-        ("secretsmanager", "DescribeSecretHistory") => "secretsmanager:ListSecretVersionIds".to_owned(),
-        ("secretsmanager", "DescribeRotation") => "secretsmanager:DescribeSecret".to_owned(),
-        ("secretsmanager", "RetryRotation" | "RollBackRotation") => "secretsmanager:RotateSecret".to_owned(),
-        (service, name) => format!("{service}:{name}"),
-    };
-    // A record may list resources for a request that was authorized against `*`.
-    let has_resource = record["additionalEventData"]["policyResource"] != "*";
-    let resource = event.resources.first().filter(|_| has_resource).map(|resource| resource.resource_name.as_str());
-    let mut context = Context::new();
-    context.set("aws:SecureTransport", "true");
-    // For a role session, `aws:PrincipalArn` is the role's ARN.
-    let role = record["userIdentity"]["sessionContext"]["sessionIssuer"]["arn"].as_str();
-    context.set("aws:PrincipalArn", role.unwrap_or(principal));
-    for (key, value) in [
-        ("aws:CurrentTime", &record["eventTime"]),
-        ("aws:PrincipalAccount", &record["userIdentity"]["accountId"]),
-        ("aws:RequestedRegion", &record["awsRegion"]),
-        ("aws:SourceIp", &record["sourceIPAddress"]),
-        ("aws:UserAgent", &record["userAgent"]),
-        ("aws:userid", &record["userIdentity"]["principalId"]),
-        ("aws:username", &record["userIdentity"]["userName"]),
-    ] {
-        if let Some(value) = value.as_str() {
-            context.set(key, value);
+impl Totals {
+    async fn fetch(client: &Client, mut request: ReplayPolicyRequest, coverage: &mut Coverage) -> anyhow::Result<Self> {
+        let mut totals = Self::default();
+        let mut progress = SearchProgress::start();
+        loop {
+            let page = client.audit().replay_policy(request.clone()).await?;
+            coverage.add(page.covered_days, &page.gaps);
+            for change in page.changes {
+                let would_be = if change.would_be_allowed { "allowed" } else { "denied" };
+                let key = [change.principal, change.action, change.resource, would_be.to_owned()];
+                *totals.changed.entry(key).or_default() += change.calls;
+            }
+            totals.replayed += page.replayed_calls;
+            totals.denied += page.denied_calls;
+            totals.unknown += page.unknown_calls;
+            totals.missing_keys = page.missing_context_keys;
+            request.next_token = page.next_token;
+            if request.next_token.is_none() {
+                return Ok(totals);
+            }
+            progress.show(totals.changed.len(), "difference", page.reached_time.as_ref().and_then(from_wire_time));
         }
     }
-    let identity = [Named { name: "new policy", policy }];
-    let layers = Layers { identity: &identity, ..Layers::default() };
-    let is_allowed = evaluate(&subject, &action, resource, &context, &layers).is_allowed();
-    Some((was_allowed, is_allowed, (principal.to_owned(), action, resource.unwrap_or("*").to_owned())))
+
+    /// Returns the reason why the replay proves less than it should.
+    fn doubt(&self, has_all_calls: bool) -> Option<String> {
+        if !self.missing_keys.is_empty() {
+            let keys = self.missing_keys.join(", ");
+            Some(format!("audit records do not include {keys}, so the result is unknown for calls that depend on them"))
+        } else if self.unknown > 0 {
+            let calls = counted(self.unknown, "other call");
+            Some(format!(
+                "{calls} cannot be replayed. Records from before release 0.8.0 do not list the permissions that a call \
+                 needed: use a later --since"
+            ))
+        } else if self.replayed == 0 {
+            Some("the policy was not tested. Check --user and --since. Root's calls are not replayed".to_owned())
+        } else if !has_all_calls {
+            Some("the audit trail may lack other calls".to_owned())
+        } else {
+            None
+        }
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use client::audit::EventResource;
-
     use super::*;
 
-    const SECRET: &str = "arn:aws:secretsmanager:us-east-1:123456789012:secret:prod/db-AbCdEf";
-
-    fn event(effect: &str) -> Event {
-        let record = json!({
-            "userIdentity": {"arn": "arn:aws:iam::123456789012:user/anna", "userName": "anna"},
-            "sourceIPAddress": "192.0.2.1",
-            "additionalEventData": {"decision": {"effect": effect}},
-        });
-        Event {
-            event_name: "GetSecretValue".to_owned(),
-            event_source: "secretsmanager.amazonaws.com".to_owned(),
-            resources: vec![EventResource { resource_type: String::new(), resource_name: SECRET.to_owned() }],
-            cloud_trail_event: record.to_string(),
-            ..Event::default()
-        }
-    }
-
-    fn decided(statement: &str, effect: &str) -> Option<(bool, bool)> {
-        let text = format!(r#"{{"Version":"2012-10-17","Statement":[{{"Effect":"Allow",{statement}}}]}}"#);
-        let policy = Policy::parse(&text, Kind::Identity).unwrap();
-        let event = event(effect);
-        reevaluate(&policy, &event, &record_fields(&event)).map(|(was, is, _)| (was, is))
-    }
-
     #[test]
-    fn replay_evaluates_new_policy() {
-        let on = |resource: &str| format!(r#""Action":"secretsmanager:GetSecretValue","Resource":"{resource}""#);
-        assert_eq!(decided(&on("*"), "Allow"), Some((true, true)));
-        assert_eq!(decided(&on("arn:aws:secretsmanager:*:*:secret:test/*"), "Allow"), Some((true, false)));
-        assert_eq!(decided(&on("arn:aws:secretsmanager:*:*:secret:prod/*"), "Deny"), Some((false, true)));
-        let at_home = on("*") + r#","Condition":{"IpAddress":{"aws:SourceIp":"192.0.2.0/24"}}"#;
-        assert_eq!(decided(&at_home, "Allow"), Some((true, true)));
-    }
-
-    #[test]
-    fn all_clear_needs_calls_and_their_context() {
-        assert_eq!(doubt(1, true, &[]), None);
-        assert!(doubt(0, true, &[]).is_some());
-        assert!(doubt(1, false, &[]).is_some());
-        assert!(doubt(1, true, &["aws:SourceVpc"]).is_some());
-    }
-
-    #[test]
-    fn key_listing_replays_as_a_read() {
-        let text = r#"{"Statement":{"Effect":"Allow","Action":"secretsmanager:List*","Resource":"*"}}"#;
-        let policy = Policy::parse(text, Kind::Identity).unwrap();
-        let listing = Event { event_name: "ListSecretFields".to_owned(), ..event("Allow") };
-        let (_, is_allowed, _) = reevaluate(&policy, &listing, &record_fields(&listing)).unwrap();
-        assert!(!is_allowed);
-    }
-
-    #[test]
-    fn search_events_replays_as_lookup_events() {
-        let text = r#"{"Statement":{"Effect":"Allow","Action":"cloudtrail:LookupEvents","Resource":"*"}}"#;
-        let policy = Policy::parse(text, Kind::Identity).unwrap();
-        let search = Event {
-            event_name: "SearchEvents".to_owned(),
-            event_source: "cloudtrail.amazonaws.com".to_owned(),
-            resources: Vec::new(),
-            ..event("Allow")
-        };
-        let (_, is_allowed, _) = reevaluate(&policy, &search, &record_fields(&search)).unwrap();
-        assert!(is_allowed);
+    fn all_clear_needs_every_call_and_its_context() {
+        let one_call = || Totals { replayed: 1, ..Totals::default() };
+        assert_eq!(one_call().doubt(true), None);
+        assert!(one_call().doubt(false).is_some());
+        assert!(Totals::default().doubt(true).is_some());
+        assert!(Totals { unknown: 1, ..one_call() }.doubt(true).is_some());
+        assert!(Totals { missing_keys: vec!["aws:SourceVpc".to_owned()], ..one_call() }.doubt(true).is_some());
     }
 }

@@ -9,6 +9,7 @@ use types::{ApiError, ErrorCode, GroupName, IdentityKind, RoleName, Timestamp, U
 use crate::iam::id_of;
 use crate::iam::validate::{Entity, IdentityRequest};
 use crate::pipeline::RequestContext;
+use crate::pipeline::authorize::questions::optional;
 use crate::pipeline::authorize::{Action, also_allowed};
 use crate::pipeline::validate::Constraints;
 
@@ -103,8 +104,12 @@ impl IdentityName {
         let mut denial = None;
         for kind in self.kinds() {
             let Some(entity) = kind.entity(&self.name) else { continue };
-            match authorize_on(ctx, action(kind), entity.clone()) {
-                Ok(()) => found.extend(find(kind, &entity)),
+            let identity = find(kind, &entity);
+            let check = || authorize_on(ctx, action(kind), entity);
+            // The request needs no permission for the kinds that the name does not refer to.
+            let decided = if identity.is_some() { check() } else { optional(ctx, check) };
+            match decided {
+                Ok(()) => found.extend(identity),
                 Err(error) => denial = denial.or(Some(error)),
             }
         }

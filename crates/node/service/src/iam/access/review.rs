@@ -14,6 +14,7 @@ use super::reach::{Holder, Reach, STEPS_PER_ANALYSIS, Scope, existing};
 use super::remedies;
 use crate::pipeline::RequestContext;
 use crate::pipeline::authorize::access_analysis::Analysis;
+use crate::pipeline::authorize::questions::optional;
 use crate::pipeline::authorize::{Action, KeyObject, Object, must_be_allowed};
 
 /// The number of keys that the warnings about one path name.
@@ -120,7 +121,7 @@ pub(super) async fn after_revocation(
 
 /// Returns whether warnings may reveal which secrets exist.
 fn may_list(ctx: &RequestContext<'_>) -> bool {
-    must_be_allowed(ctx, Action::ListSecrets, &Object::Any, None).is_ok()
+    optional(ctx, || must_be_allowed(ctx, Action::ListSecrets, &Object::Any, None)).is_ok()
 }
 
 fn describe(reach: &Reach, level: AccessLevel, path: &SecretPath, ctx: &RequestContext<'_>) -> String {

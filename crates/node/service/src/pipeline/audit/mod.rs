@@ -39,6 +39,7 @@ use types::{AccountId, ApiError, ErrorCode, KeyId, Principal, Reason, Region, li
 
 use super::authenticate::Authenticated;
 use super::authenticate::session::{Federation, Session};
+use super::authorize::object::MISSING_SUFFIX;
 use super::authorize::{Action, Decision, Effect};
 use super::budget::RequestBudget;
 use super::caller::Caller;
@@ -59,7 +60,7 @@ pub(crate) use resources::{Subject, subject};
 const LOG_TARGET: &str = "service::record";
 
 /// CloudTrail's error code for a denial.
-const ACCESS_DENIED: &str = "AccessDenied";
+pub(crate) const ACCESS_DENIED: &str = "AccessDenied";
 /// CloudTrail's resource type for secrets.
 const SECRET: &str = "AWS::SecretsManager::Secret";
 /// Error code for a request whose caller disconnected.
@@ -494,15 +495,28 @@ impl<'a> OpenRecord<'a> {
         record.response = members;
         record.resources = resource.into_iter().chain(self.resources.drain(..)).collect();
         record.resources.extend(source_key.map(Resource::from_arn));
+        record.decision = decision.map(|decision| decided(decision, self.take_questions(&record.region)));
         if record.failure.is_some() || self.batch.iter().any(|item| item.failure.is_some()) {
             self.parameters.misplaced.conceal_record(&mut record);
         }
         record.details.append(&mut self.details);
-        record.decision = decision.map(decided);
         record.version_id = version_id;
         record.applied_index = self.applied_index;
         record.details.extend(self.subject.take().map(|subject| ("subject".to_owned(), Value::Text(subject))));
         record
+    }
+
+    /// Returns the questions for a record in `region`, except those that belong in the records of a batch's secrets.
+    fn take_questions(&self, region: &str) -> Option<Vec<audit::Question>> {
+        let is_own =
+            |question: &audit::Question| self.batch.is_empty() || question.action != Action::GetSecretValue.name();
+        let mut questions = self.work.questions.lock().take(is_own)?;
+        if region != self.caller.region.as_str() {
+            for question in &mut questions {
+                question.region.get_or_insert_with(|| self.caller.region.as_str().to_owned());
+            }
+        }
+        Some(questions)
     }
 
     /// Builds one record for each secret in a batch.
@@ -513,6 +527,8 @@ impl<'a> OpenRecord<'a> {
             let mut decision = work.take_decision(&item.secret);
             let found = decision.as_mut().and_then(|decision| decision.resource.take());
             let mut resource = found.unwrap_or_else(|| Resource::from_arn(item.secret.clone()));
+            let is_about = |arn: &str| arn.trim_end_matches(MISSING_SUFFIX) == resource.arn;
+            let questions = work.questions.lock().take(|question| question.resource.as_deref().is_some_and(is_about));
             resource.kind = SECRET.to_owned();
             resource.name = item.name.or(resource.name);
             // If access was denied, the owning account gets no copy of the record.
@@ -523,7 +539,7 @@ impl<'a> OpenRecord<'a> {
                 parameters: vec![("secretId".to_owned(), Value::Text(item.secret))],
                 failure: item.failure,
                 resources: vec![resource],
-                decision: decision.map(decided),
+                decision: decision.map(|decision| decided(decision, questions)),
                 version_id: item.version_id,
                 details: vec![(audit::IN_BATCH.to_owned(), Value::Bool(true))],
                 ..batch.clone()
@@ -595,12 +611,13 @@ fn failure_of(error: &ApiError) -> Failure {
     failure(error.code.aws_name(), &error.message, error.reason())
 }
 
-fn decided(decision: Decision) -> Decided {
+fn decided(decision: Decision, questions: Option<Vec<audit::Question>>) -> Decided {
     Decided {
         is_allowed: decision.effect == Effect::Allow,
         layer: decision.layer.display_name().to_owned(),
         policy: decision.policy.map(|policy| policy.as_ref().to_owned()),
         statement: decision.statement.map(|statement| statement.as_ref().to_owned()),
+        questions,
     }
 }
 
@@ -612,7 +629,7 @@ fn shortened(text: &str) -> String {
 /// Returns whether CloudTrail marks an operation as read-only. CloudTrail treats creating a role session as read-only,
 /// but not creating a user session.
 fn is_read_only(name: &str) -> bool {
-    const READS: [&str; 19] = [
+    const READS: [&str; 20] = [
         "AssumeRole",
         "BatchGet",
         "Decrypt",
@@ -627,6 +644,7 @@ fn is_read_only(name: &str) -> bool {
         "Lookup",
         "Preview",
         "ReEncrypt",
+        "Replay",
         "Search",
         "Simulate",
         "TestMetric",

@@ -7,6 +7,7 @@ use policy::{Effect, Keys, Layers, Resources};
 use types::{AccountId, ErrorCode, Principal};
 
 use super::explain::required_key_uses;
+use super::questions::optional;
 use super::{
     Action, KeyObject, Object, RoleObject, SecretObject, Target, condition_keys, cross_account, decide, layers,
     may_use_key, named, resource_layer, sessions, subject,
@@ -50,7 +51,8 @@ pub(crate) fn is_capable(ctx: &RequestContext<'_>, action: Action, resource: Res
     let object = probe.object(ctx);
     is_possible(ctx, action, &object, is_request_key)
         && required_key_uses(ctx, action, &object).into_iter().all(|used| {
-            ctx.work.steps.is_exhausted() || may_use_key(ctx, used.action, used.key, || used.context).is_ok()
+            ctx.work.steps.is_exhausted()
+                || optional(ctx, || may_use_key(ctx, used.action, used.key, || used.context)).is_ok()
         })
 }
 

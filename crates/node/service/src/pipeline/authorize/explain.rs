@@ -76,7 +76,7 @@ pub(super) fn required_key_uses<'v>(
 /// Returns whether the caller may read a key's policy.
 pub(super) fn may_quote_policy(caller: &RequestContext<'_>, used: &KeyUse<'_>) -> bool {
     let key = Object::Key(super::KeyObject::found(used.key, caller));
-    must_be_allowed(caller, Action::GetKeyPolicy, &key, None).is_ok()
+    super::questions::optional(caller, || must_be_allowed(caller, Action::GetKeyPolicy, &key, None)).is_ok()
 }
 
 /// Returns the action scope that the given condition keys specify.

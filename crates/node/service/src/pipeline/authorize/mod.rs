@@ -11,6 +11,8 @@
 //! # Decisions
 //! * Secondary resources are authorized here too: each secret in a batch, the source of a ReEncrypt, the target key of
 //!   an alias, and the KMS key of a secret value (AWS calls KMS on the caller's behalf to use that key).
+//! * The audit record lists every decision on which the request depends, so that a policy can be replayed. Wrap a
+//!   check whose denial does not fail the request in [`questions::optional`].
 //! * A key policy applies to every principal, including root. Service-managed keys can be used through the service by
 //!   any principal that may use the secret.
 //! * Side effects need their own permission: tagging a new resource ([`may_tag`]), replicating a new secret, and
@@ -30,6 +32,7 @@ pub(crate) mod explain;
 pub(crate) mod explanation;
 pub(crate) mod object;
 pub(crate) mod principals;
+pub(crate) mod questions;
 mod second_factor;
 pub(crate) mod sessions;
 pub(crate) mod time_limits;
@@ -196,6 +199,13 @@ pub(crate) fn authorize_any(
         Some(denied) => Err(denied),
         None => decide(ctx, action, &object, request.resource(), &|keys| request.conditions(keys, ctx)),
     };
+    let by_default = Decision::without_policy(Effect::Allow, policy::Layer::Unconditional);
+    let answer = match &decided {
+        Ok(_) if request.is_allowed_by_default() => &by_default,
+        Err(denied) if request.is_allowed_by_default() && denied.is_implicit() => &by_default,
+        Ok(decision) | Err(Denied { decision, .. }) => decision,
+    };
+    questions::note(ctx, action, &object, answer);
     let resource = if action == Action::ResetKeyPolicy && decided.is_ok() {
         // The key's owner has granted nothing, but must still receive a copy of the audit record.
         object.arn().map(|arn| Resource::from_arn(arn.to_owned()))
@@ -208,8 +218,7 @@ pub(crate) fn authorize_any(
             Ok(())
         }
         Err(denied) if request.is_allowed_by_default() && denied.is_implicit() => {
-            *trace =
-                Some(Decision { resource, ..Decision::without_policy(Effect::Allow, policy::Layer::Unconditional) });
+            *trace = Some(Decision { resource, ..by_default });
             Ok(())
         }
         Err(denied) => {
@@ -268,7 +277,7 @@ pub(crate) fn may_use_key(
         };
     }
     let context = context();
-    match decide(ctx, action, &key_via_secrets(key, &context, ctx), None, &|_| ()) {
+    match require(ctx, action, &key_via_secrets(key, &context, ctx), None, &|_| ()) {
         Ok(_) => Ok(()),
         Err(_) => Err(ApiError::new(ErrorCode::AccessDenied, "Access to KMS is not allowed")),
     }
@@ -289,7 +298,7 @@ pub(crate) fn locks_out(ctx: &RequestContext<'_>, target: &SecretTarget, policy:
     let policy = Arc::new(policy.clone().resolve(|arn| ctx.state().id_of_arn(arn)));
     let object = Object::Secret(SecretObject { policy: Some(&policy), ..SecretObject::of(target, ctx) });
     let blocks = |keys: &mut Conditions<'_, '_>| keys.flag("secretsmanager:BlockPublicPolicy", true);
-    decide(ctx, Action::PutResourcePolicy, &object, None, &blocks).is_err()
+    require(ctx, Action::PutResourcePolicy, &object, None, &blocks).is_err()
 }
 
 /// Returns whether `policy`, as the policy of `key`, would prevent the caller from replacing it. Conditions are evaluated
@@ -306,10 +315,10 @@ pub(crate) fn locks_out_of_key(
     let object = Object::Key(KeyObject { policy: Some(&policy), ..KeyObject::found(key, ctx) });
     for bypass in [false, true] {
         let conditions = |keys: &mut Conditions<'_, '_>| keys.flag("kms:BypassPolicyLockoutSafetyCheck", bypass);
-        match decide(ctx, Action::PutKeyPolicy, &object, None, &conditions) {
+        match require(ctx, Action::PutKeyPolicy, &object, None, &conditions) {
             Ok(_) => return Ok(false),
-            Err(denied) if denied.error.code == ErrorCode::AccessDenied => {}
-            Err(denied) => return Err(denied.error),
+            Err(error) if error.code == ErrorCode::AccessDenied => {}
+            Err(error) => return Err(error),
         }
     }
     Ok(true)
@@ -321,8 +330,7 @@ pub(crate) fn locks_out_of_key(
 /// AccessDenied, with AWS's message.
 pub(crate) fn also_allowed(ctx: &RequestContext<'_>, action: Action, request: &dyn Target) -> Result<(), ApiError> {
     let object = request.object(ctx);
-    let decided = decide(ctx, action, &object, request.resource(), &|keys| request.conditions(keys, ctx));
-    decided.map(drop).map_err(|denied| denied.error)
+    require(ctx, action, &object, request.resource(), &|keys| request.conditions(keys, ctx)).map(drop)
 }
 
 /// Checks that the caller may tag the resource that the request creates. This requires the same permission as tagging
@@ -350,8 +358,7 @@ pub(crate) fn may_overwrite(ctx: &RequestContext<'_>, secret: &Arc<Secret>) -> R
     let object = Object::Secret(SecretObject { arn: secret.arn.as_str().into(), secret: Some(secret), policy: None });
     let at_once = |keys: &mut Conditions<'_, '_>| keys.flag("secretsmanager:ForceDeleteWithoutRecovery", true);
     // The caller knows the secret's name, but not the rest of its ARN.
-    let decided = decide(ctx, Action::DeleteSecret, &object, Some(secret.name.as_str()), &at_once);
-    decided.map(drop).map_err(|denied| denied.error)
+    require(ctx, Action::DeleteSecret, &object, Some(secret.name.as_str()), &at_once).map(drop)
 }
 
 /// Rejects a tag change that would revoke the caller's own permission to make it.
@@ -366,8 +373,7 @@ pub(crate) fn must_keep_access<T: Target>(
 ) -> Result<(), ApiError> {
     let object = SecretObject { arn: tagged.arn.as_str().into(), secret: Some(tagged), policy: None };
     let object = Object::Secret(object);
-    let decided = decide(ctx, action, &object, request.resource(), &|keys| request.conditions(keys, ctx));
-    decided.map(drop).map_err(|denied| denied.error)
+    require(ctx, action, &object, request.resource(), &|keys| request.conditions(keys, ctx)).map(drop)
 }
 
 /// Returns the denial for a resource whose existence must not be revealed.
@@ -385,7 +391,21 @@ pub(crate) fn must_be_allowed(
     object: &Object<'_>,
     given: Option<&str>,
 ) -> Result<Decision, ApiError> {
-    decide(ctx, action, object, given, &|_| ()).map_err(|denied| denied.error)
+    require(ctx, action, object, given, &|_| ())
+}
+
+/// Makes a decision on which the request depends, and notes it for the audit record.
+fn require<'v>(
+    ctx: &'v RequestContext<'_>,
+    action: Action,
+    object: &'v Object<'v>,
+    given: Option<&str>,
+    conditions: &dyn Fn(&mut Conditions<'_, 'v>),
+) -> Result<Decision, ApiError> {
+    let decided = decide(ctx, action, object, given, conditions);
+    let (Ok(decision) | Err(Denied { decision, .. })) = &decided;
+    questions::note(ctx, action, object, decision);
+    decided.map_err(|denied| denied.error)
 }
 
 /// A denial, with the error to return to the caller.

@@ -14,7 +14,7 @@ use crate::pipeline::RequestContext;
 use crate::pipeline::resource_id::{KeyName, KeyTarget, SecretTarget, alias_arn, key_arn};
 
 /// Stands for the random suffix that a missing secret would have.
-const MISSING_SUFFIX: &str = "-??????";
+pub(crate) const MISSING_SUFFIX: &str = "-??????";
 
 /// The resource that an action applies to.
 #[derive(Debug)]

@@ -2,12 +2,12 @@
 
 use ::audit::{Resource, Value};
 use state::Secret;
-use types::limits;
+use types::{SecretName, limits};
 
 use super::request::WatchRequest;
 use super::visibility::target;
 use crate::pipeline::audit::OpenRecord;
-use crate::pipeline::authorize::{Action, authorize};
+use crate::pipeline::authorize::{Action, Decision, Effect, authorize, questions};
 use crate::pipeline::replicated::Replicated;
 use crate::pipeline::resource_id::SecretTarget;
 use crate::pipeline::{Pipeline, RequestContext};
@@ -42,6 +42,17 @@ pub(super) fn describe(request: &WatchRequest, ctx: &RequestContext<'_>, record:
         details.push(("omittedResources".to_owned(), Value::Integer(omitted)));
     }
     record.details.push(("watch".to_owned(), Value::Map(details)));
+}
+
+/// Records the permissions that a watch's prefixes needed. One that is a secret's name needs only that to read it, which
+/// the reads record.
+pub(super) fn note_allowed_prefixes(request: &WatchRequest, ctx: &RequestContext<'_>, record: &mut OpenRecord<'_>) {
+    for prefix in &request.prefixes {
+        if !SecretName::parse(prefix).is_ok_and(|name| ctx.state().secret_named(&ctx.namespace, &name).is_some()) {
+            questions::note_folder(ctx, prefix);
+        }
+        record.decision = Some(Decision::without_policy(Effect::Allow, policy::Layer::Unconditional));
+    }
 }
 
 /// Returns whether a secret exists in the caller's account, along with its entry in the audit record. Secrets in other

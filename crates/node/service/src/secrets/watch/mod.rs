@@ -429,6 +429,7 @@ async fn prepare<R: Replicated + 'static>(
     let mut request = WatchRequest::parse(input, &ctx.namespace)?;
     audit::describe(&request, &ctx, record);
     authorize_prefixes(&request, &ctx).await?;
+    audit::note_allowed_prefixes(&request, &ctx, record);
     if ctx.state().history().is_none() {
         begin_history(pipeline, &ctx).await?;
         ctx = pipeline.linearizable_view(caller, record).await?;

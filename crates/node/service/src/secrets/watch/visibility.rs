@@ -11,6 +11,7 @@ use types::{ApiError, ErrorCode, Namespace, Principal, SecretArn, SecretId, Secr
 
 use super::request::WatchRequest;
 use crate::pipeline::authorize::discovery::{Candidates, may_search};
+use crate::pipeline::authorize::questions::optional;
 use crate::pipeline::authorize::{Action, Object, Target, authorize, must_be_allowed};
 use crate::pipeline::caller::Caller;
 use crate::pipeline::replicated::Replicated;
@@ -85,7 +86,7 @@ pub(super) fn prefix_scope(request: &WatchRequest, ctx: &RequestContext<'_>) -> 
     if request.prefixes.is_empty() {
         return Ok(PrefixScope::All);
     }
-    match must_be_allowed(ctx, Action::ListSecrets, &Object::Any, None) {
+    match optional(ctx, || must_be_allowed(ctx, Action::ListSecrets, &Object::Any, None)) {
         Ok(_) => Ok(PrefixScope::All),
         Err(_) if may_search(ctx) => Ok(PrefixScope::Accessible),
         Err(error) => Err(error),

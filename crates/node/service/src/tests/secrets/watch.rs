@@ -601,3 +601,25 @@ async fn resumed_watch_reports_access_that_has_expired_meanwhile() {
 
     assert!(matches!(next_event(&mut resumed).await, Some(WatchEvent::Changed(changed)) if changed.is_refused));
 }
+
+#[tokio::test]
+async fn replay_requires_a_listing_or_a_description_for_a_prefix() {
+    let people = People::new();
+    people.allow("*", "*");
+    let input = WatchSecretsInput { name_prefixes: vec!["app/".to_owned()], ..WatchSecretsInput::default() };
+    audited_watch(&people.world, input).await;
+
+    for (action, resource, denied) in [
+        ("ListSecrets", "*", 0),
+        ("DescribeSecret", "arn:aws:secretsmanager:*:*:secret:app/web/*", 0),
+        ("DescribeSecret", "arn:aws:secretsmanager:*:*:secret:other/*", 1),
+        ("GetSecretValue", "*", 1),
+    ] {
+        let policy = format!(
+            r#"{{"Statement":{{"Effect":"Allow","Action":"secretsmanager:{action}","Resource":"{resource}"}}}}"#
+        );
+        let input = api::audit::ReplayPolicyInput { policy_document: Some(policy), ..Default::default() };
+        let page = people.world.read::<crate::cloudtrail::ReplayPolicy>(input).await.unwrap();
+        assert_eq!(page.calls.denied, denied, "{action} on {resource}");
+    }
+}

@@ -11,6 +11,8 @@
 //! * yield to other requests at least every [`LONGEST_TURN`] steps;
 //! * stay within the allocation limit of the [`Meter`], which also reports CPU time that the budget does not see.
 
+mod replay;
+
 use std::any::Any;
 use std::collections::BTreeMap;
 use std::future::poll_fn;
