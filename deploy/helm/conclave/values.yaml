@@ -37,10 +37,7 @@ keyfile:
   key: root.keyfile
 
 # Node settings, by section of conclave.toml. Example: {log: {format: json}, audit: {days: 30}}
-config:
-  # The default of 16 GiB would not fit the volume. 4 GiB holds 90 days at 5 requests per second.
-  audit:
-    max_bytes: 4294967296
+config: {}
 
 # Keep restarted pods in their init container, so that you can run commands on a stopped node.
 maintenance: false

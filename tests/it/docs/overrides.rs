@@ -269,14 +269,7 @@ pub(super) const GUIDE: &[Page] = &[
 ];
 
 /// The page that `install.rs` runs.
-pub(super) const INSTALL: &[Page] = &[Page {
-    left: &[Skipped {
-        heading: "4. Schedule backups",
-        why: "the final health check would pass only on a machine that has this much space free",
-        commands: &["conclave cluster config set audit.max_bytes=32GiB"],
-    }],
-    ..Page::new("deploy/docs/getting-started/install.md")
-}];
+pub(super) const INSTALL: &[Page] = &[Page::new("deploy/docs/getting-started/install.md")];
 
 pub(super) const TEAM_PAGE: &str = "deploy/docs/getting-started/team.md";
 pub(super) const DAILY_WORK_PAGE: &str = "deploy/docs/guides/daily-work.md";

@@ -539,8 +539,8 @@ pub const UNAUTHENTICATED_RECORDS_PER_SECOND: u64 = 10;
 
 /// The default retention period of the audit trail, in days.
 pub const AUDIT_DEFAULT_DAYS: u32 = 90;
-/// The default size limit of the audit archive.
-pub const AUDIT_DEFAULT_BYTES: u64 = 16 << 30;
+/// The default size limit of the audit archive. It is TOML's largest integer, so that only the disk limits the archive.
+pub const AUDIT_DEFAULT_BYTES: u64 = u64::MAX >> 1;
 /// How long a cluster setting that lowers one of these two limits waits before it takes effect.
 pub const AUDIT_REDUCTION_DELAY: Duration = Duration::from_hours(7 * 24);
 

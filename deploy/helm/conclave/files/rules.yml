@@ -215,7 +215,7 @@ groups:
         annotations:
           summary: >-
             The audit trail is full and is evicting records before they expire. Find the cause with conclave audit
-            lookup --all-accounts --event AuditEviction, or raise max_bytes in [audit].
+            lookup --all-accounts --event AuditEviction, or give the trail more space.
           runbook_url: file:///usr/share/doc/conclave/manual.html#alert-ConclaveAuditRecordsEvicted
       - alert: ConclaveAuditSinkBehind
         expr: >-

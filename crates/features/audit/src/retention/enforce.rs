@@ -1,6 +1,6 @@
 //! Retention: deletes expired records, and evicts records fairly when the trail is full.
 //!
-//! A full trail reclaims space from the owners that use the most space, starting with their oldest records. The other
+//! A full trail reclaims space from the principals that use the most space, starting with their oldest records. The other
 //! records in an affected file are moved to retained files. Eviction never rejects a request, and it also
 //! applies to records copied from other nodes.
 //!
@@ -23,7 +23,7 @@ use crate::store::eviction_log::{Evicted, EvictionList, Evictions, Held, SavedRe
 use crate::store::files::Store;
 use crate::store::retained::{FILE_BYTES, Records, Retained, is_damage};
 use crate::store::run::{Run, RunSummary, message, time};
-use crate::store::usage::{Owner, Usage, account_of};
+use crate::store::usage::{Owner, Share, Usage, account_of};
 
 /// Time budget for each of expiring, measuring and evicting, before the maintenance thread returns to archiving.
 const TIME_BUDGET: Duration = Duration::from_secs(1);
@@ -112,18 +112,18 @@ impl Retention<'_> {
         if round.files.bytes() <= round.capacity - round.capacity / HEADROOM_DIVISOR {
             return Ok(());
         }
-        // An urgent eviction judges the owners by the oldest files alone.
+        // An urgent eviction estimates the shares from the oldest files alone.
         if !self.measure(round, Instant::now() + TIME_BUDGET)? && !round.is_urgent {
             return Ok(());
         }
         let began = Instant::now();
         while round.files.bytes() > round.capacity && began.elapsed() < TIME_BUDGET {
-            let Some((source, owners)) = self.choose(round) else { break };
+            let Some((source, shares)) = self.choose(round) else { break };
             if round.holds_own_head(source) {
                 report.needs_record = true;
                 break;
             }
-            round.evict(source, &owners, report)?;
+            round.evict(source, &shares, report)?;
             if let Source::Archive(file) = source {
                 self.measured.remove(&file);
             }
@@ -147,27 +147,38 @@ impl Retention<'_> {
             round.each_block(file, &mut |_, run| {
                 usage.measure(run.into_iter().flat_map(Run::frames).map(|(_, frame)| message(frame)))
             })?;
-            self.measured.insert(file, usage.scaled_to(bytes));
+            self.measured.insert(file, usage.bounded().scaled_to(bytes));
             is_late = Instant::now() >= deadline;
         }
         Ok(true)
     }
 
-    /// Returns the owners that exceed their share, and the oldest file that contains their records.
-    fn choose(&self, round: &Round<'_>) -> Option<(Source, BTreeSet<Owner>)> {
+    /// Returns the shares that are too large, and the oldest file that contains their records.
+    fn choose(&self, round: &Round<'_>) -> Option<(Source, BTreeSet<Share>)> {
         let retained = round.files.retained.read();
+        // On a full disk, the node may be unable to write the record that moves its head.
+        let is_evictable = |file: u32| !(round.is_urgent && round.holds_own_head(Source::Archive(file)));
+        let measured: Vec<_> = self.measured.iter().filter(|(file, _)| is_evictable(**file)).collect();
         let mut total = Usage::default();
-        self.measured.values().chain(retained.files().map(|file| &file.usage)).for_each(|usage| total.add(usage));
-        let owners = total.over_share(round.capacity);
-        let archived = self.measured.iter().filter(|(_, usage)| usage.has_any(&owners)).map(|(file, _)| {
+        for (_, usage) in &measured {
+            total.add(usage);
+        }
+        if !measured.is_empty() {
+            // Unmeasured files count too, or the few principals in the retained files would seem the largest.
+            total = total.scaled_to(round.files.archive.bytes());
+        }
+        for file in retained.files() {
+            total.add(&file.usage);
+        }
+        let shares = total.over_share(round.capacity);
+        let archived = measured.into_iter().filter(|(_, usage)| usage.has_any(&shares)).map(|(file, _)| {
             let earliest = round.files.archive.blocks(*file).iter().map(|facts| facts.earliest).min();
             (earliest.unwrap_or_default(), Source::Archive(*file))
         });
-        let candidates = retained.files().filter(|file| file.usage.has_any(&owners));
+        let candidates = retained.files().filter(|file| file.usage.has_any(&shares));
         let candidates = candidates.map(|file| (file.earliest, Source::Retained(file.number))).chain(archived);
-        // On a full disk, the node may be unable to write the record that moves its head.
-        let (_, source) = candidates.filter(|(_, source)| !(round.is_urgent && round.holds_own_head(*source))).min()?;
-        Some((source, owners))
+        let (_, source) = candidates.min()?;
+        Some((source, shares))
     }
 }
 
@@ -210,13 +221,13 @@ impl Round<'_> {
         Ok(())
     }
 
-    /// Deletes the records of `owners` from a file, and retains the other records.
-    fn evict(&self, source: Source, owners: &BTreeSet<Owner>, report: &mut Report) -> io::Result<()> {
+    /// Deletes the records of `shares` from a file, and retains the other records.
+    fn evict(&self, source: Source, shares: &BTreeSet<Share>, report: &mut Report) -> io::Result<()> {
         let mut retained = self.files.retained.write();
         let mut eviction = Eviction {
             round: self,
             retained: &mut retained,
-            owners,
+            shares,
             survivors: Vec::new(),
             list: EvictionList::default(),
             counts: BTreeMap::new(),
@@ -251,7 +262,7 @@ fn is_out_of_space(error: &io::Error) -> bool {
 struct Eviction<'a> {
     round: &'a Round<'a>,
     retained: &'a mut Retained,
-    owners: &'a BTreeSet<Owner>,
+    shares: &'a BTreeSet<Share>,
     /// The bodies of the new retained files.
     survivors: Vec<Records>,
     list: EvictionList,
@@ -320,7 +331,7 @@ impl Eviction<'_> {
     }
 
     /// Returns the small retained file that is closest in time to the pending surviving records. Without merging, a
-    /// quiet account whose records are interleaved with a flood would be charged a whole file for each record.
+    /// quiet principal whose records are interleaved with a flood would be charged a whole file for each record.
     fn small_neighbour(&self, source: Source) -> Option<u64> {
         let pending = self.survivors.last().filter(|records| records.bytes() < FILE_BYTES)?;
         let (_, _, first) = pending.iter().next()?;
@@ -349,8 +360,8 @@ impl Eviction<'_> {
     }
 
     fn classify(&mut self, node: NodeId, sequence: u64, message: &[u8]) {
-        let owner = Owner::of(message);
-        if !self.owners.contains(&owner) {
+        let share = Share::of(message);
+        if !self.shares.contains(&share) {
             return self.keep(node, sequence, message);
         }
         let span = span_of(sequence, message);
@@ -358,7 +369,7 @@ impl Eviction<'_> {
         if let Some(account) = account_of(message) {
             self.list.charge(account, span);
         }
-        *self.counts.entry(owner).or_default() += 1;
+        *self.counts.entry(share.owner).or_default() += 1;
     }
 
     fn keep(&mut self, node: NodeId, sequence: u64, message: &[u8]) {

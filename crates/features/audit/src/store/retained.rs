@@ -1,7 +1,7 @@
 //! Retained records: records that were in the same archive file as evicted records.
 //!
 //! Individual records cannot be removed from a hash chain. Eviction therefore deletes a whole archive file, after
-//! copying the records of all other owners here. These records keep their node and sequence number, and thus their
+//! copying the records of all other principals here. These records keep their node and sequence number, and thus their
 //! event ID, and remain searchable. They are encrypted and authenticated like the archive, but are no longer part of a
 //! chain.
 //!
@@ -24,7 +24,7 @@ use storage::media;
 use types::{NodeId, Timestamp};
 
 use crate::store::run::{frames, message, push_frame, time};
-use crate::store::usage::{Owner, Usage};
+use crate::store::usage::{Owner, Share, Usage};
 
 /// Uncompressed bytes at which a file is full.
 pub(crate) const FILE_BYTES: usize = 4 << 20;
@@ -71,11 +71,11 @@ struct Header {
     #[prost(uint64, tag = "3")]
     body_bytes: u64,
     #[prost(message, repeated, tag = "4")]
-    shares: Vec<Share>,
+    shares: Vec<StoredShare>,
 }
 
 #[derive(Message)]
-struct Share {
+struct StoredShare {
     #[prost(uint64, tag = "1")]
     bytes: u64,
     #[prost(bool, tag = "2")]
@@ -84,6 +84,8 @@ struct Share {
     account: Option<u64>,
     #[prost(uint64, tag = "4")]
     caller: u64,
+    #[prost(fixed64, tag = "5")]
+    principal: u64,
 }
 
 impl Records {
@@ -172,7 +174,7 @@ impl Retained {
             earliest_ms: times().min().unwrap_or(0),
             latest_ms: times().max().unwrap_or(0),
             body_bytes: records.bytes() as u64,
-            shares: usage.0.into_iter().map(|(owner, bytes)| Share::of(owner, bytes)).collect(),
+            shares: usage.bounded().0.into_iter().map(|(share, bytes)| StoredShare::of(share, bytes)).collect(),
         };
         self.newest += 1;
         let number = self.newest;
@@ -200,27 +202,28 @@ impl Retained {
 
 impl Header {
     fn into_file(self, number: u64, bytes: u64) -> RetainedFile {
-        let usage = Usage(self.shares.iter().map(|share| (share.owner(), share.bytes)).collect()).scaled_to(bytes);
+        let usage = Usage(self.shares.iter().map(|stored| (stored.share(), stored.bytes)).collect()).scaled_to(bytes);
         let [earliest, latest] = [self.earliest_ms, self.latest_ms].map(Timestamp::from_millis);
         RetainedFile { number, earliest, latest, body_bytes: self.body_bytes, usage, bytes }
     }
 }
 
-impl Share {
-    const fn of(owner: Owner, bytes: u64) -> Self {
+impl StoredShare {
+    const fn of(Share { owner, principal }: Share, bytes: u64) -> Self {
         let (account, caller) = match owner {
             Owner::Account { account, caller } => (Some(account), caller),
             Owner::Unauthenticated | Owner::Cluster => (None, 0),
         };
-        Self { bytes, is_unauthenticated: matches!(owner, Owner::Unauthenticated), account, caller }
+        Self { bytes, is_unauthenticated: matches!(owner, Owner::Unauthenticated), account, caller, principal }
     }
 
-    const fn owner(&self) -> Owner {
-        match self.account {
+    const fn share(&self) -> Share {
+        let owner = match self.account {
             Some(account) => Owner::Account { account, caller: self.caller },
             None if self.is_unauthenticated => Owner::Unauthenticated,
             None => Owner::Cluster,
-        }
+        };
+        Share { owner, principal: self.principal }
     }
 }
 

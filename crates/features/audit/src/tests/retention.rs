@@ -1,4 +1,4 @@
-//! Tests that a full trail evicts only the records of the owner that fills it, and reports the eviction.
+//! Tests that a full trail evicts only the records of whoever fills it, and reports the eviction.
 
 use types::AccountId;
 
@@ -75,6 +75,36 @@ async fn floods_evict_only_their_own_records() {
         let oldest = Search { until: Timestamp::from_millis(FLOOD), ..all() };
         assert_eq!(found(&trail, &oldest).await.len(), 1, "flood {number} lost its oldest records");
         assert_eq!(fs::read_dir(home.audit().join("retained")).unwrap().count(), 1, "small files are merged");
+    }
+}
+
+/// Returns a record of a pod in the victim's account. Each has a session of its own.
+fn by_pod(time: u64, role: u64) -> Record {
+    let mut record = noisy(time);
+    record.actor = Actor { kind: ActorKind::AssumedRole, id: Some(format!("AROA{role}:pod-{time}")), ..record.actor };
+    record
+}
+
+#[tokio::test]
+async fn flood_spares_the_other_principals_of_its_account() {
+    let floods: [fn(u64) -> Record; 3] = [
+        |time| by_pod(time, 0),
+        |time| by_pod(time, time % 10),
+        |time| {
+            let id = Some(format!("issuer:audience:pod-{time}"));
+            let actor = Actor { id, arn: Some("provider".to_owned()), ..Actor::new(ActorKind::WebIdentity) };
+            Record { actor, ..noisy(time) }
+        },
+    ];
+    for (number, flooding) in floods.into_iter().enumerate() {
+        let home = home();
+        let retained = flood(&home.open(), read, flooding).await;
+        let trail = home.open();
+
+        assert_eq!(found(&trail, &of_victim()).await, retained, "flood {number}");
+        let gaps = trail.gaps(Some(account()), Timestamp::ZERO..=Timestamp::from_millis(FLOOD)).await.unwrap();
+        assert_eq!(gaps[0].cause, crate::GapCause::Eviction, "flood {number}");
+        assert!(only_chain(&trail, &[]).fault.unwrap().what.starts_with(crate::KNOWN_GAP), "flood {number}");
     }
 }
 
@@ -228,7 +258,8 @@ async fn eviction_is_a_gap_only_where_records_were_lost() {
 async fn declaration_outlives_its_eviction() {
     let home = home();
     let trail = home.open();
-    let template = Record { account: tenant(), ..Record::new(Timestamp::ZERO, crate::Kind::Service, String::new()) };
+    let event = Record::new(Timestamp::ZERO, crate::Kind::Service, String::new());
+    let template = Record { account: tenant(), actor: by_tenant(0).actor, ..event };
     add(
         &trail,
         crate::MissingRange::records(&[crate::MissingRange { node: NodeId(1), first: 1, last: None }], &template),

@@ -154,8 +154,7 @@ impl NodeTrail {
         let mut growth = Growth::until((self.inner.options.now)());
         store.archive.each_block_size(|block, bytes| growth.add(block.latest, bytes));
         let stored = store.archive.bytes() + store.retained().bytes();
-        let archive_bytes = limits.archive_bytes.min(self.archive_size().map_or(u64::MAX, |size| size.fitting));
-        Some((limits, growth.needed_bytes(stored, RetentionLimits { archive_bytes, ..limits })?))
+        Some((limits, growth.needed_bytes(stored, RetentionLimits { archive_bytes: self.capacity(), ..limits })?))
     }
 
     /// Sets the gauge of in-flight requests, so that records that are about to arrive can share a batch.
@@ -517,7 +516,7 @@ impl Trail for NodeTrail {
                 heads: inner.catalog.heads(),
                 cluster_term: inner.cluster.active_term(),
                 days: inner.retention().days,
-                capacity: inner.retention().archive_bytes,
+                capacity: self.capacity(),
                 now: inner.retention_now(),
             })
         })

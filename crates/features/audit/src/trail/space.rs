@@ -113,6 +113,12 @@ impl NodeTrail {
     pub fn archive_size(&self) -> Option<ArchiveSize> {
         *self.inner.disk.size.lock()
     }
+
+    /// Returns the size that the archive can reach within its limit and its disk.
+    pub(super) fn capacity(&self) -> u64 {
+        let on_disk = self.archive_size().map_or(u64::MAX, |size| size.fitting.max(size.stored));
+        self.inner.retention().archive_bytes.min(on_disk)
+    }
 }
 
 impl TrailCore {

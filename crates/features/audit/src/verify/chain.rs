@@ -306,7 +306,7 @@ fn eviction(Evicted { first, last, records, earliest_ms, .. }: Evicted) -> Trail
     let records = if records == 0 { "some".to_owned() } else { records.to_string() };
     let what = format!(
         "{KNOWN_GAP}the trail was full, and {records} records up to record {last} were evicted before the end of the \
-         retention period. Raise audit.max_bytes, or enlarge the disk"
+         retention period. Enlarge the disk, or raise audit.max_bytes"
     );
     TrailFault { sequence: first, after: Timestamp::from_millis(earliest_ms), what }
 }

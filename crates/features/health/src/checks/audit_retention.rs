@@ -17,8 +17,9 @@ const DAY_SECONDS: u64 = 86_400;
 
 pub(super) fn reductions(facts: &ClusterFacts) -> Vec<Finding> {
     let finding = |ReductionFacts { key, current, new, due }: &ReductionFacts| {
+        let from = if *current == AUDIT_DEFAULT_BYTES { "no limit".to_owned() } else { current.to_string() };
         let message = format!(
-            "{key} drops from {current} to {new} on {}, which permanently deletes the audit records beyond that limit",
+            "{key} drops from {from} to {new} on {}, which permanently deletes the audit records beyond that limit",
             date(*due)
         );
         Finding::warning(Check::AuditRetention, message, "If this is not intended, cancel it")
@@ -86,10 +87,13 @@ pub(super) fn small_disks(facts: &ClusterFacts) -> Vec<Finding> {
             let held = period_held(disk_bytes, days, needed);
             format!(". At the current rate that is {held}, but audit.days is {days}")
         });
+        let limit = match max_bytes {
+            AUDIT_DEFAULT_BYTES => String::new(),
+            _ => format!(", which is less than audit.max_bytes ({})", size(max_bytes)),
+        };
         let message = format!(
-            "the disk of node {id} has room for {} of audit records, which is less than audit.max_bytes ({}){}",
+            "the disk of node {id} has room for {} of audit records{limit}{}",
             size(disk_bytes),
-            size(max_bytes),
             held.unwrap_or_default()
         );
         let action = "Enlarge the disk or remove other files from it. Otherwise the node evicts what does not fit";

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use audit::NodeTrail;
 use types::format::size;
+use types::limits::AUDIT_DEFAULT_BYTES;
 
 use crate::audit::sinks::SinksHandle;
 
@@ -35,7 +36,7 @@ fn file_volume(backlog: u64, written: u64, uptime: Duration) -> String {
 fn small_disk(trail: &NodeTrail) -> Option<String> {
     let limit = trail.retention_limits()?.archive_bytes;
     let fitting = trail.archive_size()?.fitting;
-    (fitting < limit).then(|| {
+    (fitting < limit && limit != AUDIT_DEFAULT_BYTES).then(|| {
         format!("[audit] the disk has room for {} of records, so eviction starts below max_bytes", size(fitting))
     })
 }

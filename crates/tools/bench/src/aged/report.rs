@@ -18,7 +18,7 @@ use super::Args;
 use super::node::Process;
 use crate::output::{print_line, verdict};
 
-/// The default of `[audit] max_bytes`.
+/// The size of the trail to which the results are extrapolated.
 const FULL_BYTES: f64 = (16_u64 << 30) as f64;
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(20);
 /// The interval between commands that poll for a result. Each takes CPU time from the node.
