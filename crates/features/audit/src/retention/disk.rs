@@ -6,6 +6,9 @@
 //!
 //! A program that takes every freed byte could still consume the whole archive. A shortage therefore costs at most one
 //! reserve, and one more for each hour that it lasts.
+//!
+//! Neither rule applies to the node's own growth. The limit is on the node's whole *footprint*, so whatever its other
+//! files and its reserve add comes out of the archive at once.
 
 use std::time::Duration;
 
@@ -17,6 +20,8 @@ const GRACE: Duration = Duration::from_hours(1);
 pub(crate) struct Measurement {
     /// The size of the archive, including retained records.
     pub(crate) stored: u64,
+    /// The size of the node's logs and checkpoints.
+    pub(crate) node: u64,
     pub(crate) free: u64,
     pub(crate) reserve: u64,
     /// The free space without which the node's next writes fail.
@@ -26,42 +31,46 @@ pub(crate) struct Measurement {
 impl Measurement {
     /// Returns the archive size that leaves the reserve free.
     pub(crate) const fn fitting(&self) -> u64 {
-        self.leaving(self.reserve)
+        self.stored.saturating_add(self.free).saturating_sub(self.reserve)
     }
 
+    const fn footprint(&self) -> u64 {
+        self.stored + self.node + self.reserve
+    }
+
+    /// Returns the footprint that leaves `free` bytes free.
     const fn leaving(&self, free: u64) -> u64 {
-        self.stored.saturating_add(self.free).saturating_sub(free)
+        self.footprint().saturating_add(self.free).saturating_sub(free)
     }
 }
 
-/// The history of an archive's size, from which its capacity follows.
+/// The history of a node's footprint, from which the capacity of its archive follows.
 #[derive(Debug)]
 pub(crate) struct DiskLimit {
-    /// The size of the archive before the current shortage.
+    /// The footprint before the current shortage.
     held: u64,
     /// How long the reserve has been incomplete.
     shortage: Option<Duration>,
 }
 
 impl DiskLimit {
-    pub(crate) const fn new(held: u64) -> Self {
-        Self { held, shortage: None }
-    }
-
-    /// Returns the size before the current shortage, if there is one.
-    pub(crate) fn held(&self) -> Option<u64> {
-        self.shortage.map(|_| self.held)
+    pub(crate) const fn new(disk: Measurement) -> Self {
+        Self { held: disk.footprint(), shortage: None }
     }
 
     /// Returns the capacity of the archive. `elapsed` is the time since the previous measurement.
     pub(crate) fn capacity(&mut self, disk: Measurement, elapsed: Duration) -> u64 {
+        self.allowed_footprint(disk, elapsed).saturating_sub(disk.node + disk.reserve)
+    }
+
+    fn allowed_footprint(&mut self, disk: Measurement, elapsed: Duration) -> u64 {
         let reserve = disk.reserve.max(disk.needed);
         let fitting = disk.leaving(reserve);
         if fitting >= self.held {
-            self.held = disk.stored.min(fitting);
-        } else if self.held > disk.stored {
+            self.held = disk.footprint().min(fitting);
+        } else if self.held > disk.footprint() {
             let forgotten = u128::from(reserve) * elapsed.as_millis() / GRACE.as_millis();
-            self.held = self.held.saturating_sub(u64::try_from(forgotten).unwrap_or(u64::MAX)).max(disk.stored);
+            self.held = self.held.saturating_sub(u64::try_from(forgotten).unwrap_or(u64::MAX)).max(disk.footprint());
         }
         if disk.free >= reserve {
             self.shortage = None;
@@ -85,12 +94,14 @@ mod tests {
     struct Disk {
         limit: DiskLimit,
         stored: u64,
+        node: u64,
         free: u64,
     }
 
     impl Disk {
         fn new(stored: u64, free: u64) -> Self {
-            let mut disk = Self { limit: DiskLimit::new(stored), stored, free };
+            let limit = DiskLimit::new(Measurement { stored, node: 0, free, reserve: RESERVE, needed: 0 });
+            let mut disk = Self { limit, stored, node: 0, free };
             disk.pass(0);
             disk
         }
@@ -101,7 +112,8 @@ mod tests {
         }
 
         fn pass(&mut self, needed: u64) {
-            let measurement = Measurement { stored: self.stored, free: self.free, reserve: RESERVE, needed };
+            let measurement =
+                Measurement { stored: self.stored, node: self.node, free: self.free, reserve: RESERVE, needed };
             let evicted = self.stored.saturating_sub(self.limit.capacity(measurement, SECOND));
             self.stored -= evicted;
             self.free += evicted;
@@ -171,10 +183,17 @@ mod tests {
     }
 
     #[test]
-    fn restart_does_not_renew_the_allowance() {
-        let stored = 50_000 - RESERVE;
-        let measurement = Measurement { stored, free: 0, reserve: RESERVE, needed: 500 };
-        assert_eq!(DiskLimit::new(50_000).capacity(measurement, Duration::ZERO), stored);
-        assert_eq!(DiskLimit::new(50_000).capacity(measurement, GRACE), stored - 500);
+    fn own_growth_evicts_at_once_and_without_a_limit() {
+        for free in [RESERVE, 1_000] {
+            let mut disk = Disk::new(50_000, RESERVE);
+            disk.free = free;
+            for _ in 0..80 {
+                disk.node += 500;
+                disk.free -= 500;
+                disk.pass(0);
+                assert_eq!(disk.free, free);
+            }
+            assert_eq!(disk.stored, 10_000);
+        }
     }
 }

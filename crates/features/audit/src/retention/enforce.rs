@@ -19,7 +19,7 @@ use types::{NodeId, Timestamp};
 use crate::gaps::declaration::Declaration;
 use crate::store::archive::{Archive, ArchiveError};
 use crate::store::catalog::{Catalog, Slot};
-use crate::store::eviction_log::{Evicted, EvictionList, Evictions, Held, SavedRecord};
+use crate::store::eviction_log::{Evicted, EvictionList, Evictions, SavedRecord};
 use crate::store::files::Store;
 use crate::store::retained::{FILE_BYTES, Records, Retained, is_damage};
 use crate::store::run::{Run, RunSummary, message, time};
@@ -63,8 +63,6 @@ pub(crate) struct Round<'a> {
     pub(crate) capacity: u64,
     /// True if the node cannot serve until space is freed, so that eviction must wait for nothing.
     pub(crate) is_urgent: bool,
-    /// Saved with each eviction.
-    pub(crate) held: Option<Held>,
     pub(crate) is_expired: &'a dyn Fn(Timestamp) -> bool,
 }
 
@@ -232,7 +230,6 @@ impl Round<'_> {
             list: EvictionList::default(),
             counts: BTreeMap::new(),
         };
-        eviction.list.held = self.held;
         let merged = eviction.classify_file(source)?;
         let is_saved = match eviction.save() {
             Err(error) if is_out_of_space(&error) => false,

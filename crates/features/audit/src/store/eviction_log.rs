@@ -50,19 +50,7 @@ pub(crate) struct EvictionList {
     accounts: BTreeMap<u64, Evicted>,
     #[prost(message, repeated, tag = "4")]
     pub(crate) declarations: Vec<SavedRecord>,
-    /// Set by evictions during a shortage of disk space. Releases before 0.7.0 drop this field.
-    #[prost(message, optional, tag = "5")]
-    pub(crate) held: Option<Held>,
-}
-
-/// The size that the archive had before a shortage of disk space.
-#[derive(Clone, Copy, PartialEq, Eq, Message)]
-pub(crate) struct Held {
-    #[prost(uint64, tag = "1")]
-    pub(crate) bytes: u64,
-    /// The time of the eviction.
-    #[prost(uint64, tag = "2")]
-    pub(crate) at_ms: u64,
+    // Release 0.7.0 used tag 5.
 }
 
 /// A declaration from an evicted file. Other accounts' results still depend on it.
@@ -121,7 +109,6 @@ impl EvictionList {
             self.charge(*account, *evicted);
         }
         self.declarations.extend_from_slice(&new.declarations);
-        self.held = new.held.or(self.held);
     }
 }
 
@@ -183,10 +170,6 @@ impl Evictions {
 
     pub(crate) fn of(&self, node: NodeId) -> Option<Evicted> {
         self.list.lock().nodes.get(&node.0).copied()
-    }
-
-    pub(crate) fn held(&self) -> Option<Held> {
-        self.list.lock().held
     }
 
     pub(crate) fn nodes(&self) -> Vec<NodeId> {

@@ -221,11 +221,11 @@ impl TrailCore {
     pub(super) fn apply_retention(&self, store: &Store) -> io::Result<()> {
         let files = Files::of(store, &self.catalog);
         let limits = self.maintenance.enforced_retention();
-        let Allowance { capacity, is_urgent, held } = self.disk_allowance(store, &files);
+        let Allowance { capacity, is_urgent } = self.disk_allowance(store, &files);
         let capacity = limits.map_or(capacity, |limits| capacity.min(limits.archive_bytes));
         let expiry = self.expiry();
         let is_expired = |time| limits.is_some() && expiry(time);
-        let round = Round { files, node: self.node, capacity, is_urgent, held, is_expired: &is_expired };
+        let round = Round { files, node: self.node, capacity, is_urgent, is_expired: &is_expired };
         let mut report = Report::default();
         let result = round.run(&mut report);
 

@@ -5,22 +5,22 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use key_service::Barrier;
 use parking_lot::{Mutex, RwLock};
 use storage::log::{LogStore, has_next_segment};
-use storage::space::{Budget, Reserve, Space};
-use types::{NodeId, Timestamp};
+use storage::space::{Budget, Space};
+use types::NodeId;
 
 use crate::retention::disk::{DiskLimit, Measurement};
 use crate::retention::enforce::{Files, Report, Round};
 use crate::store::archive::Archive;
 use crate::store::catalog::Catalog;
-use crate::store::eviction_log::{Evictions, Held};
+use crate::store::eviction_log::Evictions;
 use crate::store::files::{ARCHIVE, LOG, RETAINED, Store, sync};
 use crate::store::keys::TrailKeys;
 use crate::store::retained::Retained;
@@ -61,6 +61,8 @@ impl UnrecordedEvictions {
 pub(super) struct DiskState {
     /// The limit, and the time of its latest measurement.
     limit: Mutex<Option<(DiskLimit, Instant)>>,
+    /// The directories of the logs and the checkpoint, and their sizes.
+    node_dirs: Mutex<Vec<(PathBuf, u64)>>,
     size: Mutex<Option<ArchiveSize>>,
     /// The free space that the Raft log and the checkpoint need now.
     needed_by_node: AtomicU64,
@@ -75,6 +77,15 @@ impl DiskState {
         self.log_limit.load(Ordering::Relaxed) < TIGHT_LOG_BYTES
     }
 
+    fn measure_node_dirs(&self) -> u64 {
+        let mut dirs = self.node_dirs.lock();
+        for (dir, bytes) in dirs.iter_mut() {
+            // The measurement fails if a checkpoint replaces the files meanwhile.
+            *bytes = storage::tree_bytes(dir).unwrap_or(*bytes);
+        }
+        dirs.iter().map(|(_, bytes)| bytes).sum()
+    }
+
     pub(super) fn set_archiving_blocked(&self, is_blocked: bool) {
         self.is_archiving_blocked.store(is_blocked, Ordering::Relaxed);
     }
@@ -85,25 +96,18 @@ impl DiskState {
 pub(super) struct Allowance {
     pub(super) capacity: u64,
     pub(super) is_urgent: bool,
-    pub(super) held: Option<Held>,
-}
-
-impl Allowance {
-    fn new(limit: &mut DiskLimit, disk: Measurement, elapsed: Duration, now: Timestamp) -> Self {
-        let capacity = limit.capacity(disk, elapsed);
-        let held = limit.held().map(|bytes| Held { bytes, at_ms: now.as_millis() });
-        Self { capacity, is_urgent: disk.free < disk.needed, held }
-    }
-}
-
-/// Continues from the latest eviction, so that a node in a restart loop loses no more than one that keeps running. Also
-/// returns the time since then.
-fn resume_limit(files: &Files<'_>, now: Timestamp) -> (DiskLimit, Duration) {
-    let Held { bytes, at_ms } = files.evictions.held().unwrap_or_default();
-    (DiskLimit::new(bytes.max(files.bytes())), now.since(Timestamp::from_millis(at_ms)))
 }
 
 impl NodeTrail {
+    /// Names the node's other directories. The trail evicts as many records as their growth requires.
+    pub fn yield_to(&self, dirs: impl IntoIterator<Item = PathBuf>) {
+        let mut limit = self.inner.disk.limit.lock();
+        let dirs = dirs.into_iter().chain([self.inner.dir.join(LOG)]);
+        *self.inner.disk.node_dirs.lock() = dirs.map(|dir| (dir, 0)).collect();
+        // Their present size is not growth.
+        *limit = None;
+    }
+
     /// Sets the free space that the node's other files need now. The trail evicts records to provide it.
     pub fn leave_free(&self, bytes: u64) {
         self.inner.disk.needed_by_node.store(bytes, Ordering::Relaxed);
@@ -124,25 +128,21 @@ impl NodeTrail {
 impl TrailCore {
     /// Measures the disk. One that does not report its size sets no limit.
     pub(super) fn disk_allowance(&self, store: &Store, files: &Files<'_>) -> Allowance {
+        let mut state = self.disk.limit.lock();
+        let node = self.disk.measure_node_dirs();
         let Ok(Budget { free, reserve, .. }) = self.options.reserve.budget(&self.dir) else {
             self.disk.log_limit.store(u64::MAX, Ordering::Relaxed);
-            return Allowance { capacity: u64::MAX, is_urgent: false, held: None };
+            return Allowance { capacity: u64::MAX, is_urgent: false };
         };
         let log_limit = (free + store.log.state().bytes) / LOG_DIVISOR;
         self.disk.log_limit.store(log_limit, Ordering::Relaxed);
         let needed = self.needed_bytes(store) + self.disk.needed_by_node.load(Ordering::Relaxed);
-        let disk = Measurement { stored: files.bytes(), free, reserve, needed };
+        let disk = Measurement { stored: files.bytes(), node, free, reserve, needed };
         *self.disk.size.lock() = Some(ArchiveSize { stored: disk.stored, fitting: disk.fitting() });
 
-        let now = (self.options.now)();
-        let mut state = self.disk.limit.lock();
-        let (mut limit, elapsed) = match state.take() {
-            Some((limit, measured_at)) => (limit, measured_at.elapsed()),
-            None => resume_limit(files, now),
-        };
-        let allowance = Allowance::new(&mut limit, disk, elapsed, now);
-        *state = Some((limit, Instant::now()));
-        allowance
+        let (limit, measured_at) = state.get_or_insert_with(|| (DiskLimit::new(disk), Instant::now()));
+        let elapsed = std::mem::replace(measured_at, Instant::now()).elapsed();
+        Allowance { capacity: limit.capacity(disk, elapsed), is_urgent: free < needed }
     }
 
     pub(super) fn is_congested(&self) -> bool {
@@ -188,8 +188,8 @@ impl TrailCore {
     }
 }
 
-/// Evicts records from the closed trail in `dir`, so that `needed` bytes are free in addition to the space for its own next
-/// segment. Leaves its log alone. Blocks.
+/// Evicts records from the closed trail in `dir`, so that the largest attainable one of `targets` is free in addition to
+/// the space for its own next segment. If none is attainable, nothing is evicted. Leaves its log alone. Blocks.
 ///
 /// # Errors
 /// Fails if the trail's files cannot be opened or deleted.
@@ -197,15 +197,14 @@ pub fn make_room(
     dir: &Path,
     node: NodeId,
     cluster: Arc<Barrier>,
-    reserve: &Reserve,
-    needed: u64,
+    targets: &[u64],
     segment_bytes: u64,
-    now: Timestamp,
 ) -> io::Result<UnrecordedEvictions> {
     let mut unrecorded = UnrecordedEvictions::default();
-    let needed = needed + if has_next_segment(&dir.join(LOG)) { 0 } else { segment_bytes };
-    let Budget { free, reserve, .. } = reserve.budget(dir)?;
-    if free >= needed || !dir.join(TrailKeys::FILE).try_exists()? {
+    let next_segment = if has_next_segment(&dir.join(LOG)) { 0 } else { segment_bytes };
+    let targets = || targets.iter().map(|target| target + next_segment);
+    let free = Space::of(dir)?.free;
+    if targets().all(|target| target <= free) || !dir.join(TrailKeys::FILE).try_exists()? {
         return Ok(unrecorded);
     }
     let keys = TrailKeys::open(dir, node, cluster).map_err(io::Error::other)?;
@@ -225,17 +224,19 @@ pub fn make_room(
         measured: &measured,
     };
 
-    let (mut limit, elapsed) = resume_limit(&files, now);
-    let disk = Measurement { stored: files.bytes(), free, reserve, needed };
-    let Allowance { capacity, is_urgent, held } = Allowance::new(&mut limit, disk, elapsed, now);
-    let round = Round { files, node, capacity, is_urgent, held, is_expired: &|_| false };
-    while files.bytes() > capacity {
+    let Some(target) = targets().filter(|target| *target <= free + files.bytes()).max() else { return Ok(unrecorded) };
+    loop {
+        // Files occupy whole blocks, so only the file system knows how much an eviction has freed.
+        let missing = target.saturating_sub(Space::of(dir)?.free);
+        if missing == 0 {
+            return Ok(unrecorded);
+        }
+        let capacity = files.bytes().saturating_sub(missing);
         let mut report = Report::default();
-        round.run(&mut report)?;
+        Round { files, node, capacity, is_urgent: true, is_expired: &|_| false }.run(&mut report)?;
         if report.evicted.is_empty() {
-            break;
+            return Ok(unrecorded);
         }
         unrecorded.add(&report.evicted);
     }
-    Ok(unrecorded)
 }

@@ -9,14 +9,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use audit::{NodeTrail, UnrecordedEvictions};
-use consensus::{Clock, LOG_DIR, Replica, STATE_DIR, ensure_not_in_use};
+use consensus::{LOG_DIR, Replica, STATE_DIR, ensure_not_in_use};
 use key_service::Barrier;
 use storage::SledStateStore;
 use storage::log::has_next_segment;
 use storage::space::{Budget, NodeNeeds, Reserve, SLACK_BYTES};
 
 use crate::audit::trail::AUDIT_DIR;
-use crate::clock::NodeClock;
 use crate::config::{Audit, Config, Storage};
 
 const UPDATE_INTERVAL: Duration = Duration::from_millis(500);
@@ -48,14 +47,18 @@ fn evict_for_start(config: &Config, barrier: Arc<Barrier>, reserve: &Reserve) ->
     // If the node's own files have taken the reserve, nobody else will return it.
     let own: io::Result<u64> = [LOG_DIR, STATE_DIR, AUDIT_DIR].iter().map(|dir| bytes_in(&data_dir.join(dir))).sum();
     let foreign = space.total.saturating_sub(space.free).saturating_sub(own?);
-    let needed = (checkpoint + SLACK_BYTES + missing_segment(config)).max(space.reserve.saturating_sub(foreign));
+    let targets = [checkpoint + SLACK_BYTES + missing_segment(config), space.reserve.saturating_sub(foreign)];
     let segment_bytes = config.audit.options(&config.storage).segment_bytes;
     let trail = data_dir.join(AUDIT_DIR);
-    Ok(audit::make_room(&trail, config.node.id, barrier, reserve, needed, segment_bytes, NodeClock.now())?)
+    Ok(audit::make_room(&trail, config.node.id, barrier, &targets, segment_bytes)?)
 }
 
 /// Keeps the reserve and the trail up to date for as long as the node runs.
 pub(crate) async fn watch(config: Arc<Config>, replica: Replica, trail: Arc<NodeTrail>) {
+    let dirs = [LOG_DIR, STATE_DIR].map(|dir| config.node.data_dir.join(dir));
+    let yielding = trail.clone();
+    // The trail holds a lock while it measures the disk.
+    let _cancelled = tasks::blocking(move || yielding.yield_to(dirs)).await;
     loop {
         let config = config.clone();
         let reserve = trail.reserve().clone();
