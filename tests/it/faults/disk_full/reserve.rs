@@ -149,6 +149,34 @@ async fn paused_sink_neither_loses_nor_repeats_records() {
     assert_eq!(delivered.unwrap(), reads);
 }
 
+#[ignore = "cluster, mount, faketime"]
+#[test]
+fn full_destination_loses_its_expired_backups() {
+    let mut clock = testkit::Provision::from_environment().unwrap().clock_offset_env(0).unwrap();
+    clock[1] = ("FAKETIME", "-3h".to_owned());
+    let cluster = Cluster::start_with(1, &clock.each_ref().map(|(name, value)| (*name, value.as_str()))).unwrap();
+    let destination = cluster.dir().join("backups");
+    fs::create_dir(&destination).unwrap();
+    let disk = SmallDisk::mount_over(&destination, 4 * MIB).unwrap();
+    let run = |line: &str| cluster.conclave(line.split(' ')).stdin("value").run().unwrap().success().unwrap();
+    for number in 0..5 {
+        run(&format!("secret create {number}"));
+        run(&format!("backup create --to {}", destination.display()));
+    }
+    disk.fill(0).unwrap();
+    cluster.kill_9(&[1]).unwrap();
+    cluster.restart_command(1).envs([("FAKETIME", "+0")]).run().unwrap().success().unwrap();
+
+    run(&format!("backup schedule set --every 1m --keep 1h --to {}", destination.display()));
+
+    until("only the last three backups to remain", WAIT_TIMEOUT, || {
+        let files = fs::read_dir(&destination)?.flatten();
+        let backups = files.filter(|file| file.path().extension().is_some_and(|it| it == "backup"));
+        Ok((backups.count() == 3).then_some(()))
+    })
+    .unwrap();
+}
+
 #[ignore = "cluster, mount, heavy"]
 #[test]
 fn join_refuses_a_second_trail_that_does_not_fit() {

@@ -10,7 +10,9 @@ use std::time::{Duration, Instant};
 
 use ::backup_store::{BackupDestination, DestinationError};
 use audit::Trail;
-use audit::backup::{Export, ExportSource, MAX_FILE_BYTES, ManifestName, Omission, Position, Series, obsolete};
+use audit::backup::{
+    Export, ExportSource, MAX_FILE_BYTES, ManifestName, Omission, Position, Segment, Series, obsolete,
+};
 use key_service::Barrier;
 use storage::space::Reserve;
 use types::Timestamp;
@@ -69,7 +71,7 @@ impl AuditCopier {
         let newest = manifests.iter().copied().find(|name| name.is_of(position.epoch, position.lineage));
         let series = self.resume(destination, barrier, newest).await.map_err(|error| error.with_causes())?;
         let series = match series {
-            Some(series) if can_continue(&series, &files, &source) => series,
+            Some(series) if can_continue(&series, &files, &source, cutoff) => series,
             replaced => {
                 let mut series = Series::new(barrier);
                 replaced.iter().try_for_each(|replaced| series.succeed(replaced)).map_err(|error| error.to_string())?;
@@ -77,11 +79,21 @@ impl AuditCopier {
             }
         };
 
+        let published_days = series.days();
         let (export, stored) = store_segments(destination, reserve, Export::new(source, series), time_slice).await?;
         let (series, faults) = export.finish();
         self.faults.extend(faults);
         let (base, series) = self.current.insert((newest, series));
-        if stored? == Copied::Part {
+        // A full destination accepts no new manifest. A restore accepts the old one without its expired segments.
+        let days = published_days.max(series.days());
+        let is_expired = |segment: &Segment| cutoff.is_some_and(|now| segment.latest.plus_days(days) < now);
+        let dispensable = series.all_segments().filter(is_expired).map(|segment| segment.name);
+        let dispensable: Vec<String> = dispensable.filter(|name| files.contains_key(name)).collect();
+        let stored = match stored {
+            Ok(stored) => stored,
+            Err(reason) => return delete(destination, dispensable).await.and(Err(reason)),
+        };
+        if stored == Copied::Part {
             self.is_unfinished = true;
             return Ok(Copied::Part);
         }
@@ -91,9 +103,10 @@ impl AuditCopier {
             self.faults.insert(format!("audit/{}, which a restore omitted, is missing or truncated", lost.name));
         }
         let (name, manifest) = series.manifest(barrier, &position);
-        if newest != Some(name) {
-            let written = destination.put_audit_file(&manifest.name, manifest.bytes, reserve).await;
-            written.map_err(|error| error.with_causes())?;
+        if newest != Some(name)
+            && let Err(error) = destination.put_audit_file(&manifest.name, manifest.bytes, reserve).await
+        {
+            return delete(destination, dispensable).await.and(Err(error.with_causes()));
         }
         *base = Some(name);
         let mut unused = obsolete(&files, series, name, oldest_backup, cutoff);
@@ -188,8 +201,14 @@ async fn inherit(
     }))
 }
 
-fn can_continue(series: &Series, files: &BTreeMap<String, u64>, source: &ExportSource) -> bool {
-    let lost = series.segments().find(|segment| files.get(&segment.name) != Some(&segment.bytes));
+fn can_continue(
+    series: &Series,
+    files: &BTreeMap<String, u64>,
+    source: &ExportSource,
+    cutoff: Option<Timestamp>,
+) -> bool {
+    let mut needed = series.segments().filter(|segment| cutoff.is_none_or(|now| segment.expires >= now));
+    let lost = needed.find(|segment| files.get(&segment.name) != Some(&segment.bytes));
     if let Some(segment) = &lost {
         tracing::warn!(
             name = segment.name,
@@ -268,6 +287,7 @@ mod tests {
         destination: BackupDestination,
         dir: TempDir,
         copier: AuditCopier,
+        reserve: Reserve,
         epoch: u64,
         index: u64,
         oldest_backup: Option<u64>,
@@ -300,7 +320,17 @@ mod tests {
             let trail = open_trail(dir.path(), 1, &barrier);
             let destination = BackupDestination::Directory(dir.path().to_owned());
             let copier = AuditCopier::default();
-            Self { trail, barrier, destination, dir, copier, epoch: 1, index: 0, oldest_backup: None }
+            Self {
+                trail,
+                barrier,
+                destination,
+                dir,
+                copier,
+                reserve: Reserve::default(),
+                epoch: 1,
+                index: 0,
+                oldest_backup: None,
+            }
         }
 
         /// Starts an epoch whose trail lacks all segments, and none of whose backups are older than itself.
@@ -330,12 +360,12 @@ mod tests {
             self.index += 1;
             let position = Position { epoch: self.epoch, lineage: [7; 16], index: self.index, at: NOW };
             let oldest_backup = self.oldest_backup;
-            let Self { destination, trail, barrier, copier, .. } = self;
+            let Self { destination, trail, barrier, copier, reserve, .. } = self;
             let cutoff = Some(cutoff);
             copier
                 .copy(Request {
                     destination,
-                    reserve: &Reserve::default(),
+                    reserve,
                     trail,
                     barrier,
                     position,
@@ -416,6 +446,21 @@ mod tests {
         assert_eq!(leader.records().await, BATCH);
         leader.copy(0, NOW.plus_days(91)).await.unwrap();
         assert!(leader.segments().await.is_empty());
+    }
+
+    #[tokio::test]
+    async fn full_destination_loses_only_expired_segments() {
+        for new_records in [1, BATCH] {
+            let mut leader = Leader::new();
+            leader.copy(BATCH, NOW).await.unwrap();
+            let everything = storage::space::NodeNeeds { minimum: u64::MAX / 2, growth: 0 };
+            leader.reserve.set_node_needs(leader.dir.path(), everything).unwrap();
+
+            leader.copy(new_records, NOW.plus_days(89)).await.unwrap_err();
+            assert_eq!(leader.segments().await.len(), 1);
+            leader.copy(0, NOW.plus_days(91)).await.unwrap_err();
+            assert!(leader.segments().await.is_empty());
+        }
     }
 
     #[tokio::test]

@@ -110,10 +110,27 @@ async fn run_backup(
         }
         Err(reason) => {
             tracing::warn!(place = &*schedule.settings.to, reason, "scheduled backup failed");
-            BackupProgress { failure: Some(failure(&reason, now)), ..before }
+            let kept = match Box::pin(free_space(pipeline, schedule, &before.verified)).await {
+                Ok(left) => recounted(before.kept, &left),
+                Err(error) => {
+                    tracing::warn!(error, "backup retention failed");
+                    before.kept
+                }
+            };
+            BackupProgress { failure: Some(failure(&reason, now)), kept, ..before }
         }
     };
     record_result(pipeline, NoteBackup { since: schedule.since, progress }).await;
+}
+
+/// Applies retention after a failed backup, because the destination may be full of expired ones.
+async fn free_space(
+    pipeline: &Pipeline<Replica>,
+    schedule: &BackupSchedule,
+    verified: &[u64],
+) -> Result<Vec<u64>, String> {
+    let destination = destination::open_destination(pipeline, &schedule.settings).await?;
+    apply_retention(&destination, pipeline, schedule, verified).await
 }
 
 async fn create_and_verify(
@@ -283,17 +300,23 @@ fn retained_groups(
         });
     }
     if let Some(left) = left {
-        let ends: Vec<u64> = groups.iter().skip(1).map(|group| group.from).chain([u64::MAX]).collect();
-        for (group, end) in groups.iter_mut().zip(ends) {
-            let count = left.iter().filter(|index| (group.from..end).contains(*index)).count();
-            group.count = u64::try_from(count).unwrap_or(u64::MAX);
-        }
+        groups = recounted(groups, left);
     } else if let Some(last) = groups.last_mut() {
         // Keep the other counts, so that an operator does not conclude that an old key is no longer needed.
         last.count += 1;
     }
-    groups.retain(|group| group.count > 0);
     groups.split_off(groups.len().saturating_sub(MAX_GROUPS))
+}
+
+/// Counts the backups that are `left` in each group, and drops the empty groups.
+fn recounted(mut groups: Vec<RetainedBackups>, left: &[u64]) -> Vec<RetainedBackups> {
+    let ends: Vec<u64> = groups.iter().skip(1).map(|group| group.from).chain([u64::MAX]).collect();
+    for (group, end) in groups.iter_mut().zip(ends) {
+        let count = left.iter().filter(|index| (group.from..end).contains(*index)).count();
+        group.count = u64::try_from(count).unwrap_or(u64::MAX);
+    }
+    groups.retain(|group| group.count > 0);
+    groups
 }
 
 /// Proposes the result until it is applied or rejected. It is rejected if the schedule has changed in the meantime.
