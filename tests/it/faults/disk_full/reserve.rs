@@ -80,7 +80,7 @@ async fn more_records_than_fit_fail_no_request() {
         assert!(evicted > 0, "node {id} cannot have kept all records");
     }
     verify(&cluster);
-    for text in ["paused until space is freed", "is evicting records", "has room for"] {
+    for text in ["is evicting records", "has room for"] {
         let is_reported = || Health::of(&cluster).findings().iter().any(|finding| finding.to_string().contains(text));
         until(&format!("health to say {text:?}"), WAIT_TIMEOUT, || Ok(is_reported().then_some(()))).unwrap();
     }

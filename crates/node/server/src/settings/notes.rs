@@ -30,7 +30,7 @@ fn file_volume(backlog: u64, written: u64, uptime: Duration) -> String {
     if backlog > 0 {
         note += &format!(", and {} of earlier records is still to come", size(backlog.saturating_mul(LINE_BYTES)));
     }
-    note + ". Rotate it: the sink pauses while its disk is almost full"
+    note + ". Rotate it: on a full disk, the sink deletes its oldest files"
 }
 
 fn small_disk(trail: &NodeTrail) -> Option<String> {

@@ -15,7 +15,7 @@ const EXTENSIONS: [&str; 4] = ["json", "jsonl", "ndjson", "log"];
 /// Allowed despite the other rules, because containers log there.
 const STDOUT: &str = "/dev/stdout";
 /// How every line of an audit file begins.
-const RECORD_START: &[u8] = br#"{"eventVersion":"#;
+pub(super) const RECORD_START: &[u8] = br#"{"eventVersion":"#;
 /// The number of bytes of an existing file that are inspected.
 const INSPECTED_BYTES: u64 = 64;
 

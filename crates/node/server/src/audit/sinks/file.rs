@@ -1,11 +1,13 @@
 //! The file sink: one line per record. A record is confirmed when the file has been synced.
 //!
-//! The sink pauses before it would use the [reserve](storage::space) of its disk, and is retried like a failing one.
+//! Before it would use the [reserve](storage::space) of its disk, the sink deletes its oldest files. If that is not enough,
+//! it pauses, and is retried like a failing one.
 
 use std::fs::{self, File, OpenOptions, Permissions};
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use anyhow::{Context, bail, ensure};
 use rustix::fs::{Access, access};
@@ -15,7 +17,7 @@ use super::confinement::Confinement;
 use super::event::lines;
 use super::feed::Feed;
 use super::inspection::inspect;
-use super::{BATCH_BYTES, Step};
+use super::{BATCH_BYTES, Step, rotation};
 
 /// Mode of a new file. It is group-readable so that a log shipper in the node's group can read it.
 const MODE: u32 = 0o640;
@@ -92,7 +94,36 @@ impl FileSink {
         Ok(Step::after_batch(feed))
     }
 
+    /// Rotates and deletes the sink's own files as the disk fills up.
+    fn make_room(&mut self, bytes: u64, reserve: &Reserve) -> io::Result<()> {
+        // A link, such as /dev/stdout, leads to a file that belongs to someone else.
+        let metadata = fs::symlink_metadata(&self.path).ok();
+        let Ok(budget) = reserve.budget(&self.path) else { return Ok(()) };
+        if metadata.as_ref().is_some_and(|metadata| !metadata.is_file()) {
+            return Ok(());
+        }
+        let is_due = metadata.is_some_and(|metadata| rotation::is_due(metadata.len(), &budget));
+        let missing = budget.missing_for(bytes);
+        if !is_due && missing == 0 {
+            return Ok(());
+        }
+        // An open file would keep its space.
+        self.open = None;
+        self.check_confinement().map_err(io::Error::other)?;
+        if is_due {
+            rotation::rotate(&self.path, SystemTime::now())?;
+        }
+        if missing > 0 {
+            rotation::delete_oldest(&self.path, missing, SystemTime::now())?;
+        }
+        Ok(())
+    }
+
     fn append(&mut self, lines: &str, reserve: &Reserve) -> io::Result<()> {
+        if let Err(error) = self.make_room(lines.len() as u64, reserve) {
+            // The file may still be writable, for example in a read-only directory. If not, the write reports it.
+            tracing::debug!(%error, path = %self.path.display(), "cannot rotate or delete the audit sink's files");
+        }
         let mut file = match self.open.take().filter(|file| self.is_in_place(file)) {
             Some(file) => file,
             None => self.reopen()?,

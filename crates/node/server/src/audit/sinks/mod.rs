@@ -13,6 +13,7 @@ mod file;
 mod https;
 mod inspection;
 mod removed_nodes;
+mod rotation;
 mod running;
 mod syslog;
 #[cfg(test)]
