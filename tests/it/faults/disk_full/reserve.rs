@@ -218,9 +218,10 @@ async fn create(cluster: &Cluster, id: u64, name: &str) -> Result<()> {
     Ok(())
 }
 
-/// Stands in for hours of traffic, because long, random names make records that hardly compress.
+/// Stands in for hours of traffic, because long, random names make records that hardly compress. They have no
+/// capitals, or they would be concealed as credentials.
 async fn record_noise(cluster: &Cluster, id: u64, rng: &mut Rng) -> Result<()> {
-    let name = |_| (0..NAME_BYTES).map(|_| rng.alphanumeric()).collect();
+    let name = |_| (0..NAME_BYTES).map(|_| rng.digit(36)).collect();
     let secret_id_list = (0..NAMES_PER_BATCH).map(name).collect();
     let request = BatchGetSecretValueRequest { secret_id_list, ..BatchGetSecretValueRequest::default() };
     cluster.secrets(id)?.batch_get_secret_value(request).await?;

@@ -302,6 +302,11 @@ impl<'a> OpenRecord<'a> {
         self.parameters = Parameters::of(operation.request, input);
     }
 
+    /// Notes a name that is not among the parameters and need not exist, so that it is concealed if it is a credential.
+    pub(crate) fn add_search_term(&mut self, term: &str) {
+        self.parameters.misplaced.add_search_term(term);
+    }
+
     /// Returns whether this read's response may contain a secret. Other reads write no intent record, so if they do
     /// return a secret, they wait for their final record.
     pub(crate) const fn may_return_secrets(&self) -> bool {
@@ -496,10 +501,11 @@ impl<'a> OpenRecord<'a> {
         record.resources = resource.into_iter().chain(self.resources.drain(..)).collect();
         record.resources.extend(source_key.map(Resource::from_arn));
         record.decision = decision.map(|decision| decided(decision, self.take_questions(&record.region)));
-        if record.failure.is_some() || self.batch.iter().any(|item| item.failure.is_some()) {
+        record.details.append(&mut self.details);
+        let has_failed = record.failure.is_some() || self.batch.iter().any(|item| item.failure.is_some());
+        if self.parameters.misplaced.applies(has_failed) {
             self.parameters.misplaced.conceal_record(&mut record);
         }
-        record.details.append(&mut self.details);
         record.version_id = version_id;
         record.applied_index = self.applied_index;
         record.details.extend(self.subject.take().map(|subject| ("subject".to_owned(), Value::Text(subject))));

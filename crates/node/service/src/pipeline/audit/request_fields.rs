@@ -33,7 +33,7 @@ impl Parameters {
     pub(super) fn of(message: &Message, input: &mut dyn Input) -> Self {
         let mut members = members(message, input);
         let bytes = size(&members);
-        let misplaced = Misplaced::find(&members);
+        let misplaced = Misplaced::find(&mut members);
         if bytes > limits::PARAMETERS_BYTES {
             // A truncated credential could no longer be found.
             misplaced.conceal_parameters(&mut members);
@@ -46,7 +46,7 @@ impl Parameters {
     /// failed request has a smaller limit, because callers can send anything.
     pub(super) fn show(&mut self, record: &mut Record, is_refused: bool) {
         let max = if is_refused { limits::REFUSED_PARAMETERS_BYTES } else { limits::PARAMETERS_BYTES };
-        let conceals = is_refused && !self.misplaced.is_empty();
+        let conceals = self.misplaced.applies(is_refused);
         if self.bytes <= max && !conceals {
             if !self.members.is_empty() {
                 record.parameters = std::mem::take(&mut self.members);
@@ -54,8 +54,10 @@ impl Parameters {
             return;
         }
         record.parameters.clone_from(&self.members);
-        if is_refused {
+        if conceals {
             self.misplaced.conceal_parameters(&mut record.parameters);
+        }
+        if is_refused {
             fit(&mut record.parameters, max);
         }
         if self.bytes <= max {
@@ -102,7 +104,9 @@ fn value(message: Option<&Message>, slot: Slot<'_>) -> Option<Value> {
         Slot::Integer(number) => number.map(Value::Integer),
         Slot::Number(number) => number.map(|number| Value::Text(number.to_string())),
         Slot::Timestamp(moment) => moment.and_then(|moment| format_date(moment, DATE)).map(Value::Text),
-        Slot::Texts(texts) => texts.as_ref().map(|texts| Value::List(texts.iter().cloned().map(Value::Text).collect())),
+        Slot::Texts(texts) => texts
+            .as_ref()
+            .map(|texts| Value::List(texts.iter().map(|text| Value::Text(without_credentials(text))).collect())),
         Slot::Map(pairs) => pairs.as_ref().map(|pairs| {
             Value::Map(pairs.iter().map(|(key, value)| (key.clone(), Value::Text(value.clone()))).collect())
         }),

@@ -137,12 +137,6 @@ pub(crate) fn subject(action: &str) -> Option<Subject> {
     })
 }
 
-/// Returns whether a parameter holds the name of a resource.
-pub(super) fn is_identifier(parameter: &str) -> bool {
-    ["name", "secretIdList", "policyName", "kmsKeyId"].contains(&parameter)
-        || PARAMETERS.iter().any(|(name, _)| *name == parameter)
-}
-
 /// Adds the resources that the authorizer has not reported.
 pub(super) fn add(record: &mut Record, action: &str) {
     let authorized = record.resources.len();

@@ -22,6 +22,9 @@ const RESOURCE_OVERHEAD_BYTES: usize = 64;
 /// Records have a size limit, so secrets that do not fit are only counted. Existing secrets come first, so that made-up
 /// names cannot displace them.
 pub(super) fn describe(request: &WatchRequest, ctx: &RequestContext<'_>, record: &mut OpenRecord<'_>) {
+    for name in request.targets.iter().map(|target| &target.secret.given).chain(&request.prefixes) {
+        record.add_search_term(name);
+    }
     let mut resources: Vec<_> = request.targets.iter().map(|target| resource(&target.secret, ctx)).collect();
     resources.sort_by(|(exists, one), (other_exists, other)| (other_exists, &one.arn).cmp(&(exists, &other.arn)));
     resources.dedup_by(|(_, one), (_, other)| one.arn == other.arn);

@@ -2,6 +2,7 @@
 
 use std::time::SystemTime;
 
+use api::audit::{LookupAttributeInput, SearchEventsInput};
 use api::cluster::SetClientAuthorityInput;
 use api::monitoring::DeleteAlarmsInput;
 use api::topics::SubscribeInput;
@@ -12,6 +13,7 @@ use types::{ErrorCode, Principal};
 
 use crate::Request;
 use crate::admin::certificates::SetClientAuthority;
+use crate::cloudtrail::SearchEvents;
 use crate::cloudwatch::DeleteAlarms;
 use crate::iam::AttachUserPolicy;
 use crate::iam::messages::AttachUserPolicyInput;
@@ -20,8 +22,10 @@ use crate::kms::{Encrypt, ReEncrypt};
 use crate::operations::action_of;
 use crate::pipeline::audit::{Subject, subject};
 use crate::pipeline::authorize::{Decision, Effect};
-use crate::secrets::PutResourcePolicy;
-use crate::secrets::messages::PutResourcePolicyInput;
+use crate::secrets::messages::{
+    BatchGetSecretValueInput, CreateSecretInput, GetSecretValueInput, PutResourcePolicyInput,
+};
+use crate::secrets::{BatchGetSecretValue, CreateSecret, GetSecretValue, PutResourcePolicy};
 use crate::tests::support::principals::People;
 use crate::tests::support::world::{World, account, bytes, text};
 
@@ -174,4 +178,49 @@ async fn re_encrypt_record_names_both_keys() {
     let output = people.world.read::<ReEncrypt>(input).await.unwrap();
     let arns: Vec<String> = last(&people.world).resources.into_iter().map(|resource| resource.arn).collect();
     assert_eq!(arns, [output.key_id, output.source_key_id]);
+}
+
+/// The secret access key in AWS's documentation.
+const CREDENTIAL: &str = "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY";
+
+fn assert_concealed(world: &World, case: &str) {
+    let records = format!("{:?}", world.trail.records());
+    assert!(!records.contains("K7MDENG"), "{case}: {:?}", last(world));
+}
+
+#[tokio::test]
+async fn credential_in_a_batch_is_not_recorded() {
+    let people = People::new();
+    people.allow("*", "*");
+    let arn = format!("arn:aws:secretsmanager:us-east-1:123456789012:secret:{CREDENTIAL}");
+    for name in [CREDENTIAL.to_owned(), CREDENTIAL.repeat(40), arn] {
+        let input = BatchGetSecretValueInput { secret_id_list: Some(vec![name.clone()]), ..Default::default() };
+        people.read::<BatchGetSecretValue>(input).await.unwrap();
+        assert_concealed(&people.world, &name);
+    }
+
+    // A denial quotes the name, and its message is cut off.
+    people.allow("secretsmanager:BatchGetSecretValue", "*");
+    let input = BatchGetSecretValueInput { secret_id_list: Some(vec![CREDENTIAL.repeat(40)]), ..Default::default() };
+    people.read::<BatchGetSecretValue>(input).await.unwrap();
+    assert_concealed(&people.world, "denied");
+}
+
+#[tokio::test]
+async fn credential_in_another_field_is_not_recorded() {
+    let people = People::new();
+    let world = &people.world;
+    world.create("db", Some("one")).await.unwrap();
+
+    let get = GetSecretValueInput { secret_id: text("db"), version_stage: text(CREDENTIAL), ..Default::default() };
+    world.read::<GetSecretValue>(get).await.unwrap_err();
+    assert_concealed(world, "version stage");
+
+    people.write::<CreateSecret>(CreateSecretInput { name: text(CREDENTIAL), ..Default::default() }).await.unwrap_err();
+    assert_concealed(world, "denied creation");
+
+    let attribute = LookupAttributeInput { attribute_key: text("ResourceName"), attribute_value: text(CREDENTIAL) };
+    let search = SearchEventsInput { lookup_attributes: Some(vec![attribute]), ..Default::default() };
+    assert!(world.read::<SearchEvents>(search).await.is_ok());
+    assert_concealed(world, "search term");
 }
