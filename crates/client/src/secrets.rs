@@ -190,7 +190,7 @@ impl PutSecretValue {
     }
 
     /// Applies the write only if this version is AWSCURRENT. Otherwise, the request fails with PreconditionNotMet and
-    /// changes nothing.
+    /// changes nothing. An empty ID requires that the secret has no value yet.
     pub fn expected_current_version_id(mut self, version_id: impl Into<String>) -> Self {
         self.message.expected_current_version_id = Some(version_id.into());
         self
@@ -399,7 +399,7 @@ impl UpdateSecret {
     }
 
     /// Applies the write only if this version is AWSCURRENT. Otherwise, the request fails with PreconditionNotMet and
-    /// changes nothing.
+    /// changes nothing. An empty ID requires that the secret has no value yet.
     pub fn expected_current_version_id(mut self, version_id: impl Into<String>) -> Self {
         self.message.expected_current_version_id = Some(version_id.into());
         self

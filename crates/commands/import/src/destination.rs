@@ -136,13 +136,13 @@ impl Destination<'_> {
             Step::Put { version, labels, expected_current } => {
                 let mut request = PutSecretValue::new(arn, copy(&version.value)).client_request_token(&version.id);
                 request = labels.iter().fold(request, PutSecretValue::version_stage);
-                request = expected_current.iter().fold(request, PutSecretValue::expected_current_version_id);
-                client.put_secret_value(request).await.map(drop)
+                request = request.expected_current_version_id(expected_current.as_deref().unwrap_or_default());
+                client.put_secret_value(request.refuse_if_rotating(true)).await.map(drop)
             }
             Step::MoveLabel { label, from, to } => {
                 let mut request = UpdateSecretVersionStage::new(arn, label).move_to_version_id(to);
                 request = from.iter().fold(request, UpdateSecretVersionStage::remove_from_version_id);
-                client.update_secret_version_stage(request).await.map(drop)
+                client.update_secret_version_stage(request.refuse_if_rotating(true)).await.map(drop)
             }
             Step::SetDescription => {
                 let request = secret.description.iter().fold(UpdateSecret::new(arn), UpdateSecret::description);

@@ -11,7 +11,7 @@ use types::{ApiError, ErrorCode, Namespace, Principal, SecretArn, StagingLabel, 
 
 use crate::cluster::quotas::Quota;
 use crate::command::{
-    ApplyContext, Bootstrap, Command, CreateSecret, DeleteMode, DeleteSecret, Envelope, Proposal, Purge,
+    ApplyContext, Bootstrap, Command, CreateSecret, DeleteMode, DeleteSecret, Envelope, ExpectedCurrent, Proposal, Purge,
     PutSecretValue, RestoreSecret, TagResource, UntagResource, UpdateSecret, UpdateSecretVersionStage,
 };
 use crate::iam::{AccessKey, Binding, CertificateName, Cluster, Holder, Owner};
@@ -464,8 +464,8 @@ fn was_written_before(secret: &Secret, token: &VersionId, value: &SealedValue) -
 }
 
 /// Rejects a conditional write if the current version is not the expected one.
-fn check_expected_version(secret: &Secret, expected: Option<&VersionId>, errors: Errors) -> Result<(), ApiError> {
-    if expected.is_none() || secret.version_with_label(&StagingLabel::Current) == expected {
+fn check_expected_version(secret: &Secret, expected: Option<&ExpectedCurrent>, errors: Errors) -> Result<(), ApiError> {
+    if expected.is_none_or(|expected| secret.version_with_label(&StagingLabel::Current) == expected.version()) {
         return Ok(());
     }
     Err(errors.unexpected_current_version())

@@ -372,6 +372,33 @@ pub struct CreateSecret {
     pub add_replicas: AddReplicas,
 }
 
+/// The condition of a compare-and-swap.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ExpectedCurrent {
+    /// This version is AWSCURRENT.
+    Version(VersionId),
+    /// The secret has no value yet.
+    NoValue,
+}
+
+impl ExpectedCurrent {
+    const fn level(condition: Option<&Self>) -> Level {
+        match condition {
+            None => Level::FIRST,
+            Some(Self::Version(_)) => Level(2),
+            Some(Self::NoValue) => Level(8),
+        }
+    }
+
+    /// Returns the version that must be AWSCURRENT, if any.
+    pub const fn version(&self) -> Option<&VersionId> {
+        match self {
+            Self::Version(id) => Some(id),
+            Self::NoValue => None,
+        }
+    }
+}
+
 /// Adds a version to a secret.
 #[derive(Clone, PartialEq, Eq)]
 pub struct PutSecretValue {
@@ -383,13 +410,12 @@ pub struct PutSecretValue {
     pub value: SealedValue,
     /// The staging labels for the new version. AWSCURRENT if the request specified none.
     pub stages: Vec<StagingLabel>,
-    /// If set, the write succeeds only if this version is AWSCURRENT.
-    pub expected_current: Option<VersionId>,
+    pub expected_current: Option<ExpectedCurrent>,
 }
 
 impl PutSecretValue {
     const fn level(&self) -> Level {
-        if self.expected_current.is_some() { Level(2) } else { Level::FIRST }
+        ExpectedCurrent::level(self.expected_current.as_ref())
     }
 }
 
@@ -429,13 +455,12 @@ pub struct UpdateSecret {
     pub value: Option<SealedValue>,
     /// The data keys of the labelled versions, wrapped with the new key. `None` leaves them under their current key.
     pub rewrap: Option<VersionWraps>,
-    /// If set, the write succeeds only if this version is AWSCURRENT.
-    pub expected_current: Option<VersionId>,
+    pub expected_current: Option<ExpectedCurrent>,
 }
 
 impl UpdateSecret {
     const fn level(&self) -> Level {
-        if self.expected_current.is_some() { Level(2) } else { Level::FIRST }
+        ExpectedCurrent::level(self.expected_current.as_ref())
     }
 }
 

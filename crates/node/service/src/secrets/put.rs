@@ -1,8 +1,8 @@
 //! The PutSecretValue operation.
 
 use jiff::Timestamp;
-use state::{Applied, Command, Quota, Secret};
-use types::{ApiError, StagingLabel, VersionId};
+use state::{Applied, Command, ExpectedCurrent, Level, Quota, Secret};
+use types::{ApiError, ErrorCode, StagingLabel, VersionId};
 
 use super::default_key::{SecretKmsKey, sealing_keys};
 use super::encryption::seal;
@@ -23,7 +23,7 @@ pub(crate) fn plan_value<T>(
     token: &VersionId,
     value: &SecretValue,
     stages: &[StagingLabel],
-    expected_current: Option<VersionId>,
+    expected_current: Option<ExpectedCurrent>,
     ctx: &RequestContext<'_>,
 ) -> Result<Plan<T>, ApiError> {
     let key = SecretKmsKey::of(secret, ctx)?.or_create_command(&secret.namespace, ctx);
@@ -38,8 +38,26 @@ pub(crate) fn plan_value<T>(
         token: token.clone(),
         value: seal(&keys, &of, value, ctx)?,
         stages: stages.to_vec(),
-        expected_current,
+        expected_current: storable_condition(expected_current, secret, token, ctx)?,
     })))
+}
+
+/// Returns the condition for the command. Until an upgrade is finalized, the log cannot hold "no value", which is then
+/// checked against the request's snapshot instead.
+pub(super) fn storable_condition(
+    expected: Option<ExpectedCurrent>,
+    secret: &Secret,
+    token: &VersionId,
+    ctx: &RequestContext<'_>,
+) -> Result<Option<ExpectedCurrent>, ApiError> {
+    if expected != Some(ExpectedCurrent::NoValue) || ctx.state().level() >= Level(8) {
+        return Ok(expected);
+    }
+    let is_retry = secret.version(token).is_some();
+    if secret.version_with_label(&StagingLabel::Current).is_some() && !is_retry {
+        return Err(ApiError::new(ErrorCode::PreconditionNotMet, "The write was rejected, because the secret has a value."));
+    }
+    Ok(None)
 }
 
 /// Rejects a secret whose current value belongs to its rotator.

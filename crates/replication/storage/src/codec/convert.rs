@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use arcstr::ArcStr;
 use bytes::Bytes;
-use state::{BuiltInPolicy, DataId, GrantId, Level, Lineage, Parent, SecretUid};
+use state::{BuiltInPolicy, DataId, ExpectedCurrent, GrantId, Level, Lineage, Parent, SecretUid};
 use types::{
     AccessKeyId, AccountId, AliasName, Decimal, GroupName, IamPath, KeyId, Month, NodeId, PolicyName, ProposalId,
     Region, RoleName, SecretArn, SecretName, SessionName, StagingLabel, Timestamp, UniqueId, UserName, VersionId,
@@ -64,6 +64,8 @@ forms! {
     AliasName as String: |name| name.as_str().to_owned(), |name| AliasName::parse(&name).ok();
     ArcStr as String: |text| text.as_str().to_owned(), |text| Some(text.into());
     BuiltInPolicy as String: |policy| policy.name().to_owned(), |name| BuiltInPolicy::named(&name);
+    ExpectedCurrent as String: |expected| expected.version().map_or("", VersionId::as_str).to_owned(),
+        |id| if id.is_empty() { Some(ExpectedCurrent::NoValue) } else { VersionId::parse(&id).ok().map(ExpectedCurrent::Version) };
     GroupName as String: |name| name.as_str().to_owned(), |name| GroupName::parse(&name).ok();
     IamPath as String: |path| path.as_str().to_owned(), |path| IamPath::parse(&path).ok();
     Parent as String: Parent::encode, |text| Parent::decode(&text);

@@ -123,6 +123,22 @@ fn level_8_matches_golden() {
 }
 
 #[test]
+fn first_value_condition_matches_golden() {
+    let golden = Golden::parse(include_str!("../../../../../tests/golden/storage/level-8.txt"));
+    let command = Command::PutSecretValue(state::PutSecretValue {
+        target: arn(),
+        token: version_id('b'),
+        value: super::value(),
+        stages: Vec::new(),
+        expected_current: Some(state::ExpectedCurrent::NoValue),
+    });
+    assert_eq!(command.level(), Level(8));
+    let envelope = envelope_of(command);
+    golden.check("put-first-value", &encode_envelope(&envelope));
+    assert_eq!(decode_envelope(golden.bytes("put-first-value")), Ok(envelope));
+}
+
+#[test]
 fn token_revocation_matches_golden() {
     let golden = Golden::parse(include_str!("../../../../../tests/golden/storage/level-5.txt"));
     let sealed: Arc<[u8]> = [7].into();

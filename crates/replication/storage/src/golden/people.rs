@@ -35,7 +35,7 @@ fn login_and_session_commands_match_golden() {
         Command::PutLoginProfile(PutLoginProfile { user: user(), user_changed_at: 4, decided_on: 5, password })
     };
     let token = version_id('b');
-    let expected_current = Some(version_id('a'));
+    let expected_current = Some(state::ExpectedCurrent::Version(version_id('a')));
     let put = PutSecretValue { target: arn(), token, value: value(), stages: Vec::new(), expected_current };
     for (name, command) in [
         ("put-login-profile", profile(Some(password()))),

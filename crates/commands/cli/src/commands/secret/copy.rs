@@ -150,13 +150,16 @@ async fn create_copy(
     let mut created = client.create_secret(request).await?;
     let stored = async {
         protection.attach(client, &created.arn, name).await?;
-        anyhow::Ok(client.put_secret_value(PutSecretValue::new(&created.arn, value)).await?)
+        let request = PutSecretValue::new(&created.arn, value).expected_current_version_id("");
+        anyhow::Ok(client.put_secret_value(request).await?)
     };
     match stored.await {
         Ok(version) => {
             created.version_id = Some(version.version_id);
             print_created(&created, output)
         }
+        // The secret now holds another client's value.
+        Err(error) if error.downcast_ref().and_then(client::Error::code) == Some(ErrorCode::PreconditionNotMet) => Err(error),
         Err(error) => match client.delete_secret(DeleteSecret::new(&created.arn).force_without_recovery()).await {
             Ok(_) => Err(error),
             Err(kept) => Err(anyhow!("{error:#}\nThe unfinished copy could not be deleted: {kept}")),
@@ -201,10 +204,9 @@ async fn overwrite(
     if let Some(current) = current {
         Box::pin(warn_about_lost_keys(client, existing, current, &value)).await;
     }
-    let mut request = PutSecretValue::new(&existing.arn, value);
-    if let Some(current) = current {
-        request = request.expected_current_version_id(current);
-    }
+    let request = PutSecretValue::new(&existing.arn, value)
+        .expected_current_version_id(current.map_or("", String::as_str))
+        .refuse_if_rotating(!force);
     put(client, request, Change::Keep, output).await
 }
 

@@ -6,7 +6,6 @@ use client::{Client, ErrorCode, PutSecretValue, Reason, Secret, SecretDescriptio
 use diff::Followed;
 use inject::variables;
 use serde_json::json;
-use sha2::{Digest, Sha256};
 use types::ApiError;
 use types::limits::SECRET_VALUE_BYTES;
 use types::report::Usage;
@@ -134,17 +133,9 @@ impl Base {
         force: bool,
     ) -> anyhow::Result<Option<SecretVersion>> {
         let request = PutSecretValue::new(&self.arn, SecretValue::string(text)).refuse_if_rotating(!force);
-        let request = match &self.current {
-            Some(current) => request.expected_current_version_id(&current.version_id),
-            None if Self::read(client, &self.arn).await?.current.is_some() => return Ok(None),
-            // A write cannot require that there is no value. Instead, all first writes of `set` and `edit` use the same
-            // version ID, so that only one of them succeeds.
-            None => request.client_request_token(first_version_id(&self.arn)),
-        };
+        let request = request.expected_current_version_id(self.current.as_ref().map_or("", |it| &it.version_id));
         match client.put_secret_value(request).await {
-            Err(error) if matches!(error.code(), Some(ErrorCode::PreconditionNotMet | ErrorCode::ResourceExists)) => {
-                Ok(None)
-            }
+            Err(error) if error.code() == Some(ErrorCode::PreconditionNotMet) => Ok(None),
             result => Ok(Some(result?)),
         }
     }
@@ -160,12 +151,6 @@ impl Base {
         json["Unchanged"] = json!(true);
         output.print_done(&json, &format!("{}: unchanged", self.name), &line)
     }
-}
-
-fn first_version_id(arn: &str) -> String {
-    let mut bytes = [0; 16];
-    bytes.copy_from_slice(&Sha256::digest(arn)[..16]);
-    uuid::Builder::from_random_bytes(bytes).into_uuid().to_string()
 }
 
 /// Fails as the cluster does for a rotating secret, for a command that must know before it writes.

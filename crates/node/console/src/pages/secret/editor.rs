@@ -305,22 +305,13 @@ pub(super) async fn create(visit: &Visit<'_>) -> Result<Response, ApiError> {
 
 pub(super) async fn save(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let draft = Draft::edited(&visit.form)?;
-    let token = visit.form.get("token");
-    // PutSecretValue has no condition for "there is no value yet". A repeated submission finds its own version.
-    if draft.base.is_empty() {
-        let head = Head::load(visit, "value").await?;
-        let current = Current::load(visit, &head).await?;
-        if !current.version.is_empty() && current.version != token {
-            return show_conflict(visit, head, draft, current).await;
-        }
-    }
     let saved = call!(
         visit,
         PutSecretValueInput {
             secret_id: visit.name(),
-            client_request_token: token,
+            client_request_token: visit.form.get("token"),
             secret_string: Plaintext::copy_from(draft.text.as_bytes()),
-            expected_current_version_id: visit.form.non_empty("base"),
+            expected_current_version_id: visit.form.get("base"),
             refuse_if_rotating: !visit.form.has("force"),
         }
     );

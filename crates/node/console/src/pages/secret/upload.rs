@@ -73,7 +73,7 @@ pub(super) async fn save(visit: &Visit<'_>) -> Result<Response, ApiError> {
             client_request_token: form.get("token"),
             secret_string: is_text.then(value),
             secret_binary: (!is_text).then(value),
-            expected_current_version_id: form.non_empty("base"),
+            expected_current_version_id: form.get("base"),
             refuse_if_rotating: !form.has("force"),
         }
     );

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use state::DeleteMode;
+use state::{DeleteMode, ExpectedCurrent};
 use types::{ApiError, SecretArn, SecretName, StagingLabel, Tag, VersionId};
 
 use super::replication::RequestedReplicas;
@@ -63,7 +63,7 @@ pub(crate) struct PutSecretValueRequest {
     /// Non-empty and without duplicates. Defaults to AWSCURRENT.
     pub(crate) stages: Vec<StagingLabel>,
     /// If set, the write succeeds only if this version is AWSCURRENT.
-    pub(crate) expected_current: Option<VersionId>,
+    pub(crate) expected_current: Option<ExpectedCurrent>,
     /// If true, the write fails instead of changing the current value of a rotating secret.
     pub(crate) refuse_if_rotating: bool,
 }
@@ -105,7 +105,7 @@ pub(crate) struct UpdateSecretRequest {
     /// An error in `SecretString` or `SecretBinary` is deferred, and reported only if the secret exists.
     pub(crate) value: Result<Option<SecretValue>, ApiError>,
     /// If set, the write succeeds only if this version is AWSCURRENT.
-    pub(crate) expected_current: Option<VersionId>,
+    pub(crate) expected_current: Option<ExpectedCurrent>,
     /// If true, the write fails instead of changing the current value of a rotating secret.
     pub(crate) refuse_if_rotating: bool,
 }

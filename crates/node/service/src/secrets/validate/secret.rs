@@ -1,6 +1,6 @@
 //! Parsing of operations on a single secret.
 
-use state::DeleteMode;
+use state::{DeleteMode, ExpectedCurrent};
 use types::{ApiError, ErrorCode, Namespace, Plaintext, SecretName, StagingLabel, VersionId, limits};
 
 use super::replication::take_replicas;
@@ -154,8 +154,11 @@ pub(crate) fn update_secret(input: UpdateSecretInput, namespace: &Namespace) -> 
     })
 }
 
-fn take_expected(constraints: &mut Constraints, id: Option<&str>) -> Option<VersionId> {
-    constraints.parsed("expectedCurrentVersionId", id, 32..=64, VersionId::parse)
+fn take_expected(constraints: &mut Constraints, id: Option<&str>) -> Option<ExpectedCurrent> {
+    if id == Some("") {
+        return Some(ExpectedCurrent::NoValue);
+    }
+    constraints.parsed("expectedCurrentVersionId", id, 32..=64, VersionId::parse).map(ExpectedCurrent::Version)
 }
 
 pub(crate) fn update_secret_version_stage(
