@@ -326,6 +326,12 @@ impl DeleteSecret {
         self.0.force_delete_without_recovery = Some(true);
         self
     }
+
+    /// See [`PutSecretValue::expected_current_version_id`].
+    pub fn expected_current_version_id(mut self, version_id: impl Into<String>) -> Self {
+        self.0.expected_current_version_id = Some(version_id.into());
+        self
+    }
 }
 
 impl<T: Into<String>> From<T> for DeleteSecret {

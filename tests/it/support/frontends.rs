@@ -337,6 +337,7 @@ fn delete(body: &Value) -> pb::DeleteSecretRequest {
         secret_id: text(body, "SecretId").unwrap_or_default(),
         recovery_window_in_days: body["RecoveryWindowInDays"].as_i64(),
         force_delete_without_recovery: body["ForceDeleteWithoutRecovery"].as_bool(),
+        expected_current_version_id: None,
     }
 }
 

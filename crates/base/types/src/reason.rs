@@ -84,6 +84,8 @@ reasons! {
     ListingNotAllowed,
     /// The request asked not to change the value of a secret that has rotation enabled.
     SecretRotates,
+    /// The request asked not to make a version current whose password a rotation has replaced.
+    ReplacedByRotation,
 }
 
 /// The start of the message for [`Reason::AuditCopyPending`].
@@ -126,6 +128,8 @@ released_errors! {
     SECRET_ROTATES = InvalidRequest, SecretRotates,
         "The secret has rotation enabled, and a value that is stored by hand does not reach its database. Nothing was \
          changed.";
+    REPLACED_BY_ROTATION = InvalidRequest, ReplacedByRotation,
+        "A rotation has changed the password since, so the database may not accept this version. Nothing was changed.";
     UNKNOWN_QUOTA = Validation, UnknownQuota, "1 validation error detected: No quota has that name.";
     PROVIDER_EXISTS = EntityAlreadyExists, ProviderExists, "Provider with the same url already exists.";
     USER_HAS_PASSWORD = DeleteConflict, UserHasPassword, "Cannot delete entity, must delete login profile first.";

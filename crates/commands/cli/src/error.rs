@@ -219,7 +219,7 @@ fn hint(reason: Reason, credential: &Credential) -> Option<String> {
             "the custom labels of all versions count towards `labels-per-secret` in `conclave cluster quotas`: remove \
              one with `conclave secret stage SECRET LABEL --remove-from-version-id VERSION`"
         }
-        Reason::SecretRotates => {
+        Reason::SecretRotates | Reason::ReplacedByRotation => {
             "`conclave secret rotate` changes the password in both places. If the database already has the new value, \
              pass --force"
         }

@@ -5,6 +5,8 @@ use std::str::FromStr;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use std::{env, fs};
 
+use client::Client;
+use client::console::ExplainOwnAccessRequest;
 pub use expiry::AgeOrTime as Written;
 use expiry::InvalidAgeOrTime;
 use jiff::tz::TimeZone;
@@ -43,9 +45,18 @@ impl Deref for AgeOrTime {
 }
 
 impl AgeOrTime {
+    /// Returns the instant, for an option that selects an earlier state of a running cluster. An age counts from the
+    /// cluster's clock, because that clock has dated the changes.
+    pub(crate) async fn cluster_instant(self, client: &Client) -> anyhow::Result<Timestamp> {
+        let request = ExplainOwnAccessRequest { secret_id: "any".to_owned(), action_names: Vec::new() };
+        let date = Box::pin(client.console().explain_own_access(request)).await?.cluster_date;
+        // A 0.7 node does not say what time it is.
+        let present = date.and_then(|date| SystemTime::try_from(date).ok()).map_or_else(now, timestamp);
+        Ok(self.instant_before(present).map_err(|error| Usage(format!("invalid --at: {error}")))?)
+    }
+
     /// Returns the instant, for an option that selects an earlier state.
-    pub(crate) fn past_instant(self) -> Result<Timestamp, Usage> {
-        let now = now();
+    pub(crate) fn instant_before(self, now: Timestamp) -> Result<Timestamp, Usage> {
         let instant = self.start(now);
         if instant > now.plus(MAX_CLOCK_SKEW) {
             return Err(Usage(format!("that is in the future: it is now {}", format_local(now))));
@@ -75,7 +86,11 @@ pub fn announce_until_now(since: Option<AgeOrTime>) -> Result<(), Usage> {
 }
 
 pub fn now() -> Timestamp {
-    Timestamp::ZERO.plus(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
+    timestamp(SystemTime::now())
+}
+
+pub(crate) fn timestamp(time: SystemTime) -> Timestamp {
+    Timestamp::ZERO.plus(time.duration_since(UNIX_EPOCH).unwrap_or_default())
 }
 
 /// Formats a time in this host's zone, with its offset.
@@ -137,7 +152,7 @@ mod tests {
 
     #[test]
     fn earlier_state_cannot_be_in_the_future() {
-        assert!("2999-01-01".parse::<AgeOrTime>().unwrap().past_instant().is_err());
-        assert!("0s".parse::<AgeOrTime>().unwrap().past_instant().is_ok());
+        assert!("2999-01-01".parse::<AgeOrTime>().unwrap().instant_before(now()).is_err());
+        assert!("0s".parse::<AgeOrTime>().unwrap().instant_before(now()).is_ok());
     }
 }

@@ -1,10 +1,31 @@
-//! The command that applies a plan which this process has only shown.
+//! Commands for the user to run later, derived from the command line of this process.
 
 use std::env;
 
 use types::shell::quoted;
 
 use crate::output::redact::redacted;
+
+/// A command must repeat these options and [`NO_PROJECT`], or it could reach another cluster or region.
+const CONNECTION_OPTIONS: [&str; 7] = ["--cluster", "--region", "--endpoints", "--ca", "--cert", "--key", "--project"];
+const NO_PROJECT: &str = "--no-project";
+
+/// Returns a `conclave` command with the connection options of this process.
+pub(crate) fn with_connection(arguments: &str) -> String {
+    let mut command = format!("conclave {arguments}");
+    let mut given = env::args_os().map(|argument| argument.to_string_lossy().into_owned());
+    while let Some(argument) = given.next() {
+        let (option, value) = argument.split_once('=').map_or((&*argument, None), |(key, value)| (key, Some(value)));
+        if option == NO_PROJECT {
+            command = format!("{command} {option}");
+        } else if CONNECTION_OPTIONS.contains(&option)
+            && let Some(value) = value.map(str::to_owned).or_else(|| given.next())
+        {
+            command = format!("{command} {option} {}", quoted(&value));
+        }
+    }
+    command
+}
 
 /// Returns this process's command line without `preview_flag`. `fixed` replaces the value of an option that would
 /// otherwise mean something else later, such as an age.
@@ -33,6 +54,14 @@ fn rewrite(mut arguments: impl Iterator<Item = String>, preview_flag: &str, fixe
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn every_connection_option_is_repeated() {
+        let command = <crate::connection::ConnectionOptions as clap::Args>::augment_args(clap::Command::new("test"));
+        for option in command.get_arguments().filter_map(clap::Arg::get_long).map(|name| format!("--{name}")) {
+            assert!(option == NO_PROJECT || CONNECTION_OPTIONS.contains(&&*option), "{option}");
+        }
+    }
 
     #[test]
     fn age_becomes_a_fixed_time() {

@@ -6,7 +6,7 @@ use expiry::{Age, InvalidAge};
 use types::report::Usage;
 use types::{AccountId, Timestamp};
 
-use crate::period::AgeOrTime;
+use crate::period::{self, AgeOrTime};
 
 /// Parses a duration with a unit suffix.
 pub fn parse_duration(text: &str) -> Result<Duration, InvalidAge> {
@@ -15,7 +15,7 @@ pub fn parse_duration(text: &str) -> Result<Duration, InvalidAge> {
 
 /// Parses the point to restore to.
 pub fn parse_timestamp(text: &str) -> anyhow::Result<Timestamp> {
-    Ok(text.parse::<AgeOrTime>()?.past_instant()?)
+    Ok(text.parse::<AgeOrTime>()?.instant_before(period::now())?)
 }
 
 /// Parses a `KEY=VALUE` argument.

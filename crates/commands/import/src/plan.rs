@@ -48,6 +48,8 @@ struct Item {
     secret: Box<Secret>,
     /// The ARN in the cluster. Empty until the secret exists.
     arn: String,
+    /// The ID of the current version before the import.
+    current: Option<String>,
     steps: Vec<Step>,
 }
 
@@ -159,8 +161,9 @@ impl Item {
         } else {
             KeyChanges::default()
         };
-        let outcome = Outcome { source, name, action, versions, keys, reason, warnings, error };
-        Ok(Self { outcome, secret, arn: arn.unwrap_or_default(), steps })
+        let outcome = Outcome { source, name, action, versions, keys, reason, warnings, error, replaced: None };
+        let current = existing.and_then(|existing| existing.versions.current().cloned());
+        Ok(Self { outcome, secret, arn: arn.unwrap_or_default(), current, steps })
     }
 
     fn check_variables(&mut self, check: &mut VariableCheck) {
@@ -173,7 +176,7 @@ impl Item {
     }
 
     async fn validate_policy(&mut self, client: &Client) -> Result<(), Error> {
-        let Self { outcome, secret, arn, steps } = self;
+        let Self { outcome, secret, arn, steps, .. } = self;
         // For an existing secret, the cluster also checks that the caller is not locked out.
         let existing = Some(arn.clone()).filter(|arn| !arn.is_empty());
         let arn = existing.clone().unwrap_or_else(|| expected_arn(secret, &outcome.name));
@@ -195,7 +198,7 @@ impl Item {
 
     /// Performs the steps and records the outcome. Returns only errors that must stop the import.
     async fn write(&mut self, client: &Client, kms_key_id: Option<&str>) -> Result<(), Error> {
-        let Self { outcome, secret, arn, steps } = self;
+        let Self { outcome, secret, arn, current, steps } = self;
         let name = outcome.name.clone();
         let destination = Destination { client, name: &name, secret };
         outcome.versions = 0;
@@ -211,7 +214,13 @@ impl Item {
                 outcome.reason = Some(reason);
                 break;
             }
-            let Err(error) = destination.write(step, arn, kms_key_id).await else {
+            let written = destination.write(step, arn, kms_key_id).await;
+            if let Some((before, after)) = current.as_ref().zip(step.new_current())
+                && !matches!(written, Err(Error::Refused(_)))
+            {
+                outcome.replaced = Some((before.clone(), after.clone()));
+            }
+            let Err(error) = written else {
                 outcome.versions += usize::from(step.adds_version());
                 if Some(index) == last_value {
                     outcome.keys = std::mem::take(&mut keys);

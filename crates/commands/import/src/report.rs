@@ -55,6 +55,9 @@ pub struct Outcome {
     /// The error behind `reason`, if a request to the cluster failed.
     #[serde(skip)]
     pub error: Option<client::Error>,
+    /// The IDs of the current version before and after the import, if it has or may have replaced a value.
+    #[serde(skip)]
+    pub replaced: Option<(String, String)>,
 }
 
 /// The outcome for every secret in the source.

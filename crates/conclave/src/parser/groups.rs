@@ -36,7 +36,7 @@ const ROOT: Groups = &[
 const SECRET: Groups = &[
     ("Values", &["create", "get", "put", "set", "edit", "copy", "watch", "random-password"]),
     ("Metadata", &["list", "describe", "update", "tag", "untag"]),
-    ("Versions", &["history", "diff", "rollback"]),
+    ("Versions", &["history", "diff", "rollback", "undo"]),
     ("Access", &["access", "unused", "policy"]),
     ("Rotation", &["rotate", "rotation", "cancel-rotate"]),
     ("Replication", &["replicate", "remove-regions", "stop-replication"]),

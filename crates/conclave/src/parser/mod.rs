@@ -150,7 +150,7 @@ pub(crate) enum Command {
     /// Import secrets from Vault, AWS Secrets Manager or a file.
     ///
     /// An import never changes its source. It can be interrupted and run again without creating duplicate versions.
-    /// It prints the `secret rollback` commands that undo its updates. Remove new secrets with `secret delete`.
+    /// It prints the `secret undo` command that reverts its updates. Remove new secrets with `secret delete`.
     #[command(subcommand)]
     Import(Box<ImportCommand>),
     /// Print the secrets in a path as JSON or as environment variables.

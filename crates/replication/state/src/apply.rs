@@ -11,8 +11,8 @@ use types::{ApiError, ErrorCode, Namespace, Principal, SecretArn, StagingLabel, 
 
 use crate::cluster::quotas::Quota;
 use crate::command::{
-    ApplyContext, Bootstrap, Command, CreateSecret, DeleteMode, DeleteSecret, Envelope, ExpectedCurrent, Proposal, Purge,
-    PutSecretValue, RestoreSecret, TagResource, UntagResource, UpdateSecret, UpdateSecretVersionStage,
+    ApplyContext, Bootstrap, Command, CreateSecret, DeleteMode, DeleteSecret, Envelope, ExpectedCurrent, Proposal,
+    Purge, PutSecretValue, RestoreSecret, TagResource, UntagResource, UpdateSecret, UpdateSecretVersionStage,
 };
 use crate::iam::{AccessKey, Binding, CertificateName, Cluster, Holder, Owner};
 use crate::kms::{EncryptionKey, KeyKind, KeyManager, KeyState, rewrap_labelled};
@@ -297,6 +297,7 @@ impl State {
             // On retry, the proposer sees the replicas and returns an error that quotes the caller's secret ID.
             return Err(Refusal::Conflict);
         }
+        check_expected_version(&secret, command.expected_current.as_ref(), self.errors())?;
         let deletion_date = match command.mode {
             DeleteMode::Force => {
                 self.purge(&secret);

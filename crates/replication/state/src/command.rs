@@ -191,7 +191,7 @@ commands! {
         /// Initializes the cluster. Rejected if the cluster is already initialized.
         Bootstrap from level: |state, by, command| state.bootstrap(by.index, command);
         /// Deletes a secret, immediately or after a recovery window.
-        DeleteSecret on target from 1: |state, _, command| state.delete_secret(&command);
+        DeleteSecret on target from level: |state, _, command| state.delete_secret(&command);
         UpdateSecretVersionStage on target from 1:
             |state, by, command| state.update_secret_version_stage(by.principal, &command);
         RestoreSecret on target from level: |state, _, command| state.restore_secret(&command);
@@ -435,6 +435,13 @@ pub struct DeleteSecret {
     /// Resolved by the proposer. The command fails with `Conflict` if the secret no longer exists.
     pub target: SecretArn,
     pub mode: DeleteMode,
+    pub expected_current: Option<ExpectedCurrent>,
+}
+
+impl DeleteSecret {
+    const fn level(&self) -> Level {
+        if self.expected_current.is_some() { Level(8) } else { Level::FIRST }
+    }
 }
 
 /// Updates a secret's metadata, adds a new AWSCURRENT version, or both.

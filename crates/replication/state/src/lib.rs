@@ -127,8 +127,8 @@ pub use cluster::storage_quota::{ReserveUsage, StorageQuotas};
 pub use cluster::time_repair::RepairTime;
 pub use cluster::token_revocation::TokenRevocation;
 pub use command::{
-    Access, Bootstrap, Command, CreateSecret, DeleteMode, DeleteSecret, Envelope, ExpectedCurrent, Proposal, Purge, PutSecretValue,
-    RestoreSecret, TagResource, Touch, UntagResource, UpdateSecret, UpdateSecretVersionStage,
+    Access, Bootstrap, Command, CreateSecret, DeleteMode, DeleteSecret, Envelope, ExpectedCurrent, Proposal, Purge,
+    PutSecretValue, RestoreSecret, TagResource, Touch, UntagResource, UpdateSecret, UpdateSecretVersionStage,
 };
 pub use gc::Forget;
 pub use iam::RevokedCredential;

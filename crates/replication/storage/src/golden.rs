@@ -224,7 +224,7 @@ fn commands() -> [(&'static str, Command); 32] {
     let access = |secret, part| Access { secret: SecretUid(secret), part };
     let touch = |entries| Command::Touch(Touch { day: at(0).start_of_day(), entries });
     let purge = |secrets| Command::Purge(Purge { secrets, not_after: at(60) });
-    let delete = |mode| Command::DeleteSecret(DeleteSecret { target: arn(), mode });
+    let delete = |mode| Command::DeleteSecret(DeleteSecret { target: arn(), mode, expected_current: None });
     let update = |description: Option<&str>, kms_key_id: Option<&str>, value| {
         let description = description.map(Into::into);
         let kms_key_id = kms_key_id.map(Into::into);

@@ -41,5 +41,6 @@ pub fn force_delete(secret: &str) -> DeleteSecretRequest {
         secret_id: secret.to_owned(),
         recovery_window_in_days: None,
         force_delete_without_recovery: Some(true),
+        expected_current_version_id: None,
     }
 }

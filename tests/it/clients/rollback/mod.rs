@@ -1,6 +1,7 @@
 //! `secret rollback --at` returns a folder to a point in time.
 
 pub(crate) mod model;
+mod undo_model;
 
 use std::fs;
 use std::time::{Duration, Instant, SystemTime};
@@ -54,6 +55,7 @@ fn write_grant_undoes_an_import_and_a_deletion() {
     let import = expect("import env - --to staging/shop --on-conflict update", &format!("NEW={CANARY}"), 0, &[]);
     expect(&undo_of(&import), "", 0, &["1 rolled back"]);
     expect("secret get staging/shop", "", 0, &["OLD"]);
+    expect(&undo_of(&import), "", 0, &["0 rolled back, 0 restored, 1 unchanged"]);
 
     expect("secret rollback staging/shop --to 2", "", 0, &[]);
     expect("secret delete staging/mail", "", 0, &[]);
@@ -62,7 +64,7 @@ fn write_grant_undoes_an_import_and_a_deletion() {
     expect(&format!("{rollback} --dry-run"), "", 0, &plan);
     let refused = expect(&rollback, "", 2, &["nothing was changed"]);
     let apply = refused.lines().find_map(|line| line.strip_prefix("To apply this plan: conclave ")).unwrap();
-    expect("secret rollback staging/ --at 1s --yes", "", 2, &["does not accept an age"]);
+    expect("secret rollback staging/ --at 0s --yes", "", 2, &["this age may have moved"]);
     expect("secret get staging/shop", "", 0, &["NEW"]);
 
     let done = expect(&apply.replace('\'', ""), "", 0, &["1 rolled back, 1 restored, 1 unchanged, 1 kept"]);
@@ -70,7 +72,7 @@ fn write_grant_undoes_an_import_and_a_deletion() {
     expect("secret get staging/mail", "", 0, &["OLD"]);
     expect(&rollback, "", 0, &["0 rolled back, 0 restored, 3 unchanged"]);
 
-    expect(&undo_of(&done), "", 0, &["keep     staging/mail: was scheduled for deletion"]);
+    expect(&undo_of(&done), "", 0, &["1 rolled back, 0 restored, 1 deleted"]);
     expect("secret get staging/shop", "", 0, &["NEW"]);
 
     let mut terminal = Terminal::start(&as_developer(&cluster, &rollback));

@@ -185,6 +185,7 @@ pub(super) fn delete_request(secret: &str) -> pb::DeleteSecretRequest {
         secret_id: secret.to_owned(),
         recovery_window_in_days: None,
         force_delete_without_recovery: Some(true),
+        expected_current_version_id: None,
     }
 }
 

@@ -108,11 +108,16 @@ pub(crate) enum Step {
 impl Step {
     /// Returns whether the step makes another version current.
     pub(crate) fn changes_value(&self) -> bool {
+        self.new_current().is_some()
+    }
+
+    /// Returns the ID of the version that the step makes current.
+    pub(crate) fn new_current(&self) -> Option<&String> {
         match self {
-            Self::Create(first) => first.is_some(),
-            Self::Put { labels, .. } => labels.iter().any(|label| label == CURRENT),
-            Self::MoveLabel { label, .. } => label == CURRENT,
-            Self::SetDescription | Self::SetTags | Self::SetPolicy => false,
+            Self::Create(first) => first.as_ref().map(|version| &version.id),
+            Self::Put { version, labels, .. } => labels.iter().any(|label| label == CURRENT).then_some(&version.id),
+            Self::MoveLabel { label, to, .. } => (label == CURRENT).then_some(to),
+            Self::SetDescription | Self::SetTags | Self::SetPolicy => None,
         }
     }
 

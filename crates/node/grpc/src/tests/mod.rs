@@ -514,6 +514,7 @@ async fn inputs_carry_every_field() {
         secret_id: "s".to_owned(),
         recovery_window_in_days: Some(7),
         force_delete_without_recovery: Some(false),
+        expected_current_version_id: None,
     };
     secrets(&fake).delete_secret(delete).await.unwrap();
     let seen = fake.only_call();

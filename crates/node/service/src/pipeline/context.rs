@@ -50,6 +50,11 @@ impl<'a> RequestContext<'a> {
         &self.published.state
     }
 
+    /// Returns the time for date conditions. A clock that goes back must not revive what has expired in the log.
+    pub(crate) fn policy_time(&self) -> Timestamp {
+        self.now.max(self.state().time())
+    }
+
     /// Returns the served regions, starting with the default one.
     pub(crate) fn regions(&self) -> Arc<Vec<Region>> {
         self.state().served_regions(self.configured_regions)

@@ -213,7 +213,7 @@ impl Read for ExplainOwnAccess {
             denials.extend(crate::pipeline::authorize::questions::optional(ctx, || denial(action)));
             ctx.work.yield_if_needed().await?;
         }
-        Ok(Denials(denials))
+        Ok(Denials { by_action: denials, now: ctx.clock.settled() })
     }
 }
 
@@ -239,7 +239,10 @@ struct Allowed {
 }
 
 #[derive(Debug)]
-pub(crate) struct Denials(BTreeMap<String, String>);
+pub(crate) struct Denials {
+    by_action: BTreeMap<String, String>,
+    now: types::Timestamp,
+}
 
 responses! {
     Principals: |principals| {
@@ -253,6 +256,7 @@ responses! {
         "Reason": allowed.conditions.reason,
     }
     Denials: |denials| {
-        "Denials": denials.0,
+        "Denials": denials.by_action,
+        "ClusterDate": denials.now,
     }
 }

@@ -5,6 +5,7 @@ use types::{ApiError, ErrorCode, SecretId};
 
 use super::messages::{DeleteSecretInput, DeleteSecretOutput};
 use super::new_arn;
+use super::put::level_8_condition;
 use super::usage::describe_dependents;
 use super::validate::{self, DeleteSecretRequest};
 use crate::pipeline::audit::DeletionEvent;
@@ -34,7 +35,8 @@ impl Write for DeleteSecret {
             let message = format!("You can't delete secret {given} that still has replica regions [{regions}]");
             return Err(ApiError::new(ErrorCode::InvalidParameter, message));
         }
-        let command = state::DeleteSecret { target: secret.arn.clone(), mode: request.mode };
+        let expected_current = level_8_condition(request.expected_current.clone(), secret, ctx)?;
+        let command = state::DeleteSecret { target: secret.arn.clone(), mode: request.mode, expected_current };
         Ok(Plan::Propose(Command::DeleteSecret(command)))
     }
 

@@ -1,6 +1,7 @@
 //! A secret's version and rotation history, and previews of rotation schedules.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use api::console::{DescribeSecretHistoryInput, PreviewScheduleInput};
 use api::responses;
@@ -20,6 +21,8 @@ use crate::rotation::progress::progress;
 use crate::secrets::targets::secret_targets;
 
 const WINDOWS: usize = 5;
+/// How far the date of a change may be ahead of this node's clock before it counts as wrong.
+const MAX_CLOCK_SKEW: Duration = Duration::from_secs(2);
 
 use_case! {
     /// Lists a secret's versions with their authors, and its recent rotations.
@@ -43,6 +46,9 @@ impl Read for DescribeSecretHistory {
     async fn act(request: Authorized<'_, SecretQuery>, ctx: &RequestContext<'_>) -> Result<History, ApiError> {
         let state = ctx.state();
         let secret = ctx.secret(&request.secret)?;
+        let replaced = state.versions_replaced_by_rotation(secret);
+        // Log time is repaired only some time after the clocks are right again.
+        let corrected = secret.without_future_events(ctx.clock.settled().plus(MAX_CLOCK_SKEW));
         let versions =
             secret.versions.iter().rev().filter(|entry| entry.version.value.is_some()).map(|entry| NumberedVersion {
                 number: entry.version.part + 1,
@@ -51,13 +57,16 @@ impl Read for DescribeSecretHistory {
                 created: entry.version.created,
                 last_accessed: entry.last_accessed,
                 author: entry.version.author.as_deref().map(Into::into),
+                is_replaced: replaced.contains(&entry.version.part),
             });
         let jobs = state.past_rotations(secret.uid).iter().chain(state.rotation_job(secret.uid).map(Arc::as_ref));
         let may_see = optional(ctx, || also_allowed(ctx, Action::DescribeSecret, &*request)).is_ok();
         Ok(History {
             versions: versions.collect(),
             rotations: jobs.rev().filter(|_| may_see).map(progress).collect(),
-            timeline: secret.timeline().into_iter().map(Period::from).collect(),
+            timeline: corrected.as_ref().unwrap_or(secret).timeline().into_iter().map(Period::from).collect(),
+            password_changed: state.last_password_change(secret),
+            resumes_rotation: secret.rotation.as_ref().is_some_and(|rotation| rotation.disabled_by_deletion),
         })
     }
 }
@@ -84,6 +93,8 @@ pub(crate) struct History {
     pub(crate) versions: Vec<NumberedVersion>,
     pub(crate) rotations: Vec<RotationProgress>,
     timeline: Vec<Period>,
+    password_changed: Option<Timestamp>,
+    resumes_rotation: bool,
 }
 
 struct Period {
@@ -111,6 +122,7 @@ pub(crate) struct NumberedVersion {
     created: Timestamp,
     last_accessed: Option<Timestamp>,
     pub(crate) author: Option<Arc<str>>,
+    is_replaced: bool,
 }
 
 pub(crate) struct Windows(Vec<WindowFields>);
@@ -123,6 +135,8 @@ responses! {
         "Rotations": history.rotations,
         "Timeline": history.timeline,
         "RecordsTimeline": true,
+        "PasswordChangedDate": history.password_changed,
+        "ResumesRotation": history.resumes_rotation,
     }
     Period: |period| {
         "StartDate": period.start,
@@ -136,6 +150,7 @@ responses! {
         "CreatedDate": version.created,
         "LastAccessedDate": version.last_accessed,
         "CreatedBy": version.author,
+        "ReplacedByRotation": version.is_replaced,
     }
     Windows: |windows| {
         "Windows": windows.0,

@@ -38,24 +38,38 @@ pub(crate) fn plan_value<T>(
         token: token.clone(),
         value: seal(&keys, &of, value, ctx)?,
         stages: stages.to_vec(),
-        expected_current: storable_condition(expected_current, secret, token, ctx)?,
+        expected_current: write_condition(expected_current, secret, token, ctx)?,
     })))
 }
 
-/// Returns the condition for the command. Until an upgrade is finalized, the log cannot hold "no value", which is then
-/// checked against the request's snapshot instead.
-pub(super) fn storable_condition(
+/// Returns the condition for a command that stores the version `token`.
+pub(super) fn write_condition(
     expected: Option<ExpectedCurrent>,
     secret: &Secret,
     token: &VersionId,
     ctx: &RequestContext<'_>,
 ) -> Result<Option<ExpectedCurrent>, ApiError> {
-    if expected != Some(ExpectedCurrent::NoValue) || ctx.state().level() >= Level(8) {
+    match expected {
+        // A retry finds its own version.
+        Some(ExpectedCurrent::NoValue) if secret.version_with_label(&StagingLabel::Current) == Some(token) => Ok(None),
+        Some(ExpectedCurrent::NoValue) => level_8_condition(expected, secret, ctx),
+        _ => Ok(expected),
+    }
+}
+
+/// Returns a condition that the log can hold only once an upgrade is finalized. Until then, it is checked against the
+/// request's snapshot instead.
+pub(super) fn level_8_condition(
+    expected: Option<ExpectedCurrent>,
+    secret: &Secret,
+    ctx: &RequestContext<'_>,
+) -> Result<Option<ExpectedCurrent>, ApiError> {
+    if ctx.state().level() >= Level(8) {
         return Ok(expected);
     }
-    let is_retry = secret.version(token).is_some();
-    if secret.version_with_label(&StagingLabel::Current).is_some() && !is_retry {
-        return Err(ApiError::new(ErrorCode::PreconditionNotMet, "The write was rejected, because the secret has a value."));
+    if expected.is_some_and(|expected| expected.version() != secret.version_with_label(&StagingLabel::Current)) {
+        let message = "The request was rejected, because the secret's current version is not the expected one.";
+        return Err(ApiError::new(ErrorCode::PreconditionNotMet, message));
     }
     Ok(None)
 }

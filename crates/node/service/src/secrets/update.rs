@@ -8,7 +8,7 @@ use types::ApiError;
 use super::default_key::{SecretKmsKey, given_alias, kms_key_id, sealing_keys};
 use super::encryption::{authorize_key_assignment, may_decrypt, newest_key_version, rewrap_version, seal};
 use super::messages::{UpdateSecretInput, UpdateSecretOutput};
-use super::put::{storable_condition, must_not_rotate, with_quota_hint};
+use super::put::{must_not_rotate, with_quota_hint, write_condition};
 use super::replication::plan_replica_key_change;
 use super::validate::{self, UpdateSecretRequest};
 use crate::pipeline::authorize::Authorized;
@@ -87,7 +87,7 @@ impl Write for UpdateSecret {
                 _ => None,
             },
             rewrap,
-            expected_current: storable_condition(request.expected_current.clone(), secret, &request.token, ctx)?,
+            expected_current: write_condition(request.expected_current.clone(), secret, &request.token, ctx)?,
         })))
     }
 

@@ -25,6 +25,12 @@ impl Write for UpdateSecretVersionStage {
         let finishes = job.is_some_and(|job| job.is_in_progress() && Some(&job.token) == request.move_to.as_ref());
         if request.refuse_if_rotating && request.label == StagingLabel::Current && !finishes {
             must_not_rotate(secret)?;
+            let moved_to = request.move_to.as_ref().filter(|id| secret.version_with_label(&request.label) != Some(id));
+            if let Some(entry) = moved_to.and_then(|id| secret.version(id))
+                && ctx.state().versions_replaced_by_rotation(secret).contains(&entry.version.part)
+            {
+                return Err(ApiError::REPLACED_BY_ROTATION);
+            }
         }
         Ok(Plan::Propose(Command::UpdateSecretVersionStage(state::UpdateSecretVersionStage {
             target: secret.arn.clone(),

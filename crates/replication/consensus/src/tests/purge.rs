@@ -28,7 +28,12 @@ impl Cluster {
     async fn delete(&self, name: &str, days: u32) {
         let leader = self.propose_on_leader(create(name).command).await;
         let target = find(&self.node(leader).local_state().state, name).unwrap().arn.clone();
-        self.propose_on_leader(Command::DeleteSecret(DeleteSecret { target, mode: DeleteMode::Window { days } })).await;
+        self.propose_on_leader(Command::DeleteSecret(DeleteSecret {
+            target,
+            mode: DeleteMode::Window { days },
+            expected_current: None,
+        }))
+        .await;
     }
 
     async fn delete_key(&self, key: KeyId, days: u32) {

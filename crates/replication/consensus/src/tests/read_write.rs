@@ -246,7 +246,7 @@ async fn retried_proposal_is_applied_once() {
     cluster.write(1, "a").await;
     let state = cluster.node(1).read_barrier(soon()).await.unwrap();
     let target = find(&state.state, "a").unwrap().arn.clone();
-    let delete = Command::DeleteSecret(DeleteSecret { target, mode: DeleteMode::Force });
+    let delete = Command::DeleteSecret(DeleteSecret { target, mode: DeleteMode::Force, expected_current: None });
     let delete = crate::Proposal { command: delete, ..create("unused") };
     let first = cluster.propose_on(1, delete.clone()).await.unwrap();
     assert!(first.outcome.is_ok());

@@ -10,6 +10,7 @@ use std::time::Duration;
 use types::{ApiError, ErrorCode, Month, Timestamp, limits};
 
 use crate::cluster::joins::Join;
+use crate::cluster::level::Level;
 use crate::iam::account::AccountState;
 use crate::iam::{MfaDevice, STEP_MS, lockout_duration};
 use crate::kms::{EncryptionKey, KeyState};
@@ -50,6 +51,11 @@ impl State {
         let mut source = self.clone();
         let mut builder = StateBuilder::default();
         source.monitoring.remove_points_after(present.0);
+        if self.level() >= Level(8) {
+            for secret in self.secrets.values().filter_map(|secret| secret.without_future_events(present.0)) {
+                source.replace(secret);
+            }
+        }
         for (key, mut record) in source.records() {
             if !matches!(&record, Record::Usage(usage) if usage.month > Month::of(present.0)) {
                 present.rewind(&mut record);

@@ -3,4 +3,5 @@
 pub(crate) mod config;
 pub(crate) mod job;
 pub(crate) mod pending;
+pub(crate) mod replaced;
 pub(crate) mod rotator;

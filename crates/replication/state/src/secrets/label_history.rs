@@ -29,7 +29,7 @@ pub struct LabelHistory {
 /// A change to the labels of one version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LabelEvent {
-    /// The version's [part](Version::part), or [`Self::DELETED`].
+    /// The version's [part](Version::part), [`Self::DELETED`] or [`Self::UNKNOWN`].
     pub part: u64,
     pub at: Timestamp,
 }
@@ -37,6 +37,8 @@ pub struct LabelEvent {
 impl LabelEvent {
     /// Takes the place of the current version while the secret is scheduled for deletion.
     pub const DELETED: u64 = u64::MAX;
+    /// Starts a period in which changes were dated by a wrong clock. Release 0.7 takes it for an evicted version.
+    pub const UNKNOWN: u64 = u64::MAX - 1;
 }
 
 impl Secret {
@@ -44,6 +46,32 @@ impl Secret {
     pub(crate) fn unused_since(&self, version: &Version) -> Timestamp {
         let events = self.label_history.as_ref().map_or(&[][..], |history| &history.unlabelled);
         events.binary_search_by_key(&version.part, |event| event.part).map_or(version.created, |at| events[at].at)
+    }
+
+    /// Returns the moves of AWSCURRENT, deletions and restores, oldest first.
+    pub(super) fn current_events(&self) -> Vec<LabelEvent> {
+        match self.label_history.as_deref() {
+            Some(history) if !history.current.is_empty() => history.current.clone(),
+            _ => LabelHistory::start(self).current,
+        }
+    }
+
+    /// Returns the secret with its events after `now` moved to `now`, or `None` if it has no such event. They happened
+    /// at some time after the last event with a plausible date, so that period becomes unknown.
+    pub fn without_future_events(&self, now: Timestamp) -> Option<Self> {
+        let mut events = self.current_events();
+        let first = events.iter().position(|event| event.at > now)?;
+        let since = match events[..first].last() {
+            Some(last) => last.at.next(),
+            None if self.created > now => Timestamp::ZERO,
+            None => self.created,
+        };
+        events.insert(first, LabelEvent { part: LabelEvent::UNKNOWN, at: since });
+        for event in &mut events {
+            event.at = event.at.min(now);
+        }
+        let history = LabelHistory { current: events, ..self.label_history.as_deref().cloned().unwrap_or_default() };
+        Some(self.clone().with_details(|details| details.label_history = Some(Arc::new(history))))
     }
 
     fn part_of(&self, id: &VersionId) -> Option<u64> {
@@ -69,7 +97,7 @@ impl State {
             self.secrets.get(&next.uid).filter(|before| self.level() >= SINCE && before.needs_history_for(&next));
         let Some(before) = before else { return next };
         let mut history = before.label_history.as_deref().cloned().unwrap_or_else(|| LabelHistory::start(before));
-        history.record_current(&next, self.time);
+        history.record_current(&next, self.time, self.level());
         history.record_unlabelled(before, &next, self.time);
         next.with_details(|details| details.label_history = Some(Arc::new(history)))
     }
@@ -87,7 +115,7 @@ impl State {
 
 impl LabelHistory {
     /// Starts with the earliest time at which the current version is known to have been current.
-    pub(super) fn start(secret: &Secret) -> Self {
+    fn start(secret: &Secret) -> Self {
         let at = secret.first_value_date().filter(|_| secret.next_part == 1).unwrap_or(secret.last_changed);
         let deletion = secret.deletion.map(|deletion| LabelEvent { part: LabelEvent::DELETED, at: deletion.requested });
         let current = secret.current_part().map(|part| LabelEvent { part, at });
@@ -95,7 +123,7 @@ impl LabelHistory {
         Self { current: current.into_iter().chain(deletion).collect(), unlabelled: Vec::new() }
     }
 
-    fn record_current(&mut self, secret: &Secret, now: Timestamp) {
+    fn record_current(&mut self, secret: &Secret, now: Timestamp, level: Level) {
         let last = self.current.last().copied();
         let part = if secret.is_scheduled_for_deletion() { Some(LabelEvent::DELETED) } else { secret.current_part() };
         if part.is_none() {
@@ -107,7 +135,8 @@ impl LabelHistory {
             let at = last.map_or(now, |last| last.at.max(now));
             self.current.push(LabelEvent { part, at });
         }
-        let is_evicted = |part| part != LabelEvent::DELETED && secret.versions.find_by_part(part).is_none();
+        let is_marker = |part| part == LabelEvent::DELETED || part == LabelEvent::UNKNOWN && level >= Level(8);
+        let is_evicted = |part| !is_marker(part) && secret.versions.find_by_part(part).is_none();
         let is_obsolete = |event: &&LabelEvent| secret.versions.find_by_part(event.part).is_none();
         let leading = self.current.iter().take_while(is_obsolete).count();
         let evicted = self.current[..leading].iter().rposition(|event| is_evicted(event.part)).map_or(0, |at| at + 1);

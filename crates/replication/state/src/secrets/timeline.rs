@@ -6,7 +6,7 @@
 
 use types::Timestamp;
 
-use crate::secrets::label_history::{LabelEvent, LabelHistory};
+use crate::secrets::label_history::LabelEvent;
 use crate::secrets::secret::Secret;
 
 /// What a read of a secret's current value returned.
@@ -37,16 +37,16 @@ impl Secret {
     /// Returns the periods since the secret's creation, oldest first and without gaps.
     pub fn timeline(&self) -> Vec<CurrentPeriod> {
         let mut periods = self.inferred_periods();
-        let events = match self.label_history.as_deref() {
-            Some(history) if !history.current.is_empty() => history.current.clone(),
-            _ => LabelHistory::start(self).current,
-        };
+        let events = self.current_events();
         if let Some(first) = events.first() {
             periods.retain(|period| period.start < first.at);
         }
         for event in events {
-            let current =
-                if event.part == LabelEvent::DELETED { Current::Deleted } else { Current::Version(event.part) };
+            let current = match event.part {
+                LabelEvent::DELETED => Current::Deleted,
+                LabelEvent::UNKNOWN => Current::Unknown,
+                part => Current::Version(part),
+            };
             periods.push(CurrentPeriod { start: event.at, current });
         }
         periods.dedup_by_key(|period| period.current);

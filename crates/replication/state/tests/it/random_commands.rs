@@ -304,7 +304,11 @@ impl World {
             }
             Step::Delete { secret, force } => {
                 let mode = if force { DeleteMode::Force } else { DeleteMode::Window { days: 7 } };
-                self.apply(self.envelope(Command::DeleteSecret(DeleteSecret { target: self.target(secret), mode })));
+                self.apply(self.envelope(Command::DeleteSecret(DeleteSecret {
+                    target: self.target(secret),
+                    mode,
+                    expected_current: None,
+                })));
             }
             Step::Update { secret, token: number, description, kms_key_id, value } => {
                 let command = UpdateSecret {

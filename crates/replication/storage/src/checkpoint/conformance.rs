@@ -183,7 +183,7 @@ impl History {
         if self.random_below(10) < 2 {
             let target = self.secrets.swap_remove(target);
             let mode = if self.random_below(4) == 0 { DeleteMode::Window { days: 7 } } else { DeleteMode::Force };
-            return Command::DeleteSecret(DeleteSecret { target, mode });
+            return Command::DeleteSecret(DeleteSecret { target, mode, expected_current: None });
         }
         let bytes = 1 + self.random_below(600);
         Command::PutSecretValue(PutSecretValue {

@@ -250,7 +250,7 @@ fn put_secret_value() -> impl Strategy<Value = PutSecretValue> {
 
 fn delete_secret() -> impl Strategy<Value = DeleteSecret> {
     let mode = prop_oneof![any::<u32>().prop_map(|days| DeleteMode::Window { days }), Just(DeleteMode::Force)];
-    (arn(), mode).prop_map(|(target, mode)| DeleteSecret { target, mode })
+    (arn(), mode).prop_map(|(target, mode)| DeleteSecret { target, mode, expected_current: None })
 }
 
 fn update_secret() -> impl Strategy<Value = UpdateSecret> {

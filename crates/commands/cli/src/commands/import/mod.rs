@@ -3,14 +3,12 @@
 pub mod args;
 mod aws;
 mod report;
-mod undo;
 mod vault;
 
 use std::io;
 use std::path::Path;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::SystemTime;
 
 use anyhow::{Context, anyhow};
 use client::Client;
@@ -22,6 +20,7 @@ use types::report::Usage;
 use zeroize::Zeroizing;
 
 use self::args::{CommonArgs, FileArgs, ImportCommand, ScopeArgs};
+use super::secret::rollback::undo::{self, Snapshot, Transition};
 use super::{block_on, connect};
 use crate::error::grant::{self, Need};
 use crate::error::with_hint;
@@ -98,11 +97,19 @@ async fn import_entries(
     if !args.yes && prompt::is_interactive() && preview.count(Action::Create) + preview.count(Action::Update) > 0 {
         prompt::confirm(&report::question(&preview, region)?, "yes")?;
     }
-    let started = SystemTime::now();
     let report = with_progress("Writing", async |progress| apply(plan, client, progress).await).await?;
-    let undo = Box::pin(undo::commands(client, &report, started)).await;
+    let undo = undo_commands(&report);
     let saved = report::save(&report, false, region, &undo, args.report.as_deref());
     finish(report, false, need, region, &undo, output).and(saved)
+}
+
+fn undo_commands(report: &Report) -> Vec<String> {
+    let live = |id: &String| Snapshot::new(Some(id), false);
+    let transitions = report.secrets.iter().filter_map(|secret| {
+        let (before, after) = secret.replaced.as_ref()?;
+        Some(Transition { name: secret.name.clone(), before: live(before), after: live(after) })
+    });
+    undo::commands(transitions)
 }
 
 /// Applies the plan. The first SIGINT or SIGTERM lets the secrets in progress finish, so that none is left with an

@@ -182,6 +182,7 @@ mod tests {
             reason: None,
             warnings: Vec::new(),
             error: None,
+            replaced: None,
         };
         let mut secrets = vec![update("{}"); MAX_PROMPT_SECRETS + 2];
         secrets.push(update(r#"{"OLD\n":1}"#));

@@ -10,7 +10,7 @@ use super::copy::CopyArgs;
 use super::edit::EditArgs;
 use super::expires::ExpiresArgs;
 use super::policy::PolicyCommand;
-use super::rollback::RollbackArgs;
+use super::rollback::{RollbackArgs, UndoArgs};
 use super::rotation::{ProgressArgs, RotationArgs};
 use super::set::SetArgs;
 use crate::connection::freshness::FreshnessArgs;
@@ -226,6 +226,10 @@ pub enum SecretCommand {
     /// secrets whose deletion was scheduled since are restored. New and rotating secrets are left alone. It is safe to
     /// interrupt and repeat, and prints the command that undoes it. Exits 6 if a secret cannot be returned.
     Rollback(RollbackArgs),
+    /// Revert what an import or a rollback did, with the arguments that it printed.
+    ///
+    /// Shows a plan and asks for confirmation. A secret that was changed since is left alone, and the command then exits 6.
+    Undo(UndoArgs),
     /// Move a staging label from one version to another.
     #[command(group = ArgGroup::new("versions").multiple(true).required(true))]
     Stage {
@@ -400,6 +404,7 @@ impl SecretCommand {
             Self::Recover { .. }
             | Self::Create { .. }
             | Self::Copy(_)
+            | Self::Undo(_)
             | Self::List { .. }
             | Self::Unused { .. }
             | Self::Watch { .. }

@@ -153,14 +153,14 @@ async fn create_copy(
         let request = PutSecretValue::new(&created.arn, value).expected_current_version_id("");
         anyhow::Ok(client.put_secret_value(request).await?)
     };
+    // Another client may have stored a value in the meantime.
+    let removal = DeleteSecret::new(&created.arn).force_without_recovery().expected_current_version_id("");
     match stored.await {
         Ok(version) => {
             created.version_id = Some(version.version_id);
             print_created(&created, output)
         }
-        // The secret now holds another client's value.
-        Err(error) if error.downcast_ref().and_then(client::Error::code) == Some(ErrorCode::PreconditionNotMet) => Err(error),
-        Err(error) => match client.delete_secret(DeleteSecret::new(&created.arn).force_without_recovery()).await {
+        Err(error) => match client.delete_secret(removal).await {
             Ok(_) => Err(error),
             Err(kept) => Err(anyhow!("{error:#}\nThe unfinished copy could not be deleted: {kept}")),
         },

@@ -70,6 +70,7 @@ pub(super) fn need_of(command: &SecretCommand) -> Need {
         Command::Set(_)
         | Command::Edit(_)
         | Command::Rollback(_)
+        | Command::Undo(_)
         | Command::Stage { .. }
         | Command::Delete { force: false, .. } => Need::Write,
         Command::Delete { force: true, .. }

@@ -14,7 +14,7 @@ use types::shell::quoted;
 use crate::output::format::format_seconds;
 use crate::output::{Output, Table, note};
 
-const CURRENT: &str = "AWSCURRENT";
+pub(super) const CURRENT: &str = "AWSCURRENT";
 const PREVIOUS: &str = "AWSPREVIOUS";
 const PENDING: &str = "AWSPENDING";
 
@@ -135,7 +135,13 @@ pub(crate) async fn roll_back(
             current.number,
             quoted(secret_id)
         );
-        request = request.remove_from_version_id(&current.version_id);
+        anyhow::ensure!(
+            label_only || !wanted.replaced_by_rotation,
+            "a rotation has changed the password of {secret_id} since version {to}: run `conclave secret rotate {}` for \
+             a new one, or pass `--label-only` if the database accepts that version",
+            quoted(secret_id)
+        );
+        request = request.remove_from_version_id(&current.version_id).refuse_if_rotating(!label_only);
     }
     let changed = client.update_secret_version_stage(request).await?;
     let from = current.map(|current| current.number);
@@ -165,7 +171,7 @@ fn one_back(versions: &[NumberedVersion]) -> Option<&NumberedVersion> {
     labeled(versions, PREVIOUS).filter(is_older).or_else(|| older.max_by_key(|version| version.number))
 }
 
-fn labeled<'v>(versions: &'v [NumberedVersion], label: &str) -> Option<&'v NumberedVersion> {
+pub(super) fn labeled<'v>(versions: &'v [NumberedVersion], label: &str) -> Option<&'v NumberedVersion> {
     versions.iter().find(|version| has_label(version, label))
 }
 

@@ -189,6 +189,7 @@ fn execute(
             SecretCommand::History { secret_id } => history::list(&connect(connection)?, secret_id, output).await,
             SecretCommand::Diff(args) => Box::pin(compare::run(args, connection, output)).await,
             SecretCommand::Rollback(args) => Box::pin(rollback::run(args, connection, output)).await,
+            SecretCommand::Undo(args) => Box::pin(rollback::undo(args, connection, output)).await,
             SecretCommand::Unused { days } => unused::unused(&connect(connection)?, days, output).await,
             SecretCommand::Watch { secret_ids, prefixes, after, values, metadata } => {
                 let wanted = watch::WatchOptions { secret_ids, prefixes, after, values, metadata };

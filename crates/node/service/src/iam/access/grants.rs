@@ -162,7 +162,7 @@ impl Procedure for TemporaryGrant {
         let duration = parse_duration(duration_seconds)?;
         let mut grant = Grant::start(GrantAccessInput { identity_name, secret_paths, write }, ctx)?;
         // Date conditions see the time in whole seconds.
-        let start = Timestamp::from_millis(ctx.now.as_millis() / 1_000 * 1_000);
+        let start = Timestamp::from_millis(ctx.clock.settled().as_millis() / 1_000 * 1_000);
         grant.terms.expiration = Some(start.plus(duration));
         Ok(Self(grant))
     }

@@ -292,7 +292,7 @@ pub(crate) fn cross_account_conditions(
         _ => None,
     };
     let mut context = Context::new();
-    condition_keys::add(&mut context, |keys| keys.set_time_keys(ctx.now));
+    condition_keys::add(&mut context, |keys| keys.set_time_keys(ctx.policy_time()));
     let everything = [Named { name: "own policies", policy: BuiltInPolicy::AdministratorAccess.policy() }];
     let policy = Some(Named { name: super::RESOURCE_POLICY, policy: for_replica.as_ref().unwrap_or(policy) });
     let resource = Some(ResourceLayer { owner: ctx.namespace.account, rule: Rule::Ordinary, policy });

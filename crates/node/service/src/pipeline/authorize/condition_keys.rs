@@ -111,7 +111,7 @@ pub(super) fn add<'v>(context: &mut Context<'v>, from: impl FnOnce(&mut Conditio
 }
 
 fn set_caller_keys<'v>(conditions: &mut Conditions<'_, 'v>, ctx: &'v RequestContext<'_>) {
-    conditions.set_time_keys(ctx.now);
+    conditions.set_time_keys(ctx.policy_time());
     conditions.set_connection_keys(ctx.caller);
     conditions.set("aws:RequestedRegion", ctx.namespace.region.as_str());
     conditions.flag("aws:PrincipalIsAWSService", false);

@@ -22,7 +22,7 @@ impl TimeLimits {
         let of_session = ctx.session.as_ref().and_then(|session| session.policies(ctx.state()));
         let mut limits = Self::default();
         for loaded in own.identity.iter().chain(&own.boundary).chain(of_session.iter().flatten()) {
-            limits.add(&loaded.policy, ctx.now);
+            limits.add(&loaded.policy, ctx.policy_time());
         }
         limits
     }
@@ -36,7 +36,7 @@ impl TimeLimits {
     ) -> Self {
         let of_key = key.and_then(|key| key.policy.as_ref()).map(Document::parsed);
         for policy in ctx.state().resource_policy_of(secret).iter().chain(&of_key) {
-            self.add(policy, ctx.now);
+            self.add(policy, ctx.policy_time());
         }
         self
     }

@@ -77,6 +77,7 @@ pub(crate) struct DescribeSecretRequest {
 pub(crate) struct DeleteSecretRequest {
     pub(crate) secret: SecretTarget,
     pub(crate) mode: DeleteMode,
+    pub(crate) expected_current: Option<ExpectedCurrent>,
 }
 
 #[derive(Debug)]

@@ -117,6 +117,7 @@ pub(crate) fn describe_secret(
 pub(crate) fn delete_secret(input: DeleteSecretInput, namespace: &Namespace) -> Result<DeleteSecretRequest, ApiError> {
     let mut constraints = Constraints::default();
     let secret_id = take_secret_id(&mut constraints, input.secret_id);
+    let expected_current = take_expected(&mut constraints, input.expected_current_version_id.as_deref());
     constraints.finish()?;
 
     let secret = target(secret_id, namespace)?;
@@ -127,7 +128,7 @@ pub(crate) fn delete_secret(input: DeleteSecretInput, namespace: &Namespace) -> 
         None => DeleteMode::Window { days: limits::DEFAULT_RECOVERY_WINDOW_DAYS },
         Some(days) => DeleteMode::Window { days: window_days(days)? },
     };
-    Ok(DeleteSecretRequest { secret, mode })
+    Ok(DeleteSecretRequest { secret, mode, expected_current })
 }
 
 pub(crate) fn update_secret(input: UpdateSecretInput, namespace: &Namespace) -> Result<UpdateSecretRequest, ApiError> {

@@ -185,6 +185,7 @@ async fn delete(people: &People, days: Option<i64>, force: Option<bool>) -> Resu
         secret_id: text("db"),
         recovery_window_in_days: days,
         force_delete_without_recovery: force,
+        expected_current_version_id: None,
     };
     people.write::<DeleteSecret>(input).await.map(drop)
 }

@@ -25,7 +25,7 @@ fn certificate(uri: &str) -> Credential {
 }
 
 fn force_delete(arn: &SecretArn) -> Command {
-    Command::DeleteSecret(state::DeleteSecret { target: arn.clone(), mode: DeleteMode::Force })
+    Command::DeleteSecret(state::DeleteSecret { target: arn.clone(), mode: DeleteMode::Force, expected_current: None })
 }
 
 #[tokio::test]

@@ -146,7 +146,7 @@ async fn update_is_replanned_if_secret_is_recreated() {
     let world = World::new();
     let old = world.create("s", Some("one")).await.unwrap().arn;
     world.before_next_proposal(move |replication| {
-        let delete = state::DeleteSecret { target: old, mode: state::DeleteMode::Force };
+        let delete = state::DeleteSecret { target: old, mode: state::DeleteMode::Force, expected_current: None };
         replication.commit(state::Command::DeleteSecret(delete)).unwrap();
         replication.commit(crate::tests::support::world::bare_secret("s")).unwrap();
     });

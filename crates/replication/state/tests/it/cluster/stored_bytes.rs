@@ -77,7 +77,14 @@ fn full_quota_rejects_only_growth() {
         (inline(document("kms:*")), false),
         // A retry of a write that has succeeded.
         (Command::PutSecretValue(node.put_command("a", "1", "v", "AWSCURRENT")), true),
-        (Command::DeleteSecret(DeleteSecret { target, mode: DeleteMode::Window { days: 7 } }), true),
+        (
+            Command::DeleteSecret(DeleteSecret {
+                target,
+                mode: DeleteMode::Window { days: 7 },
+                expected_current: None,
+            }),
+            true,
+        ),
         (inline(DENY.into()), true),
         (command(IdentityChange::AttachPolicy { to: user, policy }), true),
     ] {

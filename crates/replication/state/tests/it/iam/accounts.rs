@@ -206,7 +206,8 @@ fn closed_account_is_frozen_until_reopened() {
     let arn = create.arn.clone();
     node.run_as_tenant(Command::CreateSecret(create)).unwrap();
     let before = node.state.clone();
-    let delete = || Command::DeleteSecret(DeleteSecret { target: arn.clone(), mode: DeleteMode::Force });
+    let delete =
+        || Command::DeleteSecret(DeleteSecret { target: arn.clone(), mode: DeleteMode::Force, expected_current: None });
     let early: Vec<_> = [Principal::Root(tenant()), anna, Principal::Root(account())]
         .into_iter()
         .zip(1..)

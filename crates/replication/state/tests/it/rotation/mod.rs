@@ -4,3 +4,4 @@ mod config;
 mod jobs;
 mod pending;
 mod resets;
+mod rollback_model;

@@ -1,4 +1,4 @@
-use state::{Command, DeleteMode, DeleteSecret, Refusal};
+use state::{Command, DeleteMode, DeleteSecret, ExpectedCurrent, PutSecretValue, Refusal};
 use types::{ErrorCode, Timestamp, limits};
 
 use crate::support::node::{HOUR_MS, Node, labels, refused, token, written};
@@ -14,6 +14,23 @@ fn last_two_versions_stay_labelled() {
     assert_eq!(node.stages("a", "1"), "");
     assert_eq!((node.stages("a", "2").as_str(), node.stages("a", "3").as_str()), ("AWSPREVIOUS", "AWSCURRENT"));
     assert_eq!(node.secret("a").versions.len(), 3);
+}
+
+#[test]
+fn only_one_first_value_is_stored() {
+    let mut node = Node::at_newest_level();
+    node.create("a", "0", None).unwrap();
+    let mut put_first = |version| {
+        let put = node.put_command("a", version, version, "AWSCURRENT");
+        node.run(Command::PutSecretValue(PutSecretValue { expected_current: Some(ExpectedCurrent::NoValue), ..put }))
+    };
+    put_first("1").unwrap();
+    assert_eq!(refused(&put_first("2")).0, ErrorCode::PreconditionNotMet);
+    assert_eq!(written(&put_first("1")).1, Some(token("1")));
+
+    let target = node.secret("a").arn.clone();
+    let delete = DeleteSecret { target, mode: DeleteMode::Force, expected_current: Some(ExpectedCurrent::NoValue) };
+    assert_eq!(refused(&node.run(Command::DeleteSecret(delete))).0, ErrorCode::PreconditionNotMet);
 }
 
 #[test]
@@ -176,7 +193,7 @@ fn put_on_deleted_target_conflicts() {
     node.create("a", "3", Some("v")).unwrap();
     put.stages = labels("AWSCURRENT");
     assert_eq!(node.run(Command::PutSecretValue(put)), Err(Refusal::Conflict));
-    let delete = DeleteSecret { target: old, mode: DeleteMode::Force };
+    let delete = DeleteSecret { target: old, mode: DeleteMode::Force, expected_current: None };
     assert_eq!(node.run(Command::DeleteSecret(delete)), Err(Refusal::Conflict));
     assert_eq!(node.secret("a").versions.len(), 1);
 }

@@ -111,7 +111,7 @@ fn replica_rejects_writes() {
             stages: Vec::new(),
             expected_current: None,
         }),
-        Command::DeleteSecret(DeleteSecret { target: arn.clone(), mode: DeleteMode::Force }),
+        Command::DeleteSecret(DeleteSecret { target: arn.clone(), mode: DeleteMode::Force, expected_current: None }),
         Command::RestoreSecret(state::RestoreSecret { target: arn.clone(), resume_rotation: false }),
         Command::TagResource(state::TagResource { target: arn.clone(), tags: Vec::new() }),
         Command::PutResourcePolicy(PutResourcePolicy { target: arn.clone(), policy: "{}".into() }),
@@ -196,7 +196,10 @@ fn replicated_secret_cannot_be_deleted() {
     let mut node = replicated();
     for mode in [DeleteMode::Force, DeleteMode::Window { days: 7 }] {
         let target = node.secret("a").arn.clone();
-        assert_eq!(node.run(Command::DeleteSecret(DeleteSecret { target, mode })), Err(Refusal::Conflict));
+        assert_eq!(
+            node.run(Command::DeleteSecret(DeleteSecret { target, mode, expected_current: None })),
+            Err(Refusal::Conflict)
+        );
     }
     assert_eq!(statuses(&remove(&mut node, "a", &[EUROPE, WEST])), []);
     assert!(node.state.secret_named(&namespace_of(WEST), &name("a")).is_none());

@@ -124,7 +124,11 @@ fn policy_change_invalidates_earlier_decisions() {
             Command::TagResource(state::TagResource { target: target.clone(), tags: Vec::new() }),
             Command::UntagResource(state::UntagResource { target: target.clone(), keys: Vec::new() }),
             Command::RestoreSecret(state::RestoreSecret { target: target.clone(), resume_rotation: false }),
-            Command::DeleteSecret(state::DeleteSecret { target: target.clone(), mode: DeleteMode::Force }),
+            Command::DeleteSecret(state::DeleteSecret {
+                target: target.clone(),
+                mode: DeleteMode::Force,
+                expected_current: None,
+            }),
             put_command(&target, "{}"),
             delete_command(&target),
         ];

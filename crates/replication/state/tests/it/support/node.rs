@@ -212,7 +212,11 @@ impl Node {
 
     #[track_caller]
     pub(crate) fn delete(&mut self, secret: &str, mode: DeleteMode) -> Outcome {
-        self.run(Command::DeleteSecret(DeleteSecret { target: self.secret(secret).arn.clone(), mode }))
+        self.run(Command::DeleteSecret(DeleteSecret {
+            target: self.secret(secret).arn.clone(),
+            mode,
+            expected_current: None,
+        }))
     }
 
     pub(crate) fn update_command(&self, secret: &str, version: &str, value: Option<&str>) -> UpdateSecret {

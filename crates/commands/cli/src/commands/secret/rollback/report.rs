@@ -7,8 +7,9 @@ use serde_json::{Value, json};
 use types::format::counted;
 use types::shell::quoted;
 
+use super::item::{Change, Item, recover_command, system_time};
 use super::moment::Moment;
-use super::plan::{Change, Item, Plan, recover_command, system_time};
+use super::plan::{Goal, Plan};
 use super::undo;
 use crate::output::Output;
 use crate::output::format::date;
@@ -41,11 +42,20 @@ impl Report<'_> {
     }
 
     fn write(&self, out: &mut dyn Write) -> io::Result<()> {
-        let Plan { target, at, items, .. } = self.plan;
-        writeln!(out, "{target} as of {at}")?;
-        for item in items {
+        if let Goal::Time { target, at } = &self.plan.goal {
+            writeln!(out, "{target} as of {at}")?;
+        }
+        for item in &self.plan.items {
             write_item(out, item)?;
         }
+        if let Goal::Time { target, at } = &self.plan.goal {
+            self.write_omissions(out, target, *at)?;
+        }
+        self.write_summary(out)
+    }
+
+    fn write_omissions(&self, out: &mut dyn Write, target: &str, at: Moment) -> io::Result<()> {
+        let items = &self.plan.items;
         // This shows whether an approximate time was too late.
         let earlier = items.iter().filter(|item| item.last_changed <= at.time());
         if let Some(item) = earlier.max_by_key(|item| item.last_changed) {
@@ -57,7 +67,7 @@ impl Report<'_> {
             )?;
         }
         if target.ends_with('/') || items.iter().any(|item| item.absence.is_some()) {
-            let recover = recover_command("NAME", *at);
+            let recover = recover_command("NAME", at);
             let since = date(at.time());
             writeln!(
                 out,
@@ -70,16 +80,20 @@ impl Report<'_> {
             )?;
             writeln!(out, "  {recover}")?;
         }
-        self.write_summary(out)
+        Ok(())
     }
 
     fn write_summary(&self, out: &mut dyn Write) -> io::Result<()> {
         let count = |has: fn(&Item) -> bool| self.plan.items.iter().filter(|item| has(item)).count();
         let (rolled_back, restored) =
             if self.is_preview { ("to roll back", "to restore") } else { ("rolled back", "restored") };
+        let deleted = match count(|item| item.deletes) {
+            0 => String::new(),
+            count => format!("{count} {}, ", if self.is_preview { "to delete" } else { "deleted" }),
+        };
         writeln!(
             out,
-            "{} {rolled_back}, {} {restored}, {} unchanged, {} kept, {} cannot be returned",
+            "{} {rolled_back}, {} {restored}, {deleted}{} unchanged, {} kept, {} cannot be returned",
             count(|item| item.change.is_some()),
             count(|item| item.restores),
             count(Item::is_unchanged),
@@ -97,20 +111,7 @@ impl Report<'_> {
     }
 
     fn undo_commands(&self) -> Vec<String> {
-        let plan = self.plan;
-        let is_uncertain = |item: &Item| item.obstacle.as_ref().is_some_and(|obstacle| obstacle.kind == "pending");
-        if self.is_preview || !plan.has_changes() && !plan.items.iter().any(is_uncertain) {
-            return Vec::new();
-        }
-        let mut commands = vec![undo::command_at(&plan.target, plan.last_change)];
-        // A rollback to a time neither deletes a secret nor changes one that was deleted then.
-        for item in plan.items.iter().filter(|item| item.restores) {
-            if let Some(change) = &item.change {
-                commands.push(undo::command_to(&item.name, change.from.number));
-            }
-            commands.push(undo::command(&format!("delete {}", quoted(&item.name))));
-        }
-        commands
+        undo::commands(self.plan.items.iter().filter_map(|item| item.applied.clone()))
     }
 
     fn to_json(&self) -> Value {
@@ -127,8 +128,12 @@ impl Report<'_> {
                 "Reason": item.obstacle.as_ref().map(|obstacle| obstacle.reason.as_str()).or(item.absence),
             })
         });
+        let at = match &self.plan.goal {
+            Goal::Time { at, .. } => Some(date(at.time())),
+            Goal::Undo(_) => None,
+        };
         json!({
-            "At": date(self.plan.at.time()),
+            "At": at,
             "DryRun": self.is_preview,
             "Complete": self.plan.denial.is_none() && self.plan.items.iter().all(|item| item.obstacle.is_none()),
             "Secrets": secrets.collect::<Vec<_>>(),
@@ -141,6 +146,7 @@ impl Report<'_> {
 fn action(item: &Item) -> &'static str {
     match &item.obstacle {
         Some(obstacle) => obstacle.kind,
+        None if item.deletes => "delete",
         None if item.change.is_some() => "rollback",
         None if item.restores => "restore",
         None if item.absence.is_some() => "keep",
@@ -155,6 +161,9 @@ fn write_item(out: &mut dyn Write, item: &Item) -> io::Result<()> {
     }
     if let Some(change) = &item.change {
         write_change(out, name, change)?;
+    }
+    if item.deletes {
+        writeln!(out, "{:<8} {name}: scheduled for deletion again", "delete")?;
     }
     if let Some(absence) = item.absence {
         writeln!(out, "{:<8} {name}: {absence}, and is left as it is", "keep")?;

@@ -47,6 +47,7 @@ fn delete(days: Option<i64>, force: Option<bool>) -> DeleteSecretInput {
         secret_id: text("prod/db"),
         recovery_window_in_days: days,
         force_delete_without_recovery: force,
+        expected_current_version_id: None,
     }
 }
 

@@ -58,15 +58,27 @@ async fn grant_ends_at_the_listed_time() {
     assert_eq!(temporary_grants(&people).await[0]["Expiration"], *end);
     assert_eq!(listed_ends(&people).await, [end.clone(), end.clone()]);
 
-    people.world.pass_seconds(2 * 3_600 - 1);
+    // Log time gains a second with each write.
+    people.world.pass_seconds(2 * 3_600 - 60);
     people.put_value(SECRET, "before").await.unwrap();
     people.get(SECRET).await.unwrap();
 
-    people.world.pass_seconds(1);
+    people.world.pass_seconds(60);
     assert!(denied(people.put_value(SECRET, "after").await).is_some());
     assert!(!can_read(&people).await);
     assert_eq!(temporary_grants(&people).await, [Value::Null; 0]);
     assert_eq!(listed_ends(&people).await, [Value::Null; 0]);
+}
+
+#[tokio::test]
+async fn expired_grant_stays_expired_when_the_clock_goes_back() {
+    let people = people().await;
+    grant_for(&people, SECRET, "ann", false, 5).await.unwrap();
+    people.world.pass_seconds(10);
+    grant_for(&people, "other", "ann", false, 5).await.unwrap();
+
+    people.world.reset_local_clock();
+    assert!(!can_read(&people).await);
 }
 
 #[tokio::test]

@@ -290,6 +290,7 @@ impl HistoryRunner {
                     secret_id: text(&id),
                     recovery_window_in_days: *window,
                     force_delete_without_recovery: *force,
+                    expected_current_version_id: None,
                 };
                 let response = self.world.write::<DeleteSecret>(input).await;
                 let expected = self.model.delete(&id, *window, *force, now);
