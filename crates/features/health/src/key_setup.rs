@@ -9,13 +9,15 @@ pub struct KeySetup {
     /// The value of `--protect-keyfile` that the node was installed with.
     pub protect_keyfile: Option<String>,
     pub peer_unseal: bool,
-    /// True if the keyfile is on the data directory's file system.
+    /// True if the keyfile is on a disk that also holds the data directory.
     pub has_keyfile_with_data: bool,
-    /// True if the keyfile is a systemd credential whose only encryption key is on that file system.
+    /// True if the keyfile is a systemd credential whose only encryption key is on such a disk.
     pub has_host_key_with_data: bool,
+    /// The path of that keyfile or key, if the node cannot tell whether it is on such a disk.
+    pub unknown_disk: Option<String>,
     /// `None` unless the keyfile is a systemd credential, and before release 0.7.
     pub credential: Option<Credential>,
-    /// The unprotected copies on the data directory's file system. `None` if the search failed, and before release 0.7.
+    /// The unprotected copies on such a disk. `None` if the search failed, and before release 0.7.
     pub copies: Option<Vec<KeyfileCopy>>,
 }
 

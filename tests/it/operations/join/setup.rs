@@ -88,7 +88,7 @@ fn init_rejects_bad_input_without_changes() {
         assert_eq!(command.run().unwrap().code, Some(2), "{command}");
     }
     assert_refused(&protect("systemd"), "the systemd unit must run this node");
-    assert_refused(&protect(cluster.path().to_str().unwrap()), "same file system");
+    assert_refused(&protect(cluster.path().to_str().unwrap()), "same disk");
     assert_refused(&protect(cluster.path().join("unmounted").to_str().unwrap()), "no such directory");
     let taken = std::net::TcpListener::bind((HOST, machine.peer_port)).unwrap();
     assert_refused(&init(&machine, HOST), "cannot listen");

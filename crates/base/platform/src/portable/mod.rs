@@ -53,6 +53,14 @@ pub mod fs {
         false
     }
 
+    pub fn mount_table() -> io::Result<Vec<u8>> {
+        super::unsupported()
+    }
+
+    pub fn mount_id(_path: &Path) -> Option<u64> {
+        None
+    }
+
     pub fn memory_file(_name: &str) -> io::Result<File> {
         super::unsupported()
     }

@@ -234,7 +234,7 @@ fn print_result(
                 "It has no console and accepts no passwords. To change that, uncomment [console] in that file."
             )?;
         }
-        if server::is_on_data_disk(&node.dir.join("root.keyfile"), &node.data_dir) {
+        if server::Placement::of(&node.dir.join("root.keyfile"), &node.data_dir) == server::Placement::DataDisk {
             writeln!(
                 out,
                 "Its keyfile is on the data disk, so a stolen disk exposes the secrets: see --protect-keyfile."

@@ -9,7 +9,7 @@ use cli::output::warn;
 use files::Access;
 use files::ownership::user;
 use platform::hardening::has_tpm;
-use server::{KeyfileSource, PROTECTED_KEYFILE, is_on_data_disk};
+use server::{KeyfileSource, PROTECTED_KEYFILE, Placement};
 use zeroize::Zeroizing;
 
 use super::directories::{Owner, check_writable};
@@ -132,13 +132,19 @@ impl KeyfileStore {
 /// If the file from which a protected keyfile was installed remains on the data disk, warns, and has the node's health
 /// report it until it is gone.
 pub(crate) fn report_source(keyfile: &Path, config_dir: &Path, data_dir: &Path) -> anyhow::Result<()> {
-    if !keyfile.is_file() || !is_on_data_disk(keyfile, data_dir) {
+    let placement = Placement::of(keyfile, data_dir);
+    if !keyfile.is_file() || placement == Placement::Elsewhere {
         return Ok(());
     }
     let path = keyfile.canonicalize()?;
     let is_in_operator_directory = path.parent().is_some_and(|dir| OperatorDir(dir.to_owned()).cluster().exists());
     let remedy = if is_in_operator_directory { "move the operator directory off this machine" } else { "delete it" };
-    warn(&format!("{} is on the data disk, so a stolen disk exposes the secrets until you {remedy}", path.display()));
+    if placement == Placement::DataDisk {
+        warn(&format!(
+            "{} is on the data disk, so a stolen disk exposes the secrets until you {remedy}",
+            path.display()
+        ));
+    }
     let record = KeyfileSource { path, is_in_operator_directory }.record(config_dir)?;
     Owner::of(data_dir).take(&record)
 }
@@ -159,8 +165,8 @@ fn check_directory(dir: &Path, node: &NodeArgs) -> anyhow::Result<()> {
     ensure!(dir.is_dir(), "there is no such directory. Mount the device first");
     let dir = dir.canonicalize()?;
     ensure!(
-        !is_on_data_disk(&dir, &node.data_dir),
-        "it is on the same file system as the data. Mount another device there"
+        Placement::of(&dir, &node.data_dir) != Placement::DataDisk,
+        "it is on the same disk as the data. Mount another disk there"
     );
     ensure!(!dir.starts_with(&node.dir), "it must be outside --dir");
     let is_hidden = HIDDEN_DIRS.iter().any(|hidden| dir.starts_with(hidden));

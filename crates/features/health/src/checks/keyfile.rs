@@ -1,6 +1,6 @@
 //! Checks that a stolen data disk does not yield the keyfile, and that a firmware update does not lock a node out of it.
 //!
-//! Each node observes the file system that holds its keyfile, the header of its systemd credential, the files in its own
+//! Each node observes the disks that hold its keyfile, the header of its systemd credential, the files in its own
 //! directories, and the file that it was installed from. It cannot find copies that somebody has made elsewhere.
 
 use types::NodeId;
@@ -90,7 +90,9 @@ fn location(member: &Member, keys: &KeySetup) -> Option<Finding> {
     } else if keys.has_host_key_with_data && !has_unused_tpm {
         (Severity::Warning, format!("node {id} has no TPM, so systemd's key for the keyfile is on its data disk"))
     } else {
-        return None;
+        let message = format!("node {id} cannot tell whether {} is on its data disk", keys.unknown_disk.as_ref()?);
+        let action = "Check that the path exists, and that no disk holds both it and the data directory";
+        return Some(Finding::unknown(Check::Keyfile, message, action));
     };
     let action = format!(
         "{EXPOSURE}. Once there are three voters, stop this node, and join its machine again with --protect-keyfile and \
@@ -183,6 +185,13 @@ mod tests {
             "has_host_key_with_data": false}"#;
         assert_eq!(summarize(&check(&serde_json::from_str(released).unwrap()).0), ["unknown keyfile 1"]);
         assert_eq!(summarize(&check(&KeySetup::default()).1), ["unknown keyfile 1"]);
+    }
+
+    #[test]
+    fn unresolved_disk_is_unknown() {
+        let keys =
+            KeySetup { unknown_disk: Some("/nfs/key".to_owned()), copies: Some(Vec::new()), ..KeySetup::default() };
+        assert_eq!(summarize(&check(&keys).1), ["unknown keyfile 1"]);
     }
 
     #[test]

@@ -1,6 +1,5 @@
 //! Finds out how this node's keyfile is protected, for the health checks and for the nodes that join through it.
 
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
@@ -12,6 +11,7 @@ use parking_lot::Mutex;
 
 use super::{credential_header, keyfile_copies};
 use crate::config::{Config, Keys};
+use crate::disks::Placement;
 
 /// The name of the file or credential that `--protect-keyfile` creates. It distinguishes the option, which joining nodes
 /// inherit, from an operator's own arrangement. A configuration key would prevent a rollback.
@@ -21,12 +21,6 @@ const HOST_KEY_DIR: &str = "/var/lib/systemd";
 const INSPECTION_INTERVAL: Duration = Duration::from_secs(2);
 /// An older inspection counts as unknown.
 const MAX_INSPECTION_AGE: Duration = Duration::from_secs(30);
-
-/// Returns whether `path` exists on the file system that holds `data_dir`, or that will once it has been created.
-pub fn is_on_data_disk(path: &Path, data_dir: &Path) -> bool {
-    let device = |path: &Path| path.metadata().ok().map(|metadata| metadata.dev());
-    device(path).is_some_and(|own| data_dir.ancestors().find_map(device) == Some(own))
-}
 
 /// Returns where the node finds a credential in its encrypted form. Only root can read systemd's credential store, so
 /// the unit copies it here before every start.
@@ -97,7 +91,10 @@ impl KeyInspector {
                 .unwrap_or_else(|error| Credential::Unknown(format!("{error:#}")))
         });
         let has_only_host_key = matches!(credential, Some(Credential::HostKey { .. }));
-        let has_keyfile_with_data = keys.keyfile.as_ref().is_some_and(|path| is_on_data_disk(path, data_dir));
+        let key = if has_only_host_key { Some(Path::new(HOST_KEY_DIR)) } else { keys.keyfile.as_deref() };
+        let placement = key.map(|path| Placement::of(path, data_dir));
+        let is_with_data = placement == Some(Placement::DataDisk);
+        let has_keyfile_with_data = is_with_data && !has_only_host_key;
         let copies = if has_keyfile_with_data {
             // Further copies expose nothing more.
             Some(Vec::new())
@@ -107,7 +104,8 @@ impl KeyInspector {
         };
         KeySetup {
             has_keyfile_with_data,
-            has_host_key_with_data: has_only_host_key && is_on_data_disk(Path::new(HOST_KEY_DIR), data_dir),
+            has_host_key_with_data: is_with_data && has_only_host_key,
+            unknown_disk: key.filter(|_| placement == Some(Placement::Unknown)).map(|path| path.display().to_string()),
             credential,
             copies,
             ..self.configured()

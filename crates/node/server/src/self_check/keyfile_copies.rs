@@ -11,7 +11,7 @@ use files::Access;
 use key_service::{Keyfile, Keyring, ProviderKind};
 use serde::{Deserialize, Serialize};
 
-use super::key_setup::is_on_data_disk;
+use crate::disks::Placement;
 
 /// The file in the configuration directory that lists the [`KeyfileSource`]s.
 const RECORD: &str = "key-sources.json";
@@ -51,8 +51,12 @@ pub(super) fn find(config_dir: &Path, data_dir: &Path, keyring: &Keyring) -> any
     let mut copies = Vec::new();
     for KeyfileSource { path, is_in_operator_directory } in sources {
         let unverified_record = match fs::metadata(&path) {
-            Ok(_) if is_on_data_disk(&path, data_dir) && !is_another_key(&path, keyring) => None,
-            Ok(_) => continue,
+            Ok(_) => match Placement::of(&path, data_dir) {
+                Placement::Elsewhere => continue,
+                _ if is_another_key(&path, keyring) => continue,
+                Placement::DataDisk => None,
+                Placement::Unknown => anyhow::bail!("cannot tell which disk holds {}", path.display()),
+            },
             Err(error) if error.kind() == ErrorKind::NotFound && !is_in_private_tmp(&path) => continue,
             Err(_) => Some(record.display().to_string()),
         };

@@ -23,7 +23,7 @@ use net::LeafKey;
 use net::pki::CertificateAndKey;
 use proto::raft::v1 as pb;
 use serde_json::json;
-use server::{InheritedConfig, PROTECTED_KEYFILE, is_on_data_disk};
+use server::{InheritedConfig, PROTECTED_KEYFILE, Placement};
 use service::JoinToken;
 use state::{JoinStage, Level};
 use types::Reason;
@@ -339,7 +339,8 @@ impl Joiner<'_> {
                 self.report(&format!("deleted the former node's keyfile {}", copy.display()));
             }
         }
-        let is_exposed = external.keyfile_path().is_some_and(|path| is_on_data_disk(path, &self.node.data_dir));
+        let is_exposed =
+            external.keyfile_path().is_some_and(|path| Placement::of(path, &self.node.data_dir) == Placement::DataDisk);
         if let Some(keyfile) = given.keyfile_path()
             && external.keyfile.is_some()
             && !is_exposed
