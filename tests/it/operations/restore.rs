@@ -310,7 +310,10 @@ async fn clone_and_recover_leave_the_cluster_intact() {
     assert!(rehearsed.contains("one was read") && !clone.directories()[0].exists(), "{rehearsed}");
     let cloned = clone.restore(&file, &clone.keyfile()).args(["--as-new-cluster"]).run().unwrap().success().unwrap();
     assert!(cloned.contains("not cloned    access keys"), "{cloned}");
-    clone.start();
+    clone.start_clone();
+    let original_ca = [("CONCLAVE_CA", cluster.variable("CONCLAVE_CA").unwrap())];
+    let misdirected = clone.conclave(["secret", "list"]).envs(original_ca).run().unwrap();
+    assert!(misdirected.stderr.contains("certificate"), "{misdirected:?}");
     assert_eq!(get(&clone, NAME), "one");
     let own = cluster.conclave(["cluster", "status", "--output", "json"]).run().unwrap().json().unwrap();
     assert_ne!(status(&clone)["cluster_id"], own["cluster_id"]);

@@ -177,7 +177,7 @@ async fn secret_settings_apply_live_survive_restore_and_never_leak() {
 
     let mut clone = Restored::new(&cluster);
     succeed(&clone.restore(&file, &clone.keyfile()).args(["--as-new-cluster"]));
-    clone.start();
+    clone.start_clone();
     let settings = settings_when(&clone.conclave(GET), |_| true);
     assert_eq!(values(&settings, "audit.https.url"), json!([]));
     assert_eq!(values(&settings, "notify.signing_key_file"), json!([]));

@@ -16,6 +16,8 @@ pub(crate) struct Restored<'a> {
     directory: TempDir,
     client_port: u16,
     peer_port: u16,
+    /// The CA file that verifies the node.
+    ca: PathBuf,
     running: Option<Running>,
 }
 
@@ -24,7 +26,8 @@ impl<'a> Restored<'a> {
     pub(crate) fn new(cluster: &'a Cluster) -> Self {
         let directory = TempDir::with_prefix("conclave-restored-").unwrap();
         let [client_port, peer_port] = [(); 2].map(|()| free_port().unwrap());
-        Self { cluster, directory, client_port, peer_port, running: None }
+        let ca = cluster.variable("CONCLAVE_CA").unwrap().into();
+        Self { cluster, directory, client_port, peer_port, ca, running: None }
     }
 
     /// Returns the configuration and data directories.
@@ -56,6 +59,12 @@ impl<'a> Restored<'a> {
     /// Starts or restarts the node, and waits until it accepts the root certificate.
     pub(crate) fn start(&mut self) {
         self.start_with(&[]);
+    }
+
+    /// Like [`Self::start`], for a node that the original's CA file does not verify.
+    pub(crate) fn start_clone(&mut self) {
+        self.ca = self.directories()[0].join("tls/ca.pem");
+        self.start();
     }
 
     /// Like [`Self::start`], with settings from environment variables.
@@ -109,7 +118,7 @@ impl<'a> Restored<'a> {
     pub(crate) fn redirect(&self, program: Program) -> Program {
         let address = self.address();
         let urls = ["AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_STS"].map(|name| (name, format!("https://{address}")));
-        program.envs(urls).envs([("CONCLAVE_ENDPOINTS", address)])
+        program.envs(urls).envs([("CONCLAVE_ENDPOINTS", address)]).envs([("CONCLAVE_CA", &self.ca)])
     }
 
     /// Builds a `conclave` command that runs as root against this node.
@@ -120,7 +129,7 @@ impl<'a> Restored<'a> {
     /// Returns a client for this node that signs with the cluster's root access key.
     pub(crate) fn signed(&self) -> SignedClient {
         let variable = |name| self.cluster.variable(name).unwrap();
-        let ca = fs::read_to_string(variable("CONCLAVE_CA")).unwrap();
+        let ca = fs::read_to_string(&self.ca).unwrap();
         let [id, secret, region] = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_REGION"].map(variable);
         SignedClient::new(&self.address(), &ca, id, secret, region).unwrap()
     }

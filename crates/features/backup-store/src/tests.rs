@@ -37,7 +37,8 @@ fn backup_since(index: u64, since: Option<u64>) -> (Vec<Bytes>, Arc<Barrier>) {
     let head = Head { last, membership_log_id: None, membership: Vec::new() };
     let at = Timestamp::from_millis(START_TIME_MS + index);
     let writer =
-        BackupWriter::begin(&barrier, scratch::keyring(CLUSTER), head, &State::default(), full.as_ref(), at).unwrap();
+        BackupWriter::begin(&barrier, scratch::keyring(CLUSTER), head, &State::default(), full.as_ref(), at, None)
+            .unwrap();
     (writer.map(Bytes::from).collect(), barrier)
 }
 

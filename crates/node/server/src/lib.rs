@@ -54,7 +54,7 @@ pub use crate::node::{Outcome, run};
 pub use crate::options::Options;
 pub use crate::seal::keyring::{is_sealed_by_operator, store_first_keyring};
 pub use crate::seal::providers::{AvailableProviders, barrier};
-pub use crate::self_check::key_setup::{PROTECTED_KEYFILE, readable_credential_path};
+pub use crate::self_check::key_setup::{CUSTOM_PROTECTION, PROTECTED_KEYFILE, readable_credential_path};
 pub use crate::self_check::keyfile_copies::KeyfileSource;
 pub use crate::space::estimate::estimate_reserve;
 pub use crate::space::rejoin::require_room_to_rejoin;

@@ -57,7 +57,7 @@ fn options_are_inherited_and_checklist_fixes_work() {
     fs::remove_file(&stored).unwrap();
     let spare = cluster.new_machine();
     let restore = cluster.program(["restore", "--drill", "--host", HOST, "--keyfile"]).args([cluster.keyfile()]);
-    succeed(restore.args([backups.path()]).args(spare.options()).args(protect));
+    succeed(restore.args([backups.path()]).args(spare.options()));
     assert!(stored.exists() && !spare.dir().join("root.keyfile").exists());
 }
 

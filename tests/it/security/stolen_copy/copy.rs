@@ -99,7 +99,11 @@ impl<'a> StolenCopy<'a> {
         let mut node = Restored::new(&production.cluster);
         let restore = node.restore(&backup(&production.cluster, directory.path()), &node.keyfile());
         let summary = restore.args(options).args(["--output", "json"]).run().unwrap().json().unwrap();
-        node.start();
+        if options.contains(&"--as-new-cluster") {
+            node.start_clone();
+        } else {
+            node.start();
+        }
         let run = |line: &str| node.conclave(line.split(' ')).args(["--output", "json"]).run().unwrap().json().unwrap();
         let own = run(&format!("backup create --to {}", directory.path().display()));
         let contents =

@@ -75,7 +75,7 @@ pub(super) async fn create(
     let of_state = state.keyring().map(|keyring| Keyring::decode(&keyring.sealed)).transpose()?;
     let keyring = of_state.filter(|keyring| keyring.newest_term() >= of_file.newest_term()).unwrap_or(of_file);
     // Date the backup by its content, because `restore --at` and `secret recover --at` select by this time.
-    let writer = BackupWriter::begin(&barrier, keyring, head, &state, None, state.time())?;
+    let writer = BackupWriter::begin(&barrier, keyring, head, &state, None, state.time(), None)?;
     let header = writer.header().clone();
     let secrets = u64::try_from(state.secret_count())?;
     let name = BackupName::of(&header).rescued_from(node);

@@ -70,6 +70,10 @@ impl KeyfileStore {
         Ok(())
     }
 
+    pub(crate) fn path(&self) -> &Path {
+        &self.path
+    }
+
     /// Returns the location for the node's configuration.
     pub(crate) fn location(&self) -> ExternalKeyfile {
         if self.is_credential {

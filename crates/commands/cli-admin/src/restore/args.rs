@@ -41,8 +41,8 @@ pub struct RestoreArgs {
     /// Keyfile that unsealed the cluster at the time of the backup. It is copied to the node, except for a clone.
     #[arg(long, value_name = "FILE")]
     pub(crate) keyfile: Option<PathBuf>,
-    /// Keep the node's keyfile off its data disk: see `conclave init` [default: none].
-    #[arg(long, value_name = "systemd|DIR|none", requires = "keyfile", conflicts_with_all = ["no_copy", "as_new_cluster", "rehearse"])]
+    /// Keep the node's keyfile off its data disk: see `conclave init` [default: as the original cluster did].
+    #[arg(long, value_name = "systemd|DIR|none", conflicts_with_all = ["no_copy", "rehearse"])]
     pub(crate) protect_keyfile: Option<KeyfileProtection>,
     /// Configure the node to read the keyfile or PIN file where it is, instead of copying it. The node's user becomes
     /// the file's owner.

@@ -37,6 +37,8 @@ pub(super) struct RestoredCluster {
     pub(super) clients: ClientCas,
     /// The keyfile that unseals the keyring, if any.
     pub(super) keyfile: Option<PathBuf>,
+    /// How the original cluster protected its keyfile.
+    keyfile_protection: Option<String>,
     /// The PKCS#11 token that unseals the keyring, if any.
     pub(super) token: Option<Token>,
     /// Whether the server CA is new, and therefore not yet trusted by any client.
@@ -54,6 +56,8 @@ pub(super) struct RestoredNode {
     pub(super) node: NodeId,
     pub(super) config: PathBuf,
     pub(super) data_dir: PathBuf,
+    /// Where the node's copy of the keyfile is, if it has one.
+    pub(super) keyfile: PathBuf,
     pub(super) audit: AuditReport,
 }
 
@@ -105,6 +109,7 @@ impl RestoredCluster {
             prior,
             clients,
             keyfile,
+            keyfile_protection: newest.header.keyfile_protection.clone(),
             token,
             has_new_authority,
             shared_hosts,
@@ -125,8 +130,8 @@ impl RestoredCluster {
     ) -> anyhow::Result<Self> {
         let keyfile_dir = ScratchDir::new("conclave-clone-")?;
         let keyfile = Keyfile::create(keyfile_dir.path().join("root.keyfile"))?;
-        // After a rotation, clients no longer accept a server certificate from the client CA.
-        clients.authority = clients.authority.filter(|_| !has_rotated_server_ca(state));
+        // The original's clients would accept a server certificate from the client CA.
+        clients.authority = None;
         let now = SystemClock.now();
         let cluster = ClusterId(key_service::random());
         let (keyring, unsealed) = Keyring::create(cluster, &[&keyfile], now)?;
@@ -157,6 +162,7 @@ impl RestoredCluster {
             prior,
             clients,
             keyfile: Some(keyfile.path().to_owned()),
+            keyfile_protection: states.newest().header.keyfile_protection.clone(),
             token: None,
             has_new_authority: true,
             shared_hosts: Vec::new(),
@@ -171,6 +177,18 @@ impl RestoredCluster {
         let placeholder = ["localhost".to_owned()];
         let hosts = if args.hosts.is_empty() { &placeholder[..] } else { &args.hosts[..] };
         self.certificates(self.prior.next_id(), hosts).map(drop)
+    }
+
+    /// Checks that the node's directories are empty and writable, as [`Self::write`] requires, without changing them.
+    pub(super) fn check_directories(&self, args: &RestoreArgs) -> anyhow::Result<()> {
+        let dir = std::path::absolute(&args.dir)?;
+        let data_dir = std::path::absolute(&args.data_dir)?;
+        directories::check_empty(&dir, &data_dir)?;
+        self.keyfile_store(args)?.map_or(Ok(()), |store| store.test_encryption())
+    }
+
+    fn keyfile_store(&self, args: &RestoreArgs) -> anyhow::Result<Option<KeyfileStore>> {
+        super::keyfile::store(args, self.keyfile_protection.as_deref(), self.keyfile.as_deref())
     }
 
     /// Writes the node into empty directories. If it is interrupted, the directories stay marked as incomplete so that
@@ -204,7 +222,7 @@ impl RestoredCluster {
             true => ExternalKeys::in_place(self.keyfile.as_deref(), self.token.as_ref())?,
             false => ExternalKeys::default(),
         };
-        let store = keyfile_store(args)?;
+        let store = self.keyfile_store(args)?;
         if let Some(store) = &store {
             external.keyfile = Some(store.location());
         }
@@ -222,14 +240,18 @@ impl RestoredCluster {
         let region = files.regions.first().context("the cluster has no region")?;
         let audit = self.audit.write(data_dir, node, &self.barrier, &self.state, region)?;
         write_restored(&options, &files)?;
+        let keyfile = store.as_ref().map_or_else(|| dir.join("root.keyfile"), |store| store.path().to_owned());
         match store.zip(self.keyfile.as_deref()) {
             Some((store, keyfile)) => {
                 store.store(keyfile)?;
-                report_source(keyfile, dir, data_dir)?;
+                // A clone's new keyfile is only a temporary file.
+                if !args.as_new_cluster {
+                    report_source(keyfile, dir, data_dir)?;
+                }
             }
             None => directories::Owner::of(data_dir).take_keys(&external)?,
         }
-        Ok(RestoredNode { node, config: dir.join("conclave.toml"), data_dir: data_dir.to_owned(), audit })
+        Ok(RestoredNode { node, config: dir.join("conclave.toml"), data_dir: data_dir.to_owned(), keyfile, audit })
     }
 
     /// Issues the peer port and client port certificates.
@@ -250,19 +272,6 @@ impl RestoredCluster {
 fn start_epoch(state: State, params: RestoreParams, is_drill: bool) -> anyhow::Result<State> {
     let state = if is_drill { state.start_drill(params) } else { state.start_epoch(params) };
     state.context("the backup is from a cluster that was never bootstrapped")
-}
-
-/// Checks that the node's directories are empty and writable, as [`RestoredCluster::write`] requires, without changing
-/// them.
-pub(super) fn check_directories(args: &RestoreArgs) -> anyhow::Result<()> {
-    let dir = std::path::absolute(&args.dir)?;
-    let data_dir = std::path::absolute(&args.data_dir)?;
-    directories::check_empty(&dir, &data_dir)?;
-    keyfile_store(args)?.map_or(Ok(()), |store| store.test_encryption())
-}
-
-fn keyfile_store(args: &RestoreArgs) -> anyhow::Result<Option<KeyfileStore>> {
-    KeyfileStore::check(args.protect_keyfile.as_ref(), &args.node()?, args.keyfile.as_deref())
 }
 
 /// Builds the key chain used by nodes that have an older keyring. In the chain, each barrier key term is encrypted

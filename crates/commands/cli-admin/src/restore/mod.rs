@@ -17,6 +17,7 @@ mod decrypt;
 pub(crate) mod first_node;
 mod forks;
 mod former_members;
+mod keyfile;
 mod rehearsal;
 pub(crate) mod revocation;
 mod selection;
@@ -161,7 +162,7 @@ async fn prepare(
         (RestoredCluster::next_epoch(states, state, sources.last(), clients, args)?, silent)
     };
     restored.check(args)?;
-    let directories = first_node::check_directories(args).and_then(|()| states.audit.check_space(&args.data_dir));
+    let directories = restored.check_directories(args).and_then(|()| states.audit.check_space(&args.data_dir));
     if args.specifies_node() {
         let silent = silent?;
         return directories.map(|()| Prepared { restored, silent, blockers: Vec::new() });
@@ -194,7 +195,7 @@ fn print_result(
     output: Output,
 ) -> anyhow::Result<()> {
     let new_ca = restored.has_new_authority.then(|| args.dir.join("tls/client-ca.pem"));
-    let new_keyfile = args.as_new_cluster.then(|| args.dir.join("root.keyfile"));
+    let new_keyfile = args.as_new_cluster.then_some(&created.keyfile);
     if !args.as_new_cluster && !restored.state.is_drill() {
         warn(
             "once started, this node replaces the original cluster and can stop every node of it that it reaches, even \
@@ -227,9 +228,6 @@ fn print_result(
         }
         if let Some(file) = &new_keyfile {
             writeln!(out, "new keyfile   only {} unseals the clone and its backups: keep a copy", file.display())?;
-            if restored.clients.signer(&restored.state).is_some() {
-                writeln!(out, "trusted       the original's clients accept this node as {}", args.hosts.join(", "))?;
-            }
         }
         if restored.keyfile.is_none() && restored.token.is_none() {
             writeln!(out, "sealed        the node starts sealed: run `conclave operator unseal`")?;

@@ -37,7 +37,7 @@ async fn put(store: &S3ClientOptions, index: u64) -> Result<StoredBackup, Destin
     let barrier = Arc::new(Barrier::ephemeral(CLUSTER));
     let keyring = scratch::keyring(CLUSTER);
     let at = Timestamp::from_millis(START_MS + index);
-    let writer = BackupWriter::begin(&barrier, keyring, head, &state::State::default(), None, at).unwrap();
+    let writer = BackupWriter::begin(&barrier, keyring, head, &state::State::default(), None, at, None).unwrap();
     let chunks: Vec<_> = writer.map(|chunk| Ok(Bytes::from(chunk))).collect();
     destination_of(store).put(stream::iter(chunks).boxed(), None, &Reserve::default()).await
 }

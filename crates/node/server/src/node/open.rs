@@ -95,7 +95,7 @@ pub(super) async fn open(
     let term_count =
         TermCount::resume(&config.node.data_dir, barrier.clone()).context("cannot load the barrier key usage count")?;
     let term_count = Arc::new(term_count);
-    let custody = Arc::new(Custody::new(config, barrier.clone(), term_count.clone()));
+    let custody = Arc::new(Custody::new(config, config.keyfile_protection(), barrier.clone(), term_count.clone()));
     let replica_config = ReplicaConfig {
         cluster: config.cluster.id,
         node: config.node.id,

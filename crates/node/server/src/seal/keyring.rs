@@ -64,6 +64,7 @@ type TransferObserver = Box<dyn Fn(NodeId, SocketAddr) + Send + Sync>;
 pub(crate) struct Custody {
     cluster: ClusterId,
     keys: Keys,
+    keyfile_protection: Option<String>,
     data_dir: PathBuf,
     barrier: Arc<Barrier>,
     term_count: Arc<TermCount>,
@@ -78,10 +79,16 @@ pub(crate) struct Custody {
 }
 
 impl Custody {
-    pub(crate) fn new(config: &Config, barrier: Arc<Barrier>, term_count: Arc<TermCount>) -> Self {
+    pub(crate) fn new(
+        config: &Config,
+        keyfile_protection: Option<String>,
+        barrier: Arc<Barrier>,
+        term_count: Arc<TermCount>,
+    ) -> Self {
         Self {
             cluster: config.cluster.id,
             keys: config.keys.clone(),
+            keyfile_protection,
             data_dir: config.node.data_dir.clone(),
             barrier,
             term_count,
@@ -379,6 +386,10 @@ impl consensus::Custody for Custody {
         tracing::warn!("sealing the node at an operator's request");
         self.sealing.cancel();
         Ok(())
+    }
+
+    fn keyfile_protection(&self) -> Option<String> {
+        self.keyfile_protection.clone()
     }
 
     fn allows_peer_unseal(&self) -> bool {

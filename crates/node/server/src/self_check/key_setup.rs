@@ -16,6 +16,8 @@ use crate::disks::Placement;
 /// The name of the file or credential that `--protect-keyfile` creates. It distinguishes the option, which joining nodes
 /// inherit, from an operator's own arrangement. A configuration key would prevent a rollback.
 pub const PROTECTED_KEYFILE: &str = "conclave.keyfile";
+/// Stands for an operator's own way to keep the keyfile off the data disk, which a restore cannot repeat.
+pub const CUSTOM_PROTECTION: &str = "custom";
 /// Where systemd keeps its host key for credentials.
 const HOST_KEY_DIR: &str = "/var/lib/systemd";
 const INSPECTION_INTERVAL: Duration = Duration::from_secs(2);
@@ -32,6 +34,15 @@ impl Config {
     /// Returns whether the node was installed with `--protect-keyfile systemd`.
     pub fn has_encrypted_keyfile(&self) -> bool {
         self.keys.keyfile_credential.as_deref() == Some(PROTECTED_KEYFILE)
+    }
+
+    /// Returns the value of `--protect-keyfile` that the node was installed with, or [`CUSTOM_PROTECTION`].
+    pub(crate) fn keyfile_protection(&self) -> Option<String> {
+        let is_apart = |path: &PathBuf| {
+            !path.starts_with(&self.dir) && Placement::of(path, &self.node.data_dir) == Placement::Elsewhere
+        };
+        let is_custom = || self.keys.keyfile_credential.is_some() || self.keys.keyfile.as_ref().is_some_and(is_apart);
+        protection(&self.keys).or_else(|| is_custom().then_some(CUSTOM_PROTECTION)).map(str::to_owned)
     }
 
     /// Loads the node's keyring without unsealing it.

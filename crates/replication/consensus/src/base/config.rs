@@ -49,6 +49,11 @@ pub trait Custody: Send + Sync {
         Ok(None)
     }
 
+    /// Returns the [keyfile protection](storage::backup::BackupHeader::keyfile_protection) for this node's backups.
+    fn keyfile_protection(&self) -> Option<String> {
+        None
+    }
+
     /// Durably marks the node as sealed and makes it stop serving. On failure, nothing changes.
     fn seal(&self) -> io::Result<()>;
 

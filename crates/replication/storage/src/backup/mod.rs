@@ -73,6 +73,8 @@ pub struct BackupHeader {
     pub at: Timestamp,
     /// The barrier key terms and the wrapped root keys that existed when the backup was taken.
     pub keyring: Keyring,
+    /// How the node that took the backup keeps its keyfile off its data disk, so that a restore can do the same.
+    pub keyfile_protection: Option<String>,
 }
 
 /// Identifies one epoch of a cluster. A new epoch starts when the cluster is bootstrapped again from a backup or a
@@ -113,6 +115,7 @@ impl BackupHeader {
             since: self.since,
             at_ms: self.at.to_schema(),
             keyring: keyring.into(),
+            keyfile_protection: self.keyfile_protection.clone(),
         }
     }
 
@@ -149,6 +152,7 @@ impl BackupHeader {
             since: header.since,
             at: Timestamp::from_millis(header.at_ms),
             keyring,
+            keyfile_protection: header.keyfile_protection,
         })
     }
 

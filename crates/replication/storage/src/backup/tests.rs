@@ -34,7 +34,7 @@ impl Cluster {
     fn writer(&self) -> BackupWriter {
         let keyring = self.keyring.clone();
         let history = &self.history;
-        BackupWriter::begin(&self.unsealed.barrier, keyring, history.head(), &history.state, None, AT).unwrap()
+        BackupWriter::begin(&self.unsealed.barrier, keyring, history.head(), &history.state, None, AT, None).unwrap()
     }
 
     /// Applies the given number of additional commands and takes an incremental backup.
@@ -43,7 +43,10 @@ impl Cluster {
         let keyring = self.keyring.clone();
         let head = self.history.head();
         let state = &self.history.state;
-        BackupWriter::begin(&self.unsealed.barrier, keyring, head, state, Some(since), AT).unwrap().flatten().collect()
+        BackupWriter::begin(&self.unsealed.barrier, keyring, head, state, Some(since), AT, None)
+            .unwrap()
+            .flatten()
+            .collect()
     }
 
     fn as_full(&self) -> FullBackup {

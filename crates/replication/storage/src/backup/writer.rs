@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use key_service::{Barrier, Keyring};
-use state::State;
+use state::{Level, State};
 use types::Timestamp;
 
 use super::{BackupChecksum, BackupError, BackupHeader, ClusterEpoch, FullBackup, RunningChecksum};
@@ -39,6 +39,7 @@ impl BackupWriter {
         state: &State,
         since: Option<&FullBackup>,
         at: Timestamp,
+        keyfile_protection: Option<String>,
     ) -> Result<Self, BackupError> {
         let cluster = barrier.cluster();
         let sealing = barrier.up_to(keyring.newest_term()).ok().filter(|_| keyring.cluster() == cluster);
@@ -50,8 +51,10 @@ impl BackupWriter {
             Some(full) => Box::new(full.changes_until(state).into_iter()),
             None => entries_of(state),
         };
-        let header =
-            BackupHeader { cluster, cluster_epoch, level, index, since: since.map(|full| full.index), at, keyring };
+        let since = since.map(|full| full.index);
+        // An older release would drop the field, and then fail to verify the proof.
+        let keyfile_protection = keyfile_protection.filter(|_| level >= Level(8));
+        let header = BackupHeader { cluster, cluster_epoch, level, index, since, at, keyring, keyfile_protection };
         let snapshot = key_service::random();
         let mut tally = RunningChecksum::default();
         let preamble = tally.preamble(&header, &header.create_proof(&sealing, &snapshot));

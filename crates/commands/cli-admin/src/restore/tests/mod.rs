@@ -43,6 +43,7 @@ struct LostCluster {
     backup: PathBuf,
     barrier: Barrier,
     state: State,
+    keyfile_protection: Option<String>,
 }
 
 impl LostCluster {
@@ -60,7 +61,15 @@ impl LostCluster {
         let cluster = barrier.cluster();
         let state = bootstrapped_state(&operator, &barrier);
         let name = BackupName { cluster: BackupName::short(cluster), epoch: 1, index: 1, since: None }.to_string();
-        let lost = Self { cluster, backup: directory.path().join(&name), directory, operator, barrier, state };
+        let lost = Self {
+            cluster,
+            backup: directory.path().join(&name),
+            directory,
+            operator,
+            barrier,
+            state,
+            keyfile_protection: None,
+        };
         lost.write(&name, 1, &lost.state);
         lost
     }
@@ -75,7 +84,9 @@ impl LostCluster {
         let last = LogId { term: 7, leader: NodeId(1), index };
         let head = Head { last, membership_log_id: None, membership: MEMBERSHIP.to_vec() };
         let at = Timestamp::from_millis(AT.as_millis() + seconds * 1_000);
-        let writer = BackupWriter::begin(&self.barrier, keyring, head, state, None, at).unwrap();
+        let writer =
+            BackupWriter::begin(&self.barrier, keyring, head, state, None, at, self.keyfile_protection.clone())
+                .unwrap();
         fs::write(self.path(name), writer.flatten().collect::<Vec<u8>>()).unwrap();
         self.path(name)
     }
@@ -233,6 +244,34 @@ async fn keyfile_can_stay_in_place() {
 }
 
 #[tokio::test]
+async fn keyfile_protection_is_kept_or_nothing_is_written() {
+    let device = tempfile::tempdir_in("/dev/shm").unwrap();
+    let mut lost = LostCluster::new();
+    let keyfile = lost.operator.keyfile();
+    for from in (1..Level::NEWEST.0).map(Level) {
+        let command = state::Command::SetLevel(state::SetLevel { from, to: from.next(), held: false });
+        let index = u64::from(from.0);
+        let id = types::ProposalId([u8::try_from(index).unwrap(); 16]);
+        let proposal = state::Proposal { id, principal: types::Principal::System, decided_at: index, command };
+        lost.state.apply(index + 1, Envelope { proposal, stamped: AT }).unwrap();
+    }
+    for (protection, problem) in [("/mnt/not-mounted", "no such directory"), ("custom", "--no-copy")] {
+        lost.keyfile_protection = Some(protection.to_owned());
+        let backup = lost.write("protected.backup", 20, &lost.state);
+        for options in [&[][..], &["--drill"], &["--as-new-cluster"]] {
+            let error = lost.restore(&backup, &keyfile, options).await.map(drop).unwrap_err();
+            assert!(format!("{error:#}").contains(problem), "{error:#}");
+            assert!(!lost.path("node").exists());
+        }
+    }
+
+    lost.keyfile_protection = Some(device.path().display().to_string());
+    lost.restore(&lost.write("protected.backup", 20, &lost.state), &keyfile, &[]).await.unwrap();
+    assert_eq!(fs::read(device.path().join("conclave.keyfile")).unwrap(), fs::read(keyfile).unwrap());
+    assert!(!lost.path("node/root.keyfile").exists());
+}
+
+#[tokio::test]
 async fn clone_has_its_own_keyfile_and_cas() {
     use state::AuthorityRole::{Node, Server};
 
@@ -256,6 +295,8 @@ async fn clone_has_its_own_keyfile_and_cas() {
         let own = net::pki::certificates(&clone.state.authority(role).unwrap().certificate).unwrap();
         assert!(own.iter().all(|certificate| !net::pki::is_signed_by(certificate, &trusted)), "{file}");
     }
+    let server = net::pki::certificates(&read(lost.path("node/tls/server.pem"))).unwrap();
+    assert!(!net::pki::is_signed_by(&server[0], &read(lost.operator.client_ca())));
 }
 
 #[tokio::test]

@@ -27,7 +27,7 @@ fn backup(world: &World) -> Vec<u8> {
     let last = LogId { term: 1, leader: NodeId(1), index: world.cluster.lock().next_index() };
     let head = Head { last, membership_log_id: None, membership: Vec::new() };
     let keyring = scratch::keyring(world.barrier.cluster());
-    BackupWriter::begin(&world.barrier, keyring, head, &world.state(), None, START).unwrap().flatten().collect()
+    BackupWriter::begin(&world.barrier, keyring, head, &world.state(), None, START, None).unwrap().flatten().collect()
 }
 
 fn open(backup: &[u8]) -> BackupReader<&[u8]> {

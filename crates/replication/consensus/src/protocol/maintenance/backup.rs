@@ -220,7 +220,8 @@ impl Backups {
         let at = self.clock.settled();
         let started = tasks::blocking(move || {
             let keyring = keyring_of(&state, &*custody)?;
-            BackupWriter::begin(&barrier, keyring, head, &state, since.as_ref(), at).map_err(io::Error::other)
+            BackupWriter::begin(&barrier, keyring, head, &state, since.as_ref(), at, custody.keyfile_protection())
+                .map_err(io::Error::other)
         });
         let writer = started.await.map_err(io::Error::other).flatten().map_err(|error| aborted(&error))?;
         let (created, chunks) = mpsc::channel(BUFFERED_CHUNKS);
