@@ -44,6 +44,7 @@ struct FaultRow<'a> {
     start: String,
     length: String,
     downtime: String,
+    worst_node: String,
     /// The downtime as a percentage of the longest one.
     share: f64,
 }
@@ -119,6 +120,7 @@ fn fault_rows(report: &Report) -> Vec<FaultRow<'_>> {
         start: figure::duration(fault.start),
         length: figure::duration(fault.end.saturating_sub(fault.start)),
         downtime: figure::duration(fault.downtime),
+        worst_node: figure::duration(fault.worst_node_downtime),
         share: (100.0 * fault.downtime.div_duration_f64(longest)).ceil(),
     });
     rows.collect()

@@ -104,6 +104,9 @@ pub struct Fault {
     /// The longest time without an acknowledged write. [`Report::measure_downtime`] sets it.
     #[serde(rename = "downtime_seconds", serialize_with = "seconds")]
     pub downtime: Duration,
+    /// The same for the node that was unavailable longest, which is what a client with one address can see.
+    #[serde(rename = "worst_node_downtime_seconds", serialize_with = "seconds")]
+    pub worst_node_downtime: Duration,
 }
 
 /// An observation that the leader changed.
@@ -159,9 +162,13 @@ impl Report {
     /// the next fault, or the last invocation of a write. The faults must be in order.
     pub fn measure_downtime(&mut self, history: &History) {
         let writes = timeline::Writes::of(history);
+        let nodes = timeline::Writes::by_node(history);
         let mut until = writes.last_invoked;
         for fault in self.faults.iter_mut().rev() {
-            fault.downtime = writes.longest_gap(fault.start, until.max(fault.end));
+            let end = until.max(fault.end);
+            fault.downtime = writes.longest_gap(fault.start, end);
+            let of_nodes = nodes.values().map(|writes| writes.longest_gap_in_use(fault.start, end));
+            fault.worst_node_downtime = of_nodes.fold(fault.downtime, Duration::max);
             until = fault.start;
         }
     }

@@ -118,3 +118,18 @@ fn downtime_is_the_longest_gap_between_acknowledged_writes() {
     let tenths: Vec<u128> = report.faults.iter().map(|fault| (fault.downtime.as_millis() + 50) / 100).collect();
     assert!((20..=21).contains(&tenths[0]) && tenths[1] <= 2, "{tenths:?}");
 }
+
+#[test]
+fn silent_node_has_its_own_downtime() {
+    let second = Duration::from_secs;
+    let mut history = simulated(2_000);
+    for (index, operation) in history.operations.iter_mut().enumerate() {
+        let is_silent = (second(2)..second(4)).contains(&operation.invoked.elapsed());
+        operation.via = Some(if is_silent || index % 2 == 0 { "node 1, gRPC" } else { "node 2, gRPC" }.into());
+    }
+    let fault = Fault { start: second(2), end: second(4), ..Fault::default() };
+    let mut report = Report { faults: vec![fault], ..Report::default() };
+    report.measure_downtime(&history);
+    assert_eq!(report.faults[0].downtime.as_secs(), 0);
+    assert_eq!(report.faults[0].worst_node_downtime.saturating_add(Duration::from_millis(500)).as_secs(), 2);
+}

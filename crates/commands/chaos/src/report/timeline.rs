@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::figure::{self, Figure, WIDTH, text_width};
 use super::{Fault, Report};
 use crate::fault_kind::FaultKind;
-use crate::history::{History, Outcome, Request};
+use crate::history::{History, Operation, Outcome, Request};
 use crate::linearizable::Role;
 
 /// The maximum number of intervals that operations are aggregated into, which bounds the size of the drawing.
@@ -29,16 +29,42 @@ const NODE_COLORS: u64 = 5;
 #[derive(Debug)]
 pub(super) struct Writes {
     acknowledged: Vec<Duration>,
+    first_invoked: Duration,
     pub(super) last_invoked: Duration,
 }
 
 impl Writes {
     pub(super) fn of(history: &History) -> Self {
-        let writes = || history.operations.iter().filter(|operation| operation.request != Request::Read);
+        Self::among(&history.operations.iter().collect::<Vec<_>>())
+    }
+
+    /// Returns the writes that were sent to each node.
+    pub(super) fn by_node(history: &History) -> BTreeMap<&str, Self> {
+        let mut operations = BTreeMap::<&str, Vec<&Operation>>::new();
+        for operation in &history.operations {
+            if let Some((node, _api)) = operation.via.as_ref().and_then(|via| via.split_once(", ")) {
+                operations.entry(node).or_default().push(operation);
+            }
+        }
+        operations.into_iter().map(|(node, operations)| (node, Self::among(&operations))).collect()
+    }
+
+    fn among(operations: &[&Operation]) -> Self {
+        let writes = || operations.iter().filter(|operation| operation.request != Request::Read);
         let done = writes().filter(|operation| operation.outcome == Outcome::Done);
         let mut acknowledged: Vec<Duration> = done.filter_map(|write| Some(write.completed?.elapsed())).collect();
         acknowledged.sort_unstable();
-        Self { acknowledged, last_invoked: writes().map(|write| write.invoked.elapsed()).max().unwrap_or_default() }
+        let invoked = || writes().map(|write| write.invoked.elapsed());
+        Self {
+            acknowledged,
+            first_invoked: invoked().min().unwrap_or_default(),
+            last_invoked: invoked().max().unwrap_or_default(),
+        }
+    }
+
+    /// Like [`Self::longest_gap`], but only while clients used the node. It may have joined late or been replaced.
+    pub(super) fn longest_gap_in_use(&self, start: Duration, end: Duration) -> Duration {
+        self.longest_gap(start.max(self.first_invoked), end.min(self.last_invoked))
     }
 
     /// Returns the intervals between `start` and `end` in which no write was acknowledged.

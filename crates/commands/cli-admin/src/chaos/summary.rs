@@ -84,17 +84,18 @@ fn print_faults(report: &Report, out: &mut dyn Write) -> io::Result<()> {
     if report.faults.is_empty() {
         return section(out, "Faults: none");
     }
-    let mut kinds = BTreeMap::<&str, Vec<Duration>>::new();
-    for Fault { kind, downtime, .. } in &report.faults {
-        kinds.entry(kind.as_str()).or_default().push(*downtime);
+    let mut kinds = BTreeMap::<&str, Vec<&Fault>>::new();
+    for fault in &report.faults {
+        kinds.entry(fault.kind.as_str()).or_default().push(fault);
     }
     section(out, "Faults (downtime is the longest time without an acknowledged write)")?;
-    writeln!(out, "  {:<14}{:>6}{:>18}{:>10}", "kind", "count", "median downtime", "longest")?;
-    for (kind, mut downtimes) in kinds {
-        downtimes.sort_unstable();
-        let count = downtimes.len();
-        let [median, longest] = [downtimes[count / 2], downtimes[count - 1]].map(seconds);
-        writeln!(out, "  {kind:<14}{count:>6}{median:>18}{longest:>10}")?;
+    writeln!(out, "  {:<14}{:>6}{:>18}{:>10}{:>12}", "kind", "count", "median downtime", "longest", "worst node")?;
+    for (kind, mut faults) in kinds {
+        faults.sort_unstable_by_key(|fault| fault.downtime);
+        let count = faults.len();
+        let worst = faults.iter().map(|fault| fault.worst_node_downtime).fold(Duration::ZERO, Duration::max);
+        let [median, longest, worst] = [faults[count / 2].downtime, faults[count - 1].downtime, worst].map(seconds);
+        writeln!(out, "  {kind:<14}{count:>6}{median:>18}{longest:>10}{worst:>12}")?;
     }
     Ok(())
 }
