@@ -175,6 +175,7 @@ impl Watch {
             failures: 0,
             rejection: None,
             is_interrupted: false,
+            is_rejected: false,
             best: BestFailure::default(),
             is_over: false,
         };
@@ -253,6 +254,8 @@ struct WatchDriver {
     best: BestFailure,
     /// Whether an outage has been reported since the last progress event.
     is_interrupted: bool,
+    /// Whether an interruption has reported that the nodes reject the credential.
+    is_rejected: bool,
     /// The rejection of a session that has not been replaced yet.
     rejection: Option<AttemptError>,
     is_over: bool,
@@ -309,6 +312,7 @@ impl WatchDriver {
             self.failures = 0;
             self.best = BestFailure::default();
             self.is_interrupted = false;
+            self.is_rejected = false;
             // A stream ends when its session expires, which is the same time for clients that started together.
             if self.held.take_if(|held| self.cluster.has_replaced(held)).is_some() {
                 self.messages = None;
@@ -369,8 +373,15 @@ impl WatchDriver {
         let (error, _) = self.best.record(error, AttemptOutcome::NotApplied);
         // Every node has been tried by now, including the one that served the last stream.
         let nodes = self.cluster.endpoints.count();
-        let is_news = self.failures > nodes && !std::mem::replace(&mut self.is_interrupted, true);
-        is_news.then_some(Ok(WatchEvent::Interrupted(error)))
+        let begins_outage = self.failures > nodes && !std::mem::replace(&mut self.is_interrupted, true);
+        let ends_round = self.failures > nodes && self.failures.is_multiple_of(nodes);
+        // An earlier response outranks a rejected handshake, and must not hide it permanently.
+        if ends_round || self.has_reported {
+            self.best = BestFailure::default();
+        }
+        let is_rejection = (begins_outage || ends_round) && error.rejects_credential();
+        let is_new_rejection = is_rejection && !std::mem::replace(&mut self.is_rejected, true);
+        (begins_outage || is_new_rejection).then_some(Ok(WatchEvent::Interrupted(error)))
     }
 }
 

@@ -81,6 +81,20 @@ func TestExpiredCertificateStopsCurrentUntilItIsRenewed(t *testing.T) {
 	untilValue(t, cached, "password1")
 }
 
+func TestUntrustedCertificateStopsCurrentUntilANodeAcceptsIt(t *testing.T) {
+	f := newFakeCluster(t)
+	cached, watch := follow(f, f.client(fastRetries))
+	watch.send(1, changed("1", false), synced())
+	f.renewCertificate("!0 !1 !2", time.Hour)
+	until(t, "a rejection", func() bool {
+		f.dropConnections()
+		_, err := cached.Current()
+		return errors.Is(err, ErrUnauthenticated)
+	})
+	f.renewCertificate("!0 !1", time.Hour)
+	untilValue(t, cached, "password1")
+}
+
 func TestSessionRenewsInTheBackgroundWithTheNewToken(t *testing.T) {
 	f := newFakeCluster(t)
 	f.useWebIdentity()

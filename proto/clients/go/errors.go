@@ -83,8 +83,9 @@ func fromStatus(node *node, err error) *Error {
 	}
 	if !e.fromNode && e.status == codes.Unavailable {
 		// The node would reject the certificate. That is a loss of access, not an outage.
-		if expiry := node.tls.expiry(); expiry != nil {
-			e.Code, e.Message, e.status, e.fromNode = "UnrecognizedClientException", expiry.Error(), codes.Unauthenticated, true
+		if rejection := node.tls.rejection(); rejection != nil {
+			e.Code, e.Message, e.status, e.fromNode = "UnrecognizedClientException", rejection.Error(), codes.Unauthenticated, true
+			e.cause = rejection
 		}
 	}
 	return e

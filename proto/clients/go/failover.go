@@ -2,6 +2,7 @@ package conclave
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -32,7 +33,7 @@ func (c *Client) read(ctx context.Context, keys keySource, method string, reques
 }
 
 func (c *Client) tryNodes(ctx context.Context, key *accessKey, method string, request []byte, response any) error {
-	var best *Error
+	var best, untrusted *Error
 	throttled, hasTurn, timeouts := false, false, 0
 	defer func() {
 		if hasTurn {
@@ -58,8 +59,14 @@ func (c *Client) tryNodes(ctx context.Context, key *accessKey, method string, re
 			return nil
 		}
 		failure := fromStatus(node, err)
-		if !failure.isTransient() {
+		if errors.Is(failure, errUntrusted) {
+			untrusted = failure
+		} else if !failure.isTransient() {
 			return failure
+		}
+		// Each node has its own list of CAs, so every node gets a chance to accept the certificate.
+		if untrusted != nil && attempt >= len(c.nodes)-1 {
+			return untrusted
 		}
 		throttled = isThrottled(failure)
 		if ctx.Err() != context.Canceled {

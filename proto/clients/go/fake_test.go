@@ -99,10 +99,17 @@ func newFakeCluster(t *testing.T) *fakeCluster {
 	return f
 }
 
+// serve starts a node. Node N rejects a certificate whose name contains "!N".
 func (f *fakeCluster) serve(node int) string {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	check(f.t, err)
 	config := &tls.Config{Certificates: []tls.Certificate{f.issue("node", time.Hour)}, ClientAuth: tls.RequestClientCert}
+	config.VerifyConnection = func(state tls.ConnectionState) error {
+		if len(state.PeerCertificates) > 0 && strings.Contains(state.PeerCertificates[0].Subject.CommonName, fmt.Sprint("!", node)) {
+			return errUntrusted
+		}
+		return nil
+	}
 	server := grpc.NewServer(grpc.Creds(credentials.NewTLS(config)),
 		grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error { return f.handle(node, stream) }))
 	go server.Serve(recordingListener{listener, f})

@@ -23,7 +23,7 @@ type node struct {
 }
 
 func dial(address string, files tlsFiles) (*node, error) {
-	tls := reloadingTLS{credentials.NewTLS(nil), files, new(atomic.Bool)}
+	tls := reloadingTLS{credentials.NewTLS(nil), files, new(atomic.Bool), new(atomic.Pointer[time.Time])}
 	// grpc.NewClient, which supersedes grpc.Dial, is missing from the versions that distributions ship.
 	conn, err := grpc.Dial("passthrough:///"+address,
 		grpc.WithTransportCredentials(tls),

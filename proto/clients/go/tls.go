@@ -13,7 +13,17 @@ import (
 	"google.golang.org/grpc/credentials"
 )
 
-var errExpired = errors.New("expired")
+var (
+	errExpired   = errors.New("expired")
+	errUntrusted = errors.New("the node does not trust the client certificate")
+)
+
+const (
+	// rejectionLifetime exceeds the longest pause between connection attempts, each of which renews a rejection.
+	rejectionLifetime = 5 * time.Second
+	// alertTimeout limits the wait for a TLS alert on a connection that has already failed.
+	alertTimeout = 100 * time.Millisecond
+)
 
 // tlsFiles holds the paths of the PEM files. The certificate and the key are optional.
 type tlsFiles struct {
@@ -74,10 +84,15 @@ type reloadingTLS struct {
 	files tlsFiles
 	// sawExpired is true if the node accepted the last connection, and the certificate had expired.
 	sawExpired *atomic.Bool
+	// rejectedAt is when the node last rejected the certificate, or nil if it has accepted one since.
+	rejectedAt *atomic.Pointer[time.Time]
 }
 
-// expiry returns an error if an expired certificate is what keeps the client from connecting.
-func (r reloadingTLS) expiry() error {
+// rejection returns an error if an expired or untrusted certificate is what keeps the client from connecting.
+func (r reloadingTLS) rejection() error {
+	if at := r.rejectedAt.Load(); at != nil && time.Since(*at) < rejectionLifetime {
+		return fmt.Errorf("%w in %s, for example because its CA was removed", errUntrusted, r.files.cert)
+	}
 	if r.sawExpired.Load() {
 		if _, err := r.files.loadIdentity(); errors.Is(err, errExpired) {
 			return err
@@ -94,9 +109,55 @@ func (r reloadingTLS) ClientHandshake(
 	if err != nil {
 		return nil, nil, err
 	}
-	return credentials.NewTLS(config).ClientHandshake(ctx, authority, conn)
+	conn, info, err := credentials.NewTLS(config).ClientHandshake(ctx, authority, conn)
+	if err != nil {
+		return nil, nil, err
+	}
+	return &verdictConn{Conn: conn, rejectedAt: r.rejectedAt}, info, nil
 }
 
 func (r reloadingTLS) Clone() credentials.TransportCredentials {
-	return reloadingTLS{r.TransportCredentials.Clone(), r.files, r.sawExpired}
+	return reloadingTLS{r.TransportCredentials.Clone(), r.files, r.sawExpired, r.rejectedAt}
+}
+
+// verdictConn records whether the node accepts the client certificate. In TLS 1.3, that shows only after the handshake.
+type verdictConn struct {
+	net.Conn
+	rejectedAt *atomic.Pointer[time.Time]
+	accepted   atomic.Bool
+}
+
+func (c *verdictConn) Read(buffer []byte) (int, error) {
+	n, err := c.Conn.Read(buffer)
+	if n > 0 && !c.accepted.Swap(true) {
+		c.rejectedAt.Store(nil)
+	}
+	if isCertificateAlert(err) {
+		now := time.Now()
+		c.rejectedAt.Store(&now)
+	}
+	return n, err
+}
+
+func (c *verdictConn) Write(data []byte) (int, error) {
+	n, err := c.Conn.Write(data)
+	// gRPC closes the connection without reading the alert that explains the failure.
+	if err != nil && !c.accepted.Load() && c.SetReadDeadline(time.Now().Add(alertTimeout)) == nil {
+		_, _ = c.Read(make([]byte, 1))
+	}
+	return n, err
+}
+
+func isCertificateAlert(err error) bool {
+	var alert *net.OpError
+	if !errors.As(err, &alert) || alert.Op != "remote error" {
+		return false
+	}
+	// crypto/tls does not export the alerts that it receives.
+	switch alert.Err.Error() {
+	case "tls: unknown certificate authority", "tls: bad certificate", "tls: revoked certificate", "tls: error decrypting message":
+		return true
+	default:
+		return false
+	}
 }

@@ -26,6 +26,14 @@ impl ClientCa {
         Self { file, issued }
     }
 
+    /// Writes the certificate and its key beside the CA, and returns the variables that name them.
+    pub(crate) fn write_identity(&self) -> [(&'static str, String); 2] {
+        let [certificate, key] = ["crt", "key"].map(|extension| format!("{}.{extension}", self.file));
+        fs::write(&certificate, &self.issued.certificate).unwrap();
+        fs::write(&key, self.issued.key.expose_secret()).unwrap();
+        [("CONCLAVE_CERT", certificate), ("CONCLAVE_KEY", key)]
+    }
+
     /// Appends the CA to a node's own file, and makes the node reload it.
     pub(crate) fn append_on(&self, cluster: &Cluster, id: u64) {
         let path = cluster.dir().join(format!("nodes/{id}/tls/client-ca.pem"));

@@ -212,7 +212,16 @@ class Nodes(_fork.Participant):
         is_disconnected = error.code is None and status.code() == grpc.StatusCode.UNAVAILABLE
         if is_disconnected and (message := self._tls.expiry_message()) and _is_listening(address):
             return UnauthenticatedError(message, code="UnrecognizedClientException", outcome_unknown=True)
+        if is_disconnected and self._is_untrusted(address):
+            message = f"{address} does not trust the client certificate, for example because its CA was removed"
+            return UnauthenticatedError(message, code="UnrecognizedClientException", outcome_unknown=True)
         return error
+
+    def _is_untrusted(self, address: str) -> bool:
+        """Each node has its own list of CAs, so a rejection counts only if no other node accepts the certificate."""
+        if self._tls.is_trusted_by(address) is not False:
+            return False
+        return not any(self._tls.is_trusted_by(other) for other in self.addresses if other != address)
 
 
 def _is_listening(address: str) -> bool:

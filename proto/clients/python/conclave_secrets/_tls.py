@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import logging
 import os
+import socket
 import ssl
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -17,6 +18,15 @@ from ._credentials import Certificate, FilePath, read_file
 from ._errors import ConfigError
 
 _log = logging.getLogger(__package__)
+# In seconds. A failed call waits for the probe, so a hung node must not hold it for long.
+_PROBE_TIMEOUT = 0.5
+# The alerts with which a node rejects a client certificate.
+_REJECTIONS = {
+    "SSLV3_ALERT_BAD_CERTIFICATE",
+    "SSLV3_ALERT_CERTIFICATE_REVOKED",
+    "TLSV1_ALERT_DECRYPT_ERROR",
+    "TLSV1_ALERT_UNKNOWN_CA",
+}
 
 
 class TlsFiles:
@@ -48,6 +58,32 @@ class TlsFiles:
             return None
         return f"the client certificate in {self._identity.certificate_file} expired on {expiry:%Y-%m-%dT%H:%M:%SZ}"
 
+    def is_trusted_by(self, address: str) -> bool | None:
+        """Connects to learn whether a node accepts the client certificate, which gRPC does not report.
+
+        Returns None if there is no certificate or no verdict. Any thread may call this.
+        """
+        if not self._identity:
+            return None
+        host, _, port = address.rpartition(":")
+        host = host.strip("[]")
+        try:
+            with socket.create_connection((host, int(port)), timeout=_PROBE_TIMEOUT) as plain:
+                connection = self._context(self._identity).wrap_socket(plain, server_hostname=host)
+            with connection:
+                return _read_verdict(connection)
+        except (OSError, ConfigError):
+            return None
+
+    def _context(self, files: Certificate) -> ssl.SSLContext:
+        ca, key, chain = self._canonical
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.set_alpn_protocols(["h2"])
+        context.load_verify_locations(cadata=ca.decode())
+        with _as_path(chain, files.certificate_file) as chain_path, _as_path(key, files.key_file) as key_path:
+            context.load_cert_chain(chain_path, key_path, password="")
+        return context
+
     def _reload(self) -> None:
         # Reading again shows whether the validated files are the ones that were read.
         while (content := self._read()) != self._content:
@@ -70,6 +106,14 @@ class TlsFiles:
             content.append(read_file(self._identity.key_file, "private key"))
             content.append(read_file(self._identity.certificate_file, "client certificate"))
         return content
+
+
+def _read_verdict(connection: ssl.SSLSocket) -> bool | None:
+    """In TLS 1.3, a node judges the certificate after the handshake, and then sends an alert or its settings."""
+    try:
+        return True if connection.recv(1) else None
+    except ssl.SSLError as error:
+        return False if error.reason in _REJECTIONS else None
 
 
 def _parse_certificates(file: bytes, what: str) -> list[bytes]:

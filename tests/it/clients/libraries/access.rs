@@ -4,10 +4,11 @@ use std::fs;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use serde_json::{Value, json};
-use testkit::{Cluster, Program};
+use testkit::{Cluster, Program, WAIT_TIMEOUT, until};
 
 use super::driver::{Driver, Environment, Libraries, each};
 use crate::operations::restore::backup;
+use crate::support::client_ca::ClientCa;
 use crate::support::restored_node::Restored;
 use crate::support::token_signer::TokenSigner;
 
@@ -74,6 +75,29 @@ fn cached_values_follow_access_sessions_and_restores() {
     write(restored.conclave(["secret", "put", VALUE_ONLY]), "delivered");
     each(&mut drivers, |driver| driver.wait_for_value(VALUE_ONLY, "delivered"));
     revoke_credentials(&restored, &mut drivers);
+}
+
+#[ignore = "cluster, python, go"]
+#[test]
+fn cached_values_end_with_the_certificates_ca() {
+    let cluster = Cluster::start(1).unwrap();
+    cluster.conclave(["secret", "create", WATCHED]).stdin("first").run().unwrap().success().unwrap();
+    let ca = ClientCa::create(&cluster, "partner");
+    run(&cluster, &["cluster", "client-ca", "add", &ca.file]);
+    let names = ["CONCLAVE_ENDPOINTS", "CONCLAVE_CA", "AWS_REGION"];
+    let mut environment: Environment = names.map(|name| (name, cluster.variable(name).unwrap().to_owned())).into();
+    environment.extend(ca.write_identity());
+    let libraries = Libraries::install(&cluster);
+    let mut drivers = libraries.start("certificate", &environment);
+    each(&mut drivers, |driver| {
+        until("the node to trust the CA", WAIT_TIMEOUT, || Ok(driver.call("cache", WATCHED).ok())).unwrap();
+    });
+
+    run(&cluster, &["cluster", "client-ca", "remove", &ca.file]);
+    each(&mut drivers, |driver| driver.wait_for_error(WATCHED, "UnrecognizedClientException"));
+
+    run(&cluster, &["cluster", "client-ca", "add", &ca.file]);
+    each(&mut drivers, |driver| driver.wait_for_value(WATCHED, "first"));
 }
 
 /// A wrong name and a denial fail at once, with the code and the request ID.
