@@ -54,8 +54,8 @@ async fn sessions(conclave: &Program, root: &SignedClient, account: &Value) {
         json_of(conclave, "iam revoke-sessions --role-name ci");
         assert!(!caller.call("ListSecrets", &json!({})).await.unwrap().status.is_success());
         for filter in [format!("--user {user}"), format!("--access-key {key_id}")] {
-            assert_eq!(count(conclave, &format!("--event ListSecrets {filter}")), 1);
-            assert_eq!(count(conclave, &format!("--event ListSecrets {filter} --with-sessions")), 4);
+            assert_eq!(count(conclave, &format!("--event ListSecrets {filter} --without-sessions")), 1);
+            assert_eq!(count(conclave, &format!("--event ListSecrets {filter}")), 4);
             assert_eq!(count(conclave, &format!("--error * {filter} --with-sessions")), 1, "the revoked session");
         }
     }

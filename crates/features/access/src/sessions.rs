@@ -18,6 +18,8 @@ use types::{Timestamp, limits};
 use crate::trail::{Filter, Trail, has_succeeded, text, time_of, to_timestamp, was_interrupted};
 
 pub(crate) const MAX_ROLE_SESSION: Duration = Duration::from_secs(limits::ROLE_SESSION_SECS.end().unsigned_abs());
+/// The longest that a session can last.
+const MAX_LIFETIME: Duration = Duration::from_secs(limits::USER_SESSION_SECS.end().unsigned_abs());
 const ISSUING_SERVICES: [&str; 2] = ["sts.amazonaws.com", "signin.amazonaws.com"];
 /// The format of dates in the recorded responses of STS.
 const RESPONSE_DATE: &str = "%b %d, %Y, %I:%M:%S %p";
@@ -59,6 +61,20 @@ impl Session {
     }
 }
 
+/// What extends a search for a caller to its sessions.
+#[derive(Debug, Default)]
+pub struct Extension {
+    /// The value of the lookup attribute `SessionKeys`, unless there are no sessions.
+    pub keys: Option<String>,
+    /// Explains each session whose requests the search still misses.
+    pub gaps: Vec<String>,
+}
+
+/// Returns the earliest start of a session that can still be valid at `time`.
+pub fn earliest_start(time: Timestamp) -> Timestamp {
+    Timestamp::ZERO.plus(time.since(Timestamp::ZERO.plus(MAX_LIFETIME)))
+}
+
 impl Sessions {
     /// Adds the sessions of the caller that the filters select, and those that descend from any known session.
     ///
@@ -84,9 +100,22 @@ impl Sessions {
             .map(|time| format!("a request that a crash interrupted at {time} may have started a session"))
     }
 
-    pub fn forget_before(&mut self, earliest: Timestamp) {
+    /// Forgets the sessions that started before `earliest`, and returns what adds the others to a search.
+    pub fn extension(&mut self, earliest: Timestamp, has_all_accounts: bool) -> Extension {
         self.by_key.retain(|_, session| session.start >= earliest);
         self.links.retain(|_, created| *created >= earliest);
+
+        let mut gaps: Vec<String> = self.gaps().collect();
+        let elsewhere = self.by_key.values().filter(|session| session.is_in_other_account && !has_all_accounts);
+        let elsewhere: BTreeSet<_> = elsewhere.map(|session| &session.arn).collect();
+        gaps.extend(elsewhere.iter().map(|arn| format!("the requests of {arn} are recorded in that role's account")));
+        if self.by_key.len() > MAX_SESSIONS {
+            gaps.push(format!("a search follows only the caller's newest {MAX_SESSIONS} sessions. Shorten the period"));
+        }
+        let mut sessions: Vec<_> = self.iter().collect();
+        sessions.sort_by_key(|(_, session)| std::cmp::Reverse(session.start));
+        let keys: Vec<_> = sessions.iter().take(MAX_SESSIONS).map(|(key, _)| *key).collect();
+        Extension { keys: (!keys.is_empty()).then(|| keys.join(",")), gaps }
     }
 
     /// Notes what a request of the caller, or of one of its sessions, has started.
@@ -172,7 +201,7 @@ impl Sessions {
 }
 
 /// Returns the access key ID of the session that a request started.
-pub fn issued_key(event: &Value) -> Option<&str> {
+pub(crate) fn issued_key(event: &Value) -> Option<&str> {
     text(event, "/responseElements/credentials/accessKeyId")
 }
 

@@ -18,7 +18,7 @@ use self::causes::Site;
 use self::readers::{Period, READERS};
 
 /// The files that use the trail's results without answering a question about a period.
-const NOT_READERS: [&str; 8] = [
+const NOT_READERS: [&str; 9] = [
     "cli/src/commands/audit/coverage.rs",
     "cli/src/commands/audit/filter.rs",
     "cli/src/commands/audit/search.rs",
@@ -26,6 +26,7 @@ const NOT_READERS: [&str; 8] = [
     "cli/src/commands/iam/sessions/subject.rs",
     "console/src/pages/operations/audit/details.rs",
     "console/src/pages/operations/audit/filter.rs",
+    "console/src/pages/operations/audit/sessions.rs",
     "server/src/audit/trail/replication.rs",
 ];
 

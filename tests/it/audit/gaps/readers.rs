@@ -34,7 +34,7 @@ type Reader = fn(&Site, Period) -> Option<bool>;
 pub(super) const READERS: [(&str, Reader); 14] = [
     ("cli/src/commands/audit/tail.rs", |site, period| Some(tail(site, period))),
     ("cli/src/commands/audit/lookup.rs", |site, period| {
-        flag(site, &format!("audit lookup --user x --since {}", period.age()))
+        flag(site, &format!("audit lookup --user x --without-sessions --since {}", period.age()))
     }),
     ("cli/src/commands/secret/access.rs", |site, period| {
         flag(site, &format!("secret access early --since {}", period.age()))

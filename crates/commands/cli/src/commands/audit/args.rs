@@ -55,9 +55,13 @@ pub struct EventArgs {
     /// Caller's access key ID.
     #[arg(long, value_name = "ID")]
     pub(crate) access_key: Option<String>,
-    /// Include the requests of all sessions that were derived from --access-key or --user, such as assumed roles.
-    #[arg(long, requires = "caller")]
+    /// Include the requests of all sessions that were derived from --access-key or --user, such as assumed roles. This
+    /// is the default.
+    #[arg(long, requires = "caller", overrides_with = "without_sessions")]
     pub(crate) with_sessions: bool,
+    /// Show only the requests that --access-key or --user made directly.
+    #[arg(long, requires = "caller", overrides_with = "with_sessions")]
+    pub(crate) without_sessions: bool,
     /// Service, such as `kms`.
     #[arg(long, value_name = "NAME")]
     pub(crate) service: Option<String>,

@@ -1,6 +1,5 @@
 //! Points out where the result of `audit lookup` is not the whole answer.
 
-use access::sessions::issued_key;
 use std::collections::BTreeSet;
 
 use serde_json::Value;
@@ -13,20 +12,13 @@ pub(super) struct Hints<'a> {
     args: &'a EventArgs,
     /// The first two distinct subjects. `None` stands for any caller without one.
     subjects: BTreeSet<Option<[String; 2]>>,
-    has_started_session: bool,
     has_announced_keys: bool,
     has_abandoned: bool,
 }
 
 impl<'a> Hints<'a> {
     pub(super) const fn new(args: &'a EventArgs) -> Self {
-        Self {
-            args,
-            subjects: BTreeSet::new(),
-            has_started_session: false,
-            has_announced_keys: false,
-            has_abandoned: false,
-        }
+        Self { args, subjects: BTreeSet::new(), has_announced_keys: false, has_abandoned: false }
     }
 
     /// Says once which keys an alias stands for.
@@ -41,11 +33,10 @@ impl<'a> Hints<'a> {
         if self.subjects.len() < 2 {
             self.subjects.insert(subject(event).map(|(provider, sub)| [provider, sub].map(str::to_owned)));
         }
-        self.has_started_session |= issued_key(event).is_some();
         self.has_abandoned |= is_abandoned(event);
     }
 
-    pub(super) fn print(&self, is_truncated: bool) {
+    pub(super) fn print(&self) {
         if self.has_abandoned {
             warn("the changes marked `abandoned` are not in effect: a takeover, recovery or restore discarded them");
         }
@@ -54,9 +45,6 @@ impl<'a> Hints<'a> {
                 "these events belong to more than one identity, because callers can choose their session names. To \
                  select one person or workload, use --provider and --subject",
             );
-        }
-        if self.args.access_key.is_some() && !self.args.with_sessions && (self.has_started_session || is_truncated) {
-            note("sessions started with this key have their own key IDs. Add --with-sessions to see their requests");
         }
     }
 

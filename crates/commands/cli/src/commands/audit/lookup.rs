@@ -51,7 +51,7 @@ pub(super) async fn run(
         warn(&format!("no matching events in {scope}. Names are case-sensitive"));
     }
     let is_covered = coverage.report(args.since.or(until).map(|start| start.age(now)));
-    hints.print(truncated);
+    hints.print();
     let has_no_gaps = is_covered && sessions.are_all_visible();
     let complete = has_no_gaps && !truncated;
     let printed =

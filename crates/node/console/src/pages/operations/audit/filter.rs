@@ -196,7 +196,15 @@ impl Filter {
         self.only_activity || !self.split().1.is_empty()
     }
 
-    pub(super) fn request(&self) -> SearchEventsInput {
+    /// Returns the caller that the API matches exactly, if there is one, and the period of the search. The period ends
+    /// at the same time on every page, because a token is also bound to the caller's sessions.
+    pub(super) fn caller(&self) -> Option<(&str, Option<Timestamp>, Timestamp)> {
+        let (_, caller) = self.split().0.into_iter().find(|(field, _)| *field == Field::User)?;
+        Some((caller, self.from, self.until.map_or(self.now, |until| until.min(self.now))))
+    }
+
+    /// `session_keys` adds the requests of those sessions to the caller's.
+    pub(super) fn request(&self, session_keys: Option<&str>) -> SearchEventsInput {
         let attribute =
             |key: &str, value: &str| input!(LookupAttributeInput { attribute_key: key, attribute_value: value });
         let mut attributes = Vec::from_iter(self.only_changes.then(|| attribute("ReadOnly", "false")));
@@ -205,6 +213,7 @@ impl Filter {
                 attributes.push(attribute(key, value));
             }
         }
+        attributes.extend(session_keys.map(|keys| attribute("SessionKeys", keys)));
         let mut error = None;
         for (field, text) in self.split().0 {
             match field {

@@ -7,6 +7,7 @@ mod filter;
 mod links;
 mod names;
 mod search;
+mod sessions;
 
 use askama::Template;
 use axum::response::Response;

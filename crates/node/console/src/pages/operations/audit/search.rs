@@ -2,11 +2,13 @@
 
 use std::time::{Duration, Instant};
 
+use access::sessions::Extension;
 use api::audit::SearchEventsInput;
 use types::ApiError;
 
 use super::event::Event;
 use super::filter::Filter;
+use super::sessions;
 use crate::request::Visit;
 
 const PAGE_SIZE: usize = 50;
@@ -34,24 +36,34 @@ pub(super) struct Search<'a> {
     filter: Filter,
     token: Option<String>,
     examined: u64,
+    /// `None` until the first request.
+    sessions: Option<Extension>,
     /// Describes the records that may be missing from the searched period.
     pub(super) gaps: Vec<String>,
 }
 
 impl<'a> Search<'a> {
     pub(super) const fn new(visit: &'a Visit<'a>, filter: Filter, token: Option<String>) -> Self {
-        Self { visit, filter, token, examined: 0, gaps: Vec::new() }
+        Self { visit, filter, token, examined: 0, sessions: None, gaps: Vec::new() }
     }
 
     /// Fetches up to `size` further events and returns those that match.
     pub(super) async fn advance(&mut self, size: usize) -> Result<Vec<Event>, ApiError> {
+        let is_first = self.sessions.is_none();
+        if is_first && let Some((caller, from, until)) = self.filter.caller() {
+            self.sessions = Some(sessions::find(self.visit, caller, from, until).await?);
+        }
+        let sessions = self.sessions.get_or_insert_default();
+        let request = self.filter.request(sessions.keys.as_deref());
         let next_token = self.token.take();
         let max_results = i64::try_from(size).ok();
-        let response = self.visit.call(SearchEventsInput { next_token, max_results, ..self.filter.request() }).await?;
+        let response = self.visit.call(SearchEventsInput { next_token, max_results, ..request }).await?;
         self.token = response["NextToken"].is_present().then(|| response["NextToken"].to_string());
         // The first page's period includes those of the later ones.
-        if self.gaps.is_empty() {
+        if is_first {
             self.gaps = response["Gaps"].list().iter().map(|gap| gap["Description"].to_string()).collect();
+            sessions.gaps.retain(|gap| !self.gaps.contains(gap));
+            self.gaps.append(&mut sessions.gaps);
         }
         let mut events = Vec::new();
         for chunk in response["Events"].list().chunks(PAGE_SIZE) {
