@@ -227,7 +227,7 @@ async fn web_identity(cluster: &Cluster, account: &str) {
 fn login(cluster: &Cluster, account: &str) {
     let conclave = |arguments: &[&str]| cluster.conclave(arguments).run().unwrap();
     let uri = "spiffe://corp/ann";
-    conclave(&["iam", "bind-certificate", "--yes", "--certificate-uri", uri, "--user-name", "ann"]).success().unwrap();
+    conclave(&["iam", "bind-certificate", "--certificate-uri", uri, "--user-name", "ann"]).success().unwrap();
     let read = |name: &str| fs::read_to_string(cluster.dir().join("operator").join(name)).unwrap();
     let authority =
         CertificateAuthority::from_pem(&read("client-ca.pem"), PrivateKeyPem::new(read("client-ca.key"))).unwrap();

@@ -142,14 +142,12 @@ fn lost_operator_certificate_stays_revoked(cluster: &Cluster, admin: &Shell) {
 
     let bind = |uri: &str| format!("iam bind-certificate {uri} --user-name omar");
     let revived = root.fails(&bind(added["certificate_uri"].as_str().unwrap()));
-    assert!(revived.contains("would work again"), "{revived}");
+    assert!(revived.contains("with a new URI"), "{revived}");
     root.fails(&status("omar"));
     // A failed attempt to unbind a URI does not mean that it was bound.
     root.fails("iam unbind-certificate spiffe://corp/new");
     root.json(&bind("spiffe://corp/new"));
-    let unchecked = admin.fails(&bind("spiffe://corp/other"));
-    assert!(unchecked.contains("cannot tell"), "{unchecked}");
-    admin.json(&format!("{} --yes", bind("spiffe://corp/other")));
+    admin.json(&bind("spiffe://corp/other"));
 }
 
 fn job_needs_its_subject(cluster: &Cluster, admin: &Shell) {

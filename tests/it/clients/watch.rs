@@ -349,7 +349,7 @@ async fn watcher_sees_nothing_after_revocation() {
     let identity = cluster.client().unwrap().identity();
     let user_name = "ann".to_owned();
     identity.create_user(CreateUserRequest { user_name: user_name.clone(), ..Default::default() }).await.unwrap();
-    let bind = ["iam", "bind-certificate", "--yes", "--certificate-uri", URI, "--user-name", "ann"];
+    let bind = ["iam", "bind-certificate", "--certificate-uri", URI, "--user-name", "ann"];
     cluster.conclave(bind).run().unwrap().success().unwrap();
     let policy_name = "own".to_owned();
     for turn in 0..scaled(REVOCATIONS) {

@@ -292,7 +292,7 @@ async fn expiring_certificates() {
     iam.iam("PutUserPolicy", &[("UserName", "monitor"), ("PolicyName", "all"), ("PolicyDocument", policy)])
         .await
         .unwrap();
-    succeed(cluster.conclave(["iam", "bind-certificate", "--yes", "--user-name", "monitor", uri]));
+    succeed(cluster.conclave(["iam", "bind-certificate", "--user-name", "monitor", uri]));
     write(home.path(), "client", &authority(365).issue_client(uri, "monitor", now - 360 * DAY).unwrap());
     let own = [("CONCLAVE_CERT", "client.pem"), ("CONCLAVE_KEY", "client.key")];
     let monitor = Health(cluster.conclave(NO_ARGUMENTS).envs(own).in_directory(home.path()));

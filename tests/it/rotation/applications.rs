@@ -172,7 +172,7 @@ async fn start_fixture(cluster: &Cluster, dir: &Path, strategy: Strategy) -> Fix
     let rotator = run(&[&create[..], &options].concat()).trim().to_owned();
     run(&["iam", "create-user", "--user-name", APP]);
     run(&["iam", "put-user-policy", "--user-name", APP, "--policy-name", "read", "--policy-document", READ]);
-    run(&["iam", "bind-certificate", "--yes", "--certificate-uri", URI, "--user-name", APP]);
+    run(&["iam", "bind-certificate", "--certificate-uri", URI, "--user-name", APP]);
     Fixture { client, server, rotator, services: Vec::new() }
 }
 

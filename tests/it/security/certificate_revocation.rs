@@ -27,7 +27,7 @@ async fn unbinding_a_certificate_revokes_its_sessions() {
     let policy_document = READ.to_owned();
     identity.put_user_policy(PutUserPolicyRequest { user_name, policy_name, policy_document }).await.unwrap();
     let run = |arguments: &[&str]| cluster.conclave(arguments).run().unwrap().success().unwrap();
-    run(&["iam", "bind-certificate", "--yes", "--certificate-uri", URI, "--user-name", "ann"]);
+    run(&["iam", "bind-certificate", "--certificate-uri", URI, "--user-name", "ann"]);
 
     let ids = cluster.ids().unwrap();
     let channel = cluster.channel_as(ids[0], URI).unwrap();

@@ -590,6 +590,8 @@ pub const REVOKED_SESSIONS_PER_ROLE: usize = 5_000;
 pub const RETAINED_REVOKED_SESSIONS_PER_ACCOUNT: usize = 4 * REVOKED_SESSIONS_PER_ACCOUNT;
 /// Deleted users, roles and identity providers per account whose sessions can still be revoked by name.
 pub const DELETED_IDENTITIES_PER_ACCOUNT: usize = 5_000;
+/// Unbound certificate URIs per account that cannot be bound again.
+pub const REVOKED_CERTIFICATES_PER_ACCOUNT: usize = 20_000;
 /// Distinct users and roles from which one session can be derived.
 pub const SESSION_ANCESTORS: usize = 64;
 /// Identity provider subjects per account whose sessions are revoked. Entries are retained for about 37 hours.

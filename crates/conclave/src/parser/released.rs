@@ -9,6 +9,8 @@ use clap::error::ErrorKind;
 use super::help;
 
 const COMMANDS: &str = include_str!("../../../../tests/golden/released/commands-0.7.0.txt");
+/// The options that have no job left. The changelog has an upgrade step for each.
+const DELETED: [(&str, &str); 1] = [("conclave account create 1", "--yes")];
 
 #[test]
 fn released_commands_and_options_still_parse() {
@@ -22,7 +24,7 @@ fn released_commands_and_options_still_parse() {
             assert!(matches!(error.kind(), ErrorKind::InvalidValue | ErrorKind::ValueValidation), "{line}: {error}");
         }
         let command = words[1..].iter().fold(&root, |command, word| command.find_subcommand(word).unwrap_or(command));
-        for option in options.split_whitespace() {
+        for option in options.split_whitespace().filter(|option| !DELETED.contains(&(required, option))) {
             let name = option.trim_start_matches('-').trim_end_matches('=');
             let found = command.get_arguments().find(|argument| {
                 argument.get_long() == Some(name) || argument.get_all_aliases().is_some_and(|all| all.contains(&name))

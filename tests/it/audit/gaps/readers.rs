@@ -31,7 +31,7 @@ impl Period {
 type Reader = fn(&Site, Period) -> Option<bool>;
 
 /// Each reader, with the file that implements it.
-pub(super) const READERS: [(&str, Reader); 14] = [
+pub(super) const READERS: [(&str, Reader); 13] = [
     ("cli/src/commands/audit/tail.rs", |site, period| Some(tail(site, period))),
     ("cli/src/commands/audit/lookup.rs", |site, period| {
         flag(site, &format!("audit lookup --user x --without-sessions --since {}", period.age()))
@@ -50,7 +50,6 @@ pub(super) const READERS: [(&str, Reader); 14] = [
         assert!(matches!(output.code, Some(0 | 6)), "{output:?}");
         Some(!output.stderr.contains("this result is incomplete"))
     }),
-    ("cli/src/commands/iam/rebinding.rs", |site, period| (period == Period::Overlapping).then(|| bind(site))),
     ("cli/src/commands/access/members.rs", |site, period| Some(remove_group(site, period.subject()))),
     ("cli/src/commands/access/reads.rs", |site, period| {
         flag(site, &format!("access remove {} --yes", period.subject()))
@@ -88,14 +87,6 @@ fn remove_group(site: &Site, member: &str) -> bool {
     let output = site.command("access remove team --yes").run().unwrap();
     let is_complete = !output.stderr.contains("this result is incomplete");
     assert_eq!(output.code, Some(if is_complete { 0 } else { 6 }), "{output:?}");
-    is_complete
-}
-
-/// Binds a new URI, for which the command searches the whole trail.
-fn bind(site: &Site) -> bool {
-    let output = site.command("iam bind-certificate spiffe://corp/new --user-name early").run().unwrap();
-    let is_complete = !output.stderr.contains("cannot tell");
-    assert_eq!(output.code, Some(if is_complete { 0 } else { 2 }), "{output:?}");
     is_complete
 }
 

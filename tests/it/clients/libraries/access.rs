@@ -174,7 +174,7 @@ fn certificate(cluster: &Cluster) -> Environment {
     let uri = "spiffe://corp/app";
     let path = |name: &str| cluster.dir().join(name).display().to_string();
     run(cluster, &["iam", "create-user", "--user-name", APP]);
-    run(cluster, &["iam", "bind-certificate", "--yes", "--certificate-uri", uri, "--user-name", APP]);
+    run(cluster, &["iam", "bind-certificate", "--certificate-uri", uri, "--user-name", APP]);
     let issue = ["operator", "issue-client", "--dir", &path("operator"), "--uri", uri, "--out", &path(APP)];
     cluster.conclave(issue).run().unwrap().success().unwrap();
     [("CONCLAVE_CERT", path("app/client.pem")), ("CONCLAVE_KEY", path("app/client.key"))].into()

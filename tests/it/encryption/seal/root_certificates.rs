@@ -56,7 +56,7 @@ async fn sealed_node_tracks_root_certificate_changes() {
     // One node is down while the certificates change.
     let bindings = cluster.conclave(["iam", "list-certificate-bindings"]).run().unwrap().json().unwrap();
     let first = bindings["Bindings"][0]["CertificateUri"].as_str().unwrap().to_owned();
-    conclave(&cluster, &["iam", "bind-certificate", "--certificate-uri", SECOND, "--yes"]);
+    conclave(&cluster, &["iam", "bind-certificate", "--certificate-uri", SECOND]);
     cluster.conclave(["iam", "unbind-certificate", "--certificate-uri", &first]).run().unwrap().success().unwrap();
     assert_readable(&cluster, sealed).await;
     stop(&cluster, sealed);

@@ -76,7 +76,7 @@ impl Site {
         site.run("secret create token --expires 100d");
         site.run("iam create-user billing");
         site.run("iam attach-user-policy billing --policy-arn arn:aws:iam::aws:policy/SecretsManagerReadWrite");
-        site.run(&format!("iam bind-certificate {URI} --yes --user-name billing"));
+        site.run(&format!("iam bind-certificate {URI} --user-name billing"));
         site.run("iam oidc-provider create --url https://127.0.0.1 --client-id sts.amazonaws.com");
         site.issue_yearly_credentials();
         site.wait_for("automatic renewal", || site.run("cluster certificates").matches("automatically").count() == 6);

@@ -91,7 +91,7 @@ async fn node_that_is_behind_lends_nothing_to_revoked_credentials() {
     let (cluster, links) = Cluster::with_links(3).await.unwrap();
     let nodes = Node::all(&cluster);
     let cases = issue(&cluster, &nodes[0]).await;
-    run(&cluster, &format!("iam bind-certificate {OPERATOR} --yes"));
+    run(&cluster, &format!("iam bind-certificate {OPERATOR}"));
     cluster.common_digest().await.unwrap();
 
     // One follower loses its link to the leader, but can still call the other follower.

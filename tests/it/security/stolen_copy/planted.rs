@@ -114,7 +114,7 @@ impl<'a> FormerRoot<'a> {
     fn binding(&self) -> Planted<'_> {
         let dir = self.production.cluster.dir().display();
         self.production.run(&format!("operator issue-client --dir {dir}/operator --uri {URI} --out {dir}/bound"));
-        self.production.run(&format!("iam bind-certificate {URI} --yes"));
+        self.production.run(&format!("iam bind-certificate {URI}"));
         let read = format!("secret get db --cert {dir}/bound/client.pem --key {dir}/bound/client.key");
         Planted::new(URI, URI, move || self.succeeds(&read))
     }

@@ -8,14 +8,11 @@ pub enum AccountCommand {
     ///
     /// The key is shown only once.
     Create {
-        /// Account name.
+        /// Account name, which no open or closed account may have.
         name: String,
         /// Twelve-digit account ID that has never been used [default: random].
         #[arg(long, value_name = "ID")]
         account_id: Option<String>,
-        /// Do not ask for confirmation if the name is already in use.
-        #[arg(long)]
-        yes: bool,
     },
     /// List tenant accounts, including purged ones. The cluster's first account is not listed.
     List,

@@ -13,22 +13,17 @@ use client::Client;
 use client::accounts::{Account, CloseAccountRequest, CreateAccountRequest, ListAccountsRequest, ReopenAccountRequest};
 use client::identity::Timestamp;
 use serde_json::{Value, json};
-use types::ErrorCode;
 
 use self::args::AccountCommand;
 
-const OPEN: &str = "OPEN";
 /// Status of an account whose data has been destroyed; only its ID remains.
 const PURGED: &str = "PURGED";
 
 pub fn run(command: AccountCommand, connection: &Connection, output: Output) -> anyhow::Result<()> {
     block_on(Box::pin(async move {
         match command {
-            AccountCommand::Create { name, account_id, yes } => {
+            AccountCommand::Create { name, account_id } => {
                 let client = connect(connection)?;
-                if !yes {
-                    confirm_duplicate_name(&name, &client).await?;
-                }
                 let created = client.accounts().create_account(CreateAccountRequest { name, account_id }).await?;
                 let json = json!({
                     "account_id": created.account_id,
@@ -72,19 +67,6 @@ pub fn run(command: AccountCommand, connection: &Connection, output: Output) -> 
             }
         }
     }))
-}
-
-/// Asks for confirmation if an open account has this name, since an earlier attempt may have succeeded.
-async fn confirm_duplicate_name(name: &str, client: &Client) -> anyhow::Result<()> {
-    let listed = match list(client).await {
-        // Creating an account does not require permission to list them.
-        Err(error) if error.code() == Some(ErrorCode::AccessDenied) => return Ok(()),
-        listed => listed?,
-    };
-    match listed.iter().find(|account| account.name == name && account.status == OPEN) {
-        Some(there) => prompt::confirm(&format!("Account {} is already named {name}.", there.account_id), "create"),
-        None => Ok(()),
-    }
 }
 
 /// Resolves an account ID or a unique account name to an ID.
@@ -170,7 +152,7 @@ mod tests {
         let mut listed = vec![account("1", "payments", PURGED), account("2", "payments", "CLOSED")];
         assert_eq!(find_unique_by_name("payments", &listed).as_deref(), Ok("2"));
         assert!(find_unique_by_name("shop", &listed).unwrap_err().contains("no account is named shop"));
-        listed.push(account("3", "payments", OPEN));
+        listed.push(account("3", "payments", "OPEN"));
         assert!(find_unique_by_name("payments", &listed).unwrap_err().contains("2 or 3"));
     }
 }

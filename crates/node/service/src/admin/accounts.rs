@@ -3,7 +3,7 @@
 use api::accounts::{CloseAccountInput, CreateAccountInput, ListAccountsInput, ReopenAccountInput};
 use api::{Entries, Value, responses};
 use state::{Account, AccountChange, AccountState, Applied, ChangeAccount, Command};
-use types::{AccessKeyId, AccountId, ApiError, Namespace, Plaintext, Timestamp, limits};
+use types::{AccessKeyId, AccountId, ApiError, ErrorCode, Namespace, Plaintext, Timestamp, limits};
 
 use crate::iam::validate::NewAccessKey;
 use crate::pipeline::audit::administration;
@@ -58,6 +58,10 @@ fn parse_create_account(input: CreateAccountInput, _: &Namespace) -> Result<Crea
 
 impl Write for CreateAccount {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        if let Some(namesake) = ctx.state().account_named(&request.name).filter(|account| account.id != request.id) {
+            let message = format!("The account {} already has this name. Choose another.", namesake.id);
+            return Err(ApiError::new(ErrorCode::EntityAlreadyExists, message));
+        }
         let new = state::NewAccount {
             name: request.name.as_str().into(),
             access_key_id: request.root_key.id.clone(),
@@ -226,7 +230,7 @@ fn parse_id(constraints: &mut Constraints, path: &str, given: &str) -> Option<Ac
 
 /// Unwraps an ID that has already passed validation.
 fn validated_id(id: Option<AccountId>) -> Result<AccountId, ApiError> {
-    id.ok_or(types::ErrorCode::InternalService.into())
+    id.ok_or(ErrorCode::InternalService.into())
 }
 
 /// Generates a random account ID. In the unlikely case of a collision, `apply` rejects it.

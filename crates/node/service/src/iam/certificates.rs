@@ -27,7 +27,8 @@ use crate::pipeline::{Plan, Read, RequestContext, UseCase, Write};
 const ROOT_BINDING_DENIED: &str = "Only the account root user can change its own certificate bindings.";
 const LAST_ROOT_BINDING: &str = "This is the root user's last certificate. Without it, nobody could administer the cluster. Bind another one \
      first.";
-
+const REVOKED_URI: &str = "This URI was unbound, and binding it again would make its revoked certificates work. Issue a \
+                           certificate with a new URI.";
 const URI_NEEDS_ACCOUNT_ID: &str = "The URI must contain the account ID as a path segment:";
 
 use_case! {
@@ -42,7 +43,7 @@ use_case! {
 changes! {
     type Change = IdentityChange;
 
-    /// Removes a client certificate binding.
+    /// Revokes all certificates with a URI, which can never be bound again.
     UnbindCertificate(UnbindCertificateInput => IdentityRequest<()>) -> () = unbind_certificate,
         change = |request, ctx| {
             let Entity::BoundTo(uri) = &request.entity else { return Err(ErrorCode::InternalService.into()) };
@@ -66,6 +67,10 @@ impl Write for BindCertificate {
             let account = ctx.namespace.account;
             return Err(ApiError::new(ErrorCode::InvalidInput, format!("{URI_NEEDS_ACCOUNT_ID} {account}.")));
         }
+        let name = CertificateName::Uri(request.uri.clone());
+        if ctx.state().binding(&name).is_none() && ctx.state().is_certificate_revoked(&name) {
+            return Err(ApiError::new(ErrorCode::InvalidInput, REVOKED_URI));
+        }
         Ok(change(ctx, binding(request, holder(&request.entity, request, ctx)?)))
     }
 
@@ -82,8 +87,8 @@ impl Write for BindCertificate {
         match reason {
             IdentityRefusal::EntityAlreadyExists => {
                 let text = format!(
-                    "The client certificate {} is already bound. To bind it to another principal, first run `conclave \
-                     iam unbind-certificate`.",
+                    "The client certificate {} is already bound. For another principal, issue a certificate with \
+                     a new URI.",
                     request.uri
                 );
                 ApiError::new(ErrorCode::EntityAlreadyExists, text)

@@ -3,19 +3,17 @@
 //! The new session keeps the old one's expiry and credentials, and is also revoked together with the MFA device. The
 //! exchange is audited as a console sign-in, and the old session is revoked.
 
-use std::sync::Arc;
-
-use state::Parent;
 use types::{ApiError, ErrorCode, Plaintext, Principal};
 
 use super::session::admit;
+use crate::pipeline::Pipeline;
 use crate::pipeline::audit::OpenRecord;
 use crate::pipeline::authenticate::session::{Claims, Derived, Purpose, Session};
 use crate::pipeline::authorize::Action;
 use crate::pipeline::caller::Caller;
 use crate::pipeline::replicated::Replicated;
-use crate::pipeline::{Pipeline, RequestContext};
 use crate::service::Service;
+use crate::sts::mfa::own_device;
 
 const NOT_A_USER: &str = "Only IAM users have MFA devices.";
 
@@ -75,12 +73,4 @@ impl<R: Replicated> Pipeline<R> {
             false => Err(ErrorCode::UnrecognizedClient.into()),
         }
     }
-}
-
-/// Returns the device as a session's parent, if it is enabled for the caller.
-fn own_device(ctx: &RequestContext<'_>, serial: &str) -> Option<Parent> {
-    let Principal::User(user) = &ctx.principal else { return None };
-    let device = ctx.state().mfa_device(serial)?;
-    let enabled = device.enabled.filter(|enabled| enabled.user == user.id)?;
-    Some(Parent::MfaDevice { serial: Arc::clone(&device.serial), enabled_at: enabled.at })
 }

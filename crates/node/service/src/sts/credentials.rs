@@ -8,6 +8,8 @@ use state::{Parent, PolicyRef, State};
 use types::{AccountId, ApiError, ErrorCode, Plaintext, Tag, Timestamp, limits};
 
 use super::messages::Credentials;
+use super::mfa::own_device;
+use super::validate::MfaCode;
 use crate::iam::validate::generate_secret_access_key;
 use crate::pipeline::RequestContext;
 use crate::pipeline::authenticate::session::access_key_id::generate_session_key_id;
@@ -49,6 +51,7 @@ pub(crate) struct Inherited {
     certificate: Option<Arc<str>>,
     source: Option<Federation>,
     ancestors: Ancestors,
+    credentials: Vec<Parent>,
     /// The origin and the expiry of the caller's session, if that started with a password or single sign-on.
     login: Option<(Origin, Timestamp)>,
 }
@@ -59,12 +62,15 @@ impl Inherited {
         Self { certificate: certificate.map(Arc::from), ..Self::default() }
     }
 
-    fn from_caller(ctx: &RequestContext<'_>, holder: &Holder) -> Result<Self, ApiError> {
+    fn from_caller(ctx: &RequestContext<'_>, holder: &Holder, code: Option<&MfaCode>) -> Result<Self, ApiError> {
         let Derived { claims, origin } = Derived::from_caller(ctx)?;
+        let access_key = origin.access_key.clone().filter(|_| ctx.session.is_none()).map(Parent::AccessKey);
+        let device = code.and_then(|code| own_device(ctx, &code.serial));
+        let credentials = claims.credentials.iter().cloned().chain(access_key).chain(device).collect();
         let Holder::Role { role, .. } = holder else {
-            return Ok(Self { certificate: claims.certificate, ..Self::default() });
+            return Ok(Self { certificate: claims.certificate, credentials, ..Self::default() });
         };
-        // Only a login passes on its origin, because an STS session outlives its access key, as on AWS. The console
+        // Only a login passes on its origin, which lets the session sign out and limits its duration. The console
         // exchanges the new session for a cookie, which gets the origin of the previous cookie.
         let is_login =
             ctx.session.as_ref().is_some_and(|session| session.origin.is_some() && session.console.is_none());
@@ -73,6 +79,7 @@ impl Inherited {
         Ok(Self {
             source: claims.subject().cloned(),
             ancestors: Ancestors::default().with(claims.identities())?,
+            credentials,
             login: is_login.then_some((origin, claims.expires)),
             certificate: claims.certificate,
         })
@@ -85,12 +92,16 @@ pub(crate) struct IssuedSession {
     pub(crate) packed_percent: Option<u32>,
 }
 
-/// Issues a session that is derived from the caller's credential.
+/// Issues a session that is derived from the caller's credential, and from the device whose `code` the caller consumes.
 ///
 /// # Errors
 /// Those of [`issue_session`]; LimitExceeded if the role chain is too long.
-pub(crate) fn issue_to_caller(ctx: &RequestContext<'_>, params: SessionParams) -> Result<IssuedSession, ApiError> {
-    let inherited = Inherited::from_caller(ctx, &params.holder)?;
+pub(crate) fn issue_to_caller(
+    ctx: &RequestContext<'_>,
+    params: SessionParams,
+    code: Option<&MfaCode>,
+) -> Result<IssuedSession, ApiError> {
+    let inherited = Inherited::from_caller(ctx, &params.holder, code)?;
     let &RequestContext { barrier, now, clock, .. } = ctx;
     issue_session(IssueContext { barrier, index: ctx.index(), state: ctx.state(), now, clock, inherited }, params)
 }
@@ -118,7 +129,7 @@ pub(crate) fn issue_session(issue: IssueContext<'_>, params: SessionParams) -> R
     }
     let is_packed = !tags.is_empty() || policy.is_some() || !policies.is_empty();
     let expires = Timestamp::from_millis(issue.now.as_millis().saturating_add(u64::from(seconds) * 1_000));
-    let Inherited { certificate, source, ancestors, login } = issue.inherited;
+    let Inherited { certificate, source, ancestors, credentials, login } = issue.inherited;
     let expires = login.as_ref().map_or(expires, |(_, latest)| expires.min(*latest));
     let claims = Claims {
         access_key: generate_session_key_id(account)?,
@@ -138,6 +149,7 @@ pub(crate) fn issue_session(issue: IssueContext<'_>, params: SessionParams) -> R
         federation,
         source,
         ancestors,
+        credentials,
     };
     let (token, bytes) = match login {
         Some((origin, _)) => seal_with_origin(issue.barrier, issue.state.lineage(), &claims, &origin),

@@ -1,7 +1,7 @@
 //! MFA codes: TOTP (RFC 6238) with SHA-1, six digits and 30-second steps, as supported by all authenticator apps.
 
 use key_service::{Barrier, SealedKind};
-use state::{ChangeIdentity, Command, IdentityChange, IdentityRefusal, MfaChange, MfaDevice};
+use state::{ChangeIdentity, Command, IdentityChange, IdentityRefusal, MfaChange, MfaDevice, Parent};
 use totp_rs::{Algorithm, TOTP};
 use types::{ApiError, ErrorCode, Plaintext, Principal, Timestamp, UniqueId};
 use zeroize::Zeroizing;
@@ -123,6 +123,14 @@ pub(crate) fn consume_code<T>(
         Some(step) => Plan::Propose(command(MfaChange::Use { step, role })),
         None => Plan::Refuse(command(MfaChange::Fail), denied(WRONG_CODE)),
     })
+}
+
+/// Returns the device as a session's parent, if it is enabled for the caller.
+pub(crate) fn own_device(ctx: &RequestContext<'_>, serial: &str) -> Option<Parent> {
+    let Principal::User(user) = &ctx.principal else { return None };
+    let device = ctx.state().mfa_device(serial)?;
+    let enabled = device.enabled.filter(|enabled| enabled.user == user.id)?;
+    Some(Parent::MfaDevice { serial: device.serial.clone(), enabled_at: enabled.at })
 }
 
 /// Converts the rejection of a code into an API error.

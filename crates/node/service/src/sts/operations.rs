@@ -115,7 +115,7 @@ fn session_token(request: &SessionTokenRequest, ctx: &RequestContext<'_>) -> Res
         policies: Vec::new(),
         federation: None,
     };
-    issue_to_caller(ctx, params)
+    issue_to_caller(ctx, params, request.code.as_ref())
 }
 
 impl Write for AssumeRole {
@@ -188,7 +188,7 @@ fn assumed(request: &AssumeRoleRequest, role: &Role, ctx: &RequestContext<'_>) -
         policies: policies(&request.limits, role, ctx.state())?,
         federation: None,
     };
-    let IssuedSession { credentials, packed_percent } = issue_to_caller(ctx, params)?;
+    let IssuedSession { credentials, packed_percent } = issue_to_caller(ctx, params, request.code.as_ref())?;
     Ok(AssumeRoleOutput {
         credentials,
         assumed_role_user: assumed_role_user(role, &request.session),

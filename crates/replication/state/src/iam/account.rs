@@ -138,6 +138,14 @@ impl State {
         self.accounts.range(range).map(|(_, account)| account)
     }
 
+    /// Returns the open or closed account that has this name, ignoring case. A purge frees the name.
+    pub fn account_named(&self, name: &str) -> Option<&Arc<Account>> {
+        self.accounts.values().find(|account| {
+            matches!(account.state, AccountState::Open | AccountState::Closed { .. })
+                && account.name.eq_ignore_ascii_case(name)
+        })
+    }
+
     /// Returns whether the account was created when the cluster was bootstrapped. Only this account administers the
     /// cluster.
     pub fn is_first_account(&self, id: AccountId) -> bool {
@@ -233,6 +241,10 @@ impl State {
         }
         if self.access_key(&access_key_id).is_some() {
             // The proposer retries with a new access key ID.
+            return Err(Refusal::Conflict);
+        }
+        if self.level() >= Level(8) && self.account_named(&name).is_some() {
+            // The proposer checks again, and words the refusal.
             return Err(Refusal::Conflict);
         }
         let uid = self.allocate_uid();

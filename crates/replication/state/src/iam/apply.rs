@@ -19,6 +19,7 @@ use super::policy_document::Document;
 use super::role::Role;
 use super::tags;
 use super::user::User;
+use crate::cluster::level::Level;
 use crate::outcome::{Applied, Outcome, Refusal};
 use crate::state::State;
 
@@ -79,7 +80,7 @@ impl State {
             IdentityChange::UpdateAccessKey { id, active } => self.update_access_key(index, &id, active)?,
             IdentityChange::DeleteAccessKey(id) => self.delete_access_key(index, &id)?,
             IdentityChange::BindCertificate(new) => self.bind_certificate(index, account, new)?,
-            IdentityChange::UnbindCertificate(name) => self.unbind_certificate(index, &name)?,
+            IdentityChange::UnbindCertificate(name) => self.unbind_certificate(index, account, &name)?,
             IdentityChange::RevokeSessions(of) => self.revoke_sessions(index, account, &of)?,
             IdentityChange::RevokeRootSessions => self.mark_root_changed(index, account),
             IdentityChange::CreateMfaDevice(new) => self.create_mfa_device(index, account, new)?,
@@ -88,7 +89,7 @@ impl State {
             IdentityChange::TagMfaDevice { serial, tags } => self.tag_mfa_device(index, &serial, tags)?,
             IdentityChange::CreateOidcProvider(facts) => self.create_oidc_provider(index, account, facts)?,
             IdentityChange::ChangeOidcProvider(facts) => self.change_oidc_provider(index, facts)?,
-            IdentityChange::DeleteOidcProvider(arn) => self.delete_oidc_provider(&arn)?,
+            IdentityChange::DeleteOidcProvider(arn) => self.delete_oidc_provider(index, &arn)?,
             IdentityChange::ReviewTokens { provider, review } => self.review_tokens(index, &provider, review)?,
             IdentityChange::ConfigureSso { provider, client } => self.configure_sso(index, &provider, client)?,
             IdentityChange::RevokeSubject(command) => self.revoke_subject(index, account, command)?,
@@ -486,6 +487,10 @@ impl State {
         if self.binding(&name).is_some() {
             return Err(IdentityRefusal::EntityAlreadyExists.into());
         }
+        if self.level() >= Level(8) && self.is_certificate_revoked(&name) {
+            // The proposer checks again, and words the refusal.
+            return Err(Refusal::Conflict);
+        }
         if self.is_binding_quota_reached(account, spares_roots) {
             return Err(IdentityRefusal::BindingQuota.into());
         }
@@ -515,9 +520,10 @@ impl State {
         bound >= limits::CERTIFICATE_BINDINGS / 2 || index.len(&account) >= limits::TENANT_CERTIFICATE_BINDINGS
     }
 
-    fn unbind_certificate(&mut self, index: u64, name: &CertificateName) -> ChangeResult {
+    fn unbind_certificate(&mut self, index: u64, account: AccountId, name: &CertificateName) -> ChangeResult {
         let binding = self.binding(name).ok_or(Refusal::Conflict)?.clone();
         self.remove_binding(&binding);
+        self.record_unbinding(account, name);
         match &binding.holder {
             Holder::Root(account) => self.mark_owner_changed(index, &Owner::Root(*account)),
             Holder::User(id) => self.mark_owner_changed(index, &Owner::User(*id)),

@@ -1,26 +1,33 @@
-//! Deleted users, roles and identity providers.
+//! Deleted users, roles, identity providers and certificate bindings.
 //!
-//! Role sessions may renew themselves indefinitely. They outlive the provider that they came from, and a user or role that
-//! was deleted below level 8. A record therefore remains after a deletion, so that those sessions can still be revoked by
-//! name. A session whose ancestor has no record is rejected, which makes it safe to drop a record at any time.
+//! Role sessions may renew themselves indefinitely, and below level 8 they outlive a deleted user or role. A record
+//! therefore remains after a deletion, so that those sessions can still be revoked by name. A session whose ancestor has no
+//! record is rejected, which makes it safe to drop that record at any time.
+//!
+//! From level 8, an unbound certificate name leaves a record too, so that it is never bound again. The record has the form
+//! of a provider's, which lets release 0.7.0 keep it after a revert.
 
 use std::sync::Arc;
 
 use types::{AccountId, IdentityKind, UniqueId, limits};
 
+use super::certificate_binding::CertificateName;
 use super::credential::TRACKS_ANCESTORS;
 use crate::cluster::level::Level;
 use crate::state::State;
 use crate::store::table::Stored;
 
-/// What remains of a deleted user, role or identity provider.
+/// Precedes a certificate name in [`DeletedIdentity::name`]. Neither an IAM name nor an ARN can start with it.
+const CERTIFICATE_PREFIX: &str = "certificate ";
+
+/// What remains of a deleted user, role, identity provider or certificate binding.
 #[derive(Clone, PartialEq, Eq)]
 pub struct DeletedIdentity {
     pub uid: u64,
     pub account: AccountId,
-    /// `None` for an identity provider.
+    /// `None` unless it was a user or role.
     pub id: Option<UniqueId>,
-    /// The name of a user or role, or the ARN of a provider.
+    /// The name of a user or role, the ARN of a provider, or a certificate name with a prefix.
     pub name: Arc<str>,
     /// Sessions that were derived from the user or role before this log index are invalid.
     pub sessions_revoked_at: u64,
@@ -53,6 +60,21 @@ impl State {
         self.sign_ins.deleted.contains_key(&(account, None, Some(arn.into())))
     }
 
+    /// Returns whether any account has unbound this certificate name.
+    pub fn is_certificate_revoked(&self, name: &CertificateName) -> bool {
+        // A tenant can bind only the URIs that have its ID as a path segment.
+        let tenants = name.text().split('/').filter_map(|segment| segment.parse().ok());
+        let mut accounts = self.cluster().map(|cluster| cluster.account).into_iter().chain(tenants);
+        let recorded = recorded_name(name);
+        accounts.any(|account| self.sign_ins.deleted.contains_key(&(account, None, Some(recorded.clone()))))
+    }
+
+    pub(super) fn record_unbinding(&mut self, account: AccountId, name: &CertificateName) {
+        if self.level() >= Level(8) {
+            self.record_deletion(account, None, recorded_name(name), 0);
+        }
+    }
+
     pub(super) fn deleted_identity(&self, account: AccountId, id: UniqueId) -> Option<&Arc<DeletedIdentity>> {
         self.sign_ins.deleted.get(&(account, Some(id), None))
     }
@@ -78,9 +100,19 @@ impl State {
             return;
         }
         deleted.uid = self.allocate_uid();
+        // From level 8, certificates have a limit of their own, so that short-lived roles cannot displace them.
+        let is_certificate = deleted.is_certificate();
+        let has_one_limit = self.level() < Level(8);
         self.sign_ins.deleted.put(deleted);
-        if self.deleted_identities(account).count() > limits::DELETED_IDENTITIES_PER_ACCOUNT {
-            let oldest = self.deleted_identities(account).min_by_key(|it| it.uid).map(|it| it.key());
+        let competing =
+            || self.deleted_identities(account).filter(|it| has_one_limit || it.is_certificate() == is_certificate);
+        let limit = if is_certificate {
+            limits::REVOKED_CERTIFICATES_PER_ACCOUNT
+        } else {
+            limits::DELETED_IDENTITIES_PER_ACCOUNT
+        };
+        if competing().count() > limit {
+            let oldest = competing().min_by_key(|it| it.uid).map(|it| it.key());
             if let Some(oldest) = oldest {
                 self.sign_ins.deleted.remove(&oldest);
             }
@@ -101,8 +133,18 @@ impl State {
     }
 }
 
+impl DeletedIdentity {
+    fn is_certificate(&self) -> bool {
+        self.name.starts_with(CERTIFICATE_PREFIX)
+    }
+}
+
+fn recorded_name(name: &CertificateName) -> Arc<str> {
+    [CERTIFICATE_PREFIX, name.text()].concat().into()
+}
+
 impl Stored for DeletedIdentity {
-    /// The account, and either the ID of a user or role or the ARN of a provider.
+    /// The account, and either the ID of a user or role or the name of anything else.
     type Key = (AccountId, Option<UniqueId>, Option<Arc<str>>);
 
     fn key(&self) -> Self::Key {

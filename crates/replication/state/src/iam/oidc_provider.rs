@@ -5,7 +5,8 @@ use std::sync::Arc;
 use types::{AccountId, Tag, Timestamp, limits};
 
 use super::error::IdentityRefusal;
-use super::sso::{self, Sso};
+use super::parent::audience_subject;
+use super::sso::{self, RevokeSubject, Sso};
 use super::tags;
 use crate::cluster::level::Level;
 use crate::outcome::Refusal;
@@ -85,6 +86,11 @@ impl State {
         self.identities.oidc_providers.get(arn)
     }
 
+    /// Returns whether a provider exists and has this client ID.
+    pub fn accepts_audience(&self, arn: &str, client_id: &Arc<str>) -> bool {
+        self.oidc_provider(arn).is_some_and(|provider| provider.facts.client_ids.contains(client_id))
+    }
+
     /// Returns an account's providers in ARN order.
     pub fn oidc_providers(&self, account: AccountId) -> impl Iterator<Item = &Arc<OidcProvider>> {
         self.identities.index.oidc_providers.after(account, None).filter_map(|arn| self.oidc_provider(arn))
@@ -111,14 +117,14 @@ impl State {
     }
 
     pub(super) fn change_oidc_provider(&mut self, index: u64, facts: ProviderFacts) -> Result<(), Refusal> {
-        let known = self.oidc_provider(&facts.arn).ok_or(Refusal::Conflict)?;
+        let known = self.oidc_provider(&facts.arn).ok_or(Refusal::Conflict)?.clone();
         let mut next = OidcProvider { facts: facts.checked()?, changed_at: index, ..known.as_ref().clone() };
         // Adding the client ID back must not restore the sessions that its removal revoked.
         if let Some(sso) = next.sso.as_mut().filter(|_| known.active_sso().is_none()) {
             sso.enabled_at = index;
         }
         self.identities.put_oidc_provider(next);
-        Ok(())
+        self.revoke_removed_audiences(index, &known)
     }
 
     pub(super) fn review_tokens(&mut self, index: u64, arn: &str, review: Option<TokenReview>) -> Result<(), Refusal> {
@@ -138,9 +144,27 @@ impl State {
         }
     }
 
-    pub(super) fn delete_oidc_provider(&mut self, arn: &str) -> Result<(), Refusal> {
+    pub(super) fn delete_oidc_provider(&mut self, index: u64, arn: &str) -> Result<(), Refusal> {
         let provider = self.identities.remove_oidc_provider(&arn.into()).ok_or(Refusal::Conflict)?;
         self.record_deletion(provider.account, None, provider.facts.arn.clone(), 0);
+        self.revoke_removed_audiences(index, &provider)
+    }
+
+    /// Revokes the sessions of each client ID that the provider has just lost, so that adding it again restores none.
+    fn revoke_removed_audiences(&mut self, index: u64, before: &OidcProvider) -> Result<(), Refusal> {
+        if self.level() < Level(8) {
+            return Ok(());
+        }
+        let provider = &before.facts.arn;
+        for client_id in &before.facts.client_ids {
+            if !self.accepts_audience(provider, client_id) {
+                // The command carries no time that a quorum has agreed on, so it removes no expired record.
+                let not_after = Timestamp::ZERO;
+                let command =
+                    RevokeSubject { provider: provider.clone(), subject: audience_subject(client_id), not_after };
+                self.revoke_subject(index, before.account, command)?;
+            }
+        }
         Ok(())
     }
 }

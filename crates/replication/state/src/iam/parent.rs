@@ -17,7 +17,7 @@ pub enum Parent {
     UnknownAccessKey(UniqueId),
     /// The password of a user.
     Password(UniqueId),
-    /// The binding of a certificate URI. Binding the URI again does not restore its sessions.
+    /// The binding of a certificate URI.
     Certificate(Arc<str>),
     /// An MFA device.
     MfaDevice {
@@ -77,6 +77,13 @@ impl State {
 }
 
 impl Parent {
+    /// Returns the parent of the sessions that an identity provider has admitted with this client ID.
+    ///
+    /// It is a subject with a reserved name, so that release 0.7.0 can store both the parent and its revocation.
+    pub fn audience(provider: &Arc<str>, client_id: &str) -> Self {
+        Self::Subject { provider: provider.clone(), subject: audience_subject(client_id) }
+    }
+
     /// Returns the text form. Only that of a subject can contain control characters.
     pub fn encode(&self) -> String {
         match self {
@@ -120,4 +127,9 @@ impl Parent {
             _ => return None,
         })
     }
+}
+
+/// See [`Parent::audience`].
+pub(super) fn audience_subject(client_id: &str) -> Arc<str> {
+    format!("\0audience {client_id}").into()
 }

@@ -49,8 +49,8 @@ pub struct Sso {
     pub enabled_at: u64,
 }
 
-/// A subject of an identity provider whose sessions were revoked. The record outlives the provider, because web
-/// identity sessions do.
+/// A subject of an identity provider whose sessions were revoked. The record outlives the provider, which may
+/// be created again. See also [`Parent::audience`](crate::Parent::audience).
 ///
 /// When an account has too many records, the oldest are merged into one that applies to all of its subjects. That
 /// record has an empty subject, and the account ID in place of the provider.

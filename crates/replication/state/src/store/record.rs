@@ -262,7 +262,7 @@ records! {
         RevokedSubject(RevokedSubject) = 140 in sign_ins.subjects, Allocated, Newest;
         /// An approved command-line sign-in.
         DeviceApproval(DeviceApproval) = 141 in sign_ins.devices, Allocated, Neither;
-        /// A deleted user, role or identity provider.
+        /// A deleted user, role, identity provider or certificate binding.
         DeletedIdentity(DeletedIdentity) = 142 in sign_ins.deleted, Allocated, Newest;
     }
 }

@@ -57,10 +57,6 @@ impl Coverage {
         self.add(other.covered_days.unwrap_or(u64::MAX), &other.gaps);
     }
 
-    pub(crate) const fn has_gaps(&self) -> bool {
-        !self.gaps.is_empty()
-    }
-
     /// Warns about each new gap, and if records of this `age` may have expired. Returns whether nothing is missing.
     pub(crate) fn report(&mut self, age: Option<Duration>) -> bool {
         for gap in &self.gaps[self.reported..] {

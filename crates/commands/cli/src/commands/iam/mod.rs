@@ -5,7 +5,6 @@ pub mod args;
 pub(crate) mod json;
 mod passwords;
 mod policy_names;
-mod rebinding;
 pub mod sessions;
 mod tables;
 
@@ -434,13 +433,9 @@ async fn attachments(command: AttachmentCommand, connection: &Connection) -> any
 
 async fn certificates(command: CertificateCommand, connection: &Connection) -> anyhow::Result<Value> {
     Ok(match command {
-        CertificateCommand::BindCertificate { certificate_uri, user_name, role_name, role_session_name, yes } => {
-            let client = connect(connection)?;
-            if !yes {
-                Box::pin(rebinding::confirm(&client, &certificate_uri)).await?;
-            }
+        CertificateCommand::BindCertificate { certificate_uri, user_name, role_name, role_session_name } => {
             let request = BindCertificateRequest { certificate_uri, user_name, role_name, role_session_name };
-            client.identity().bind_certificate(request).await?.json()
+            identity(connection)?.bind_certificate(request).await?.json()
         }
         CertificateCommand::UnbindCertificate { certificate_uri } => {
             identity(connection)?.unbind_certificate(UnbindCertificateRequest { certificate_uri }).await?.json()

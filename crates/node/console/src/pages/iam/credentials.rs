@@ -144,7 +144,7 @@ async fn confirm_key(visit: &Visit<'_>, key: &str) -> Result<Response, ApiError>
     let (verb, effect, note) = match visit.action() {
         "Inactive" => (
             "Deactivate",
-            "Requests signed with this key fail immediately, and console sessions started with it are revoked.",
+            "Requests signed with this key fail immediately, and sessions started with it are revoked.",
             "You can activate the key again.",
         ),
         _ => ("Delete", "Requests signed with this key fail from now on.", "A deleted key cannot be restored."),

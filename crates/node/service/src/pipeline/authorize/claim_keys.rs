@@ -33,7 +33,7 @@ pub(crate) enum Claim {
 /// Claims by their lower-case names, because condition keys ignore ASCII case.
 pub(crate) struct ClaimKeys {
     entries: BTreeMap<String, Entry>,
-    /// True if some claims could not be fetched, which makes every absent claim ambiguous.
+    /// True if some claims could not be fetched.
     pub(crate) is_incomplete: bool,
 }
 
@@ -69,10 +69,7 @@ impl ClaimKeys {
     }
 
     pub(crate) fn get(&self, name: &str) -> Option<&Claim> {
-        self.entries
-            .get(&name.to_ascii_lowercase())
-            .map(|entry| &entry.claim)
-            .or_else(|| self.is_incomplete.then_some(&Claim::Ambiguous))
+        self.entries.get(&name.to_ascii_lowercase()).map(|entry| &entry.claim)
     }
 
     fn add_object<'c>(

@@ -21,6 +21,8 @@ pub(crate) struct WebIdentity<'a> {
     pub(crate) audience: &'a str,
     pub(crate) session: &'a SessionName,
     pub(crate) claims: &'a ClaimKeys,
+    /// True if the subject may have further claims, which makes every absent claim ambiguous.
+    pub(crate) may_lack_claims: bool,
     pub(crate) attributes: &'a SessionAttributes,
     /// True if the token's `roles` claim lists the role.
     pub(crate) is_role_authorized: bool,
@@ -136,8 +138,8 @@ fn add_claims<'v>(context: &mut Context<'v>, trust: &'v Policy, identity: &WebId
     for key in trust.context_keys() {
         let Some(name) = claim_name(key, issuer) else { continue };
         match claims.get(name) {
-            None => {}
-            Some(Claim::Ambiguous) => context.set_ambiguous(key),
+            None if !identity.may_lack_claims => {}
+            None | Some(Claim::Ambiguous) => context.set_ambiguous(key),
             Some(_) if longer.iter().any(|other| claim_name(key, other).is_some()) => context.set_ambiguous(key),
             Some(_) if name.eq_ignore_ascii_case("aud") => {
                 // AWS puts the authorized party into `aud`. In either claim, only the provider's client IDs are

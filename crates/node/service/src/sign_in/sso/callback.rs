@@ -196,6 +196,7 @@ impl<R: Replicated> Pipeline<R> {
             audience: &federation.audience,
             session: &session,
             claims: &claims.keys,
+            may_lack_claims: claims.keys.is_incomplete,
             attributes,
             is_role_authorized: false,
         };

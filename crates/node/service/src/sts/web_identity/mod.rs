@@ -197,6 +197,9 @@ impl<R: Replicated> Pipeline<R> {
             audience: &audience,
             session: &session,
             claims: &claims.keys,
+            // Single sign-on also sees the claims of the UserInfo endpoint. A person must not escape a Deny on one of them
+            // by presenting the ID token here.
+            may_lack_claims: provider.sso.is_some(),
             attributes,
             is_role_authorized,
         };

@@ -1,5 +1,6 @@
 //! Tests of cluster administration.
 
+mod accounts;
 mod barrier_terms;
 mod certificates;
 mod join_tokens;

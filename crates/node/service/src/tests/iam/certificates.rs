@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use state::{CertificateName, IdentityChange};
+use state::{CertificateName, IdentityChange, Level};
 use types::ErrorCode;
 
 use crate::iam::messages::{BindCertificateInput, ListCertificateBindingsInput, UnbindCertificateInput};
@@ -110,7 +110,11 @@ async fn unbinding_revokes_sessions_on_both_apis() {
     assert_eq!(refusals().await, [None; 3]);
     people.write::<UnbindCertificate>(unbind(APP)).await.unwrap();
     assert_eq!(refusals().await, [Some(ErrorCode::UnrecognizedClient); 3]);
-    people.write::<BindCertificate>(to_user(APP, "ann")).await.unwrap();
+    for level in [Level::NEWEST, Level::FLOOR] {
+        people.world.set_level(level).unwrap();
+        let refused = people.write::<BindCertificate>(to_user(APP, "ann")).await.unwrap_err();
+        assert_eq!(refused.code, ErrorCode::InvalidInput);
+    }
     assert_eq!(refusals().await, [Some(ErrorCode::UnrecognizedClient); 3]);
 }
 

@@ -1,6 +1,6 @@
-//! Revoking the sessions of a user or role reaches all descendants, before and after its deletion.
+//! Revoking a key, or the sessions of a user or role, reaches all descendants.
 
-use state::{IdentityChange, NewRole};
+use state::{IdentityChange, NewRole, Owner};
 use types::{AccessKeyId, ApiError, ErrorCode, IamPath, IdentityKind, PolicyName, RoleName, UniqueId, limits};
 
 use super::sessions::in_session;
@@ -9,11 +9,11 @@ use crate::iam::{RevokeRoleSessions, RevokeUserSessions};
 use crate::pipeline::caller::Caller;
 use crate::secrets::CreateSecret;
 use crate::secrets::messages::CreateSecretInput;
-use crate::sts::messages::{AssumeRoleInput, Credentials, GetCallerIdentityInput};
-use crate::sts::operations::{AssumeRole, GetCallerIdentity};
+use crate::sts::messages::{AssumeRoleInput, Credentials, GetCallerIdentityInput, GetSessionTokenInput};
+use crate::sts::operations::{AssumeRole, GetCallerIdentity, GetSessionToken};
 use crate::tests::sign_in::session::{code, people};
 use crate::tests::support::principals::{People, USER_KEY, id, put};
-use crate::tests::support::world::text;
+use crate::tests::support::world::{caller, seal_named_key, signed, text};
 
 /// Creates a role that anybody in the account may assume.
 pub(crate) fn create_role(people: &People, name: &str) -> UniqueId {
@@ -122,4 +122,33 @@ async fn lagging_node_rejects_writes_of_a_descendant() {
         code(people.world.pipeline.write::<CreateSecret>(&session, input).await),
         Some(ErrorCode::UnrecognizedClient)
     );
+}
+
+#[tokio::test]
+async fn sessions_end_with_their_access_key_and_no_other() {
+    for is_deleted in [true, false] {
+        let people = people();
+        create_role(&people, "first");
+        let [old, new] = [USER_KEY, "AKIANEW"].map(|id| AccessKeyId::parse(id).unwrap());
+        let secret = seal_named_key(&people.world.barrier, "AKIANEW", b"new");
+        people.change(IdentityChange::CreateAccessKey { owner: Owner::User(people.user), id: new, secret }).unwrap();
+        let of_new_key = assume(&people, &caller(signed("AKIANEW", b"new"), "us-east-1"), "first").await;
+        let started = people.write::<GetSessionToken>(GetSessionTokenInput::default()).await.unwrap();
+        let own = in_session(&started.credentials);
+        let role = assume(&people, &own, "first").await;
+        let chained = assume(&people, &role, "first").await;
+
+        if is_deleted {
+            people.change(IdentityChange::DeleteAccessKey(old)).unwrap();
+        } else {
+            for active in [false, true] {
+                people.change(IdentityChange::UpdateAccessKey { id: old.clone(), active }).unwrap();
+            }
+        }
+
+        for session in [own, role, chained] {
+            assert!(!is_valid(&people, &session).await, "deleted: {is_deleted}");
+        }
+        assert!(is_valid(&people, &of_new_key).await);
+    }
 }

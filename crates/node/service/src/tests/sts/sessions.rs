@@ -551,3 +551,19 @@ async fn role_assumed_without_mfa_cannot_change_its_users_device() {
     let input = DeactivateMFADeviceInput { user_name: text("ann"), serial_number: Some(device.serial) };
     assert_eq!(code_of(people.write::<DeactivateMFADevice>(&session, input).await), Some(ErrorCode::AccessDenied));
 }
+
+#[tokio::test]
+async fn sessions_end_with_their_mfa_device() {
+    let people = People::new().await;
+    let device = people.device().await;
+    let with_code = people.session_token(device.session(30)).await.unwrap();
+    let role = people.assume(&with_code, assume()).await.unwrap();
+    let without_code = people.assume(&people.ann, assume()).await.unwrap();
+
+    let input = DeactivateMFADeviceInput { user_name: text("ann"), serial_number: Some(device.serial) };
+    people.world.write::<DeactivateMFADevice>(input).await.unwrap();
+
+    assert_eq!(code_of(people.who(&with_code).await), Some(ErrorCode::UnrecognizedClient));
+    assert_eq!(code_of(people.who(&role).await), Some(ErrorCode::UnrecognizedClient));
+    people.who(&without_code).await.unwrap();
+}

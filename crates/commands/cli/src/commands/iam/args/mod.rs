@@ -350,11 +350,8 @@ pub enum CertificateCommand {
         /// Role session name, shown in the session's ARN and in audit records.
         #[arg(long, requires = "role_name")]
         role_session_name: Option<String>,
-        /// Bind the URI even if that makes earlier certificates work again.
-        #[arg(long)]
-        yes: bool,
     },
-    /// Remove a client certificate binding.
+    /// Revoke all client certificates with a URI. It can never be bound again.
     UnbindCertificate {
         /// The certificate's URI. The certificate must have exactly one URI.
         #[arg(long)]

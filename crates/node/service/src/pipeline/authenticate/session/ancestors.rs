@@ -1,7 +1,6 @@
 //! The users and roles through which a session was obtained.
 //!
-//! Revoking the sessions of an ancestor revokes the session. Deleting an ancestor does not, which is the difference
-//! from the parents in an [`Origin`](super::Origin).
+//! Revoking the sessions of an ancestor revokes the session. From level 8, so does deleting the ancestor.
 
 use state::State;
 use types::{AccountId, ApiError, ErrorCode, Tag, UniqueId, limits};

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use state::{BuiltInPolicy, PolicyRef};
+use state::{BuiltInPolicy, Parent, PolicyRef};
 use types::{AccessKeyId, AccountId, IdentityKind, Plaintext, SessionName, Tag, Timestamp, UniqueId};
 use zeroize::Zeroizing;
 
@@ -15,6 +15,8 @@ const VERSION: u8 = 1;
 const VERSION_WITH_ANCESTORS: u8 = 2;
 /// The keys of the tags in which [`Claims::source`] is encoded. No real tag contains a NUL character.
 const SOURCE_KEYS: [&str; 4] = ["\0provider", "\0issuer", "\0subject", "\0audience"];
+/// The key of the tags in which [`Claims::credentials`] are encoded. Release 0.7.0 takes them for session tags.
+const CREDENTIAL_KEY: &str = "\0from";
 
 /// The owner of a session's credentials.
 #[derive(Clone, PartialEq, Eq)]
@@ -71,6 +73,8 @@ pub(crate) struct Claims {
     /// is not visible to policies.
     pub(crate) source: Option<Federation>,
     pub(crate) ancestors: Ancestors,
+    /// The access key and the MFA devices that were presented to STS for this session or one of its ancestors.
+    pub(crate) credentials: Vec<Parent>,
 }
 
 impl Federation {
@@ -131,9 +135,11 @@ impl Claims {
         out.option(self.certificate.as_ref(), |out, uri| out.text(uri));
         out.option(self.source_identity.as_ref(), |out, identity| out.text(identity));
         let ancestors = self.ancestors.to_tag();
+        let to_tag = |parent: &Parent| Tag { key: CREDENTIAL_KEY.into(), value: parent.encode().into() };
+        let credentials: Vec<_> = self.credentials.iter().map(to_tag).collect();
         let source = self.source.iter().flat_map(|source| SOURCE_KEYS.into_iter().zip(source.fields()));
-        let tags: Vec<_> =
-            self.tags.iter().chain(&ancestors).map(|tag| (&*tag.key, &tag.value)).chain(source).collect();
+        let tags = self.tags.iter().chain(&credentials).chain(&ancestors);
+        let tags: Vec<_> = tags.map(|tag| (&*tag.key, &tag.value)).chain(source).collect();
         out.list(&tags, |out, (key, value)| {
             out.text(key);
             out.text(value);
@@ -191,9 +197,14 @@ impl Claims {
             })?,
             source: None,
             ancestors: Ancestors::default(),
+            credentials: Vec::new(),
         };
         claims.source = Federation::take_from(&mut claims.tags);
         claims.ancestors = Ancestors::take_from(&mut claims.tags)?;
+        while let Some(tag) = claims.tags.pop_if(|tag| *tag.key == *CREDENTIAL_KEY) {
+            let parent = Parent::decode(&tag.value).filter(|parent| parent.encode() == *tag.value)?;
+            claims.credentials.insert(0, parent);
+        }
         (read.0.is_empty() && version == claims.version()).then_some(claims)
     }
 }
@@ -331,6 +342,10 @@ mod tests {
             }),
             source: None,
             ancestors: Ancestors::default().with([ancestor].into_iter()).unwrap(),
+            credentials: vec![
+                Parent::AccessKey(AccessKeyId::parse("AKIAEXAMPLE").unwrap()),
+                Parent::MfaDevice { serial: "phone".into(), enabled_at: Timestamp::from_millis(17) },
+            ],
         }
     }
 
@@ -358,6 +373,7 @@ mod tests {
             assert!(decoded.holder == claims.holder && decoded.federation == claims.federation);
             assert!(decoded.source == claims.source && decoded.identities().eq(claims.identities()));
             assert_eq!((decoded.mfa, decoded.expires, &decoded.tags), (claims.mfa, claims.expires, &claims.tags));
+            assert_eq!(decoded.credentials, claims.credentials);
             assert_eq!(decoded.encode(), encoded);
         }
     }

@@ -16,7 +16,7 @@ use crate::pipeline::RequestContext;
 
 /// A new credential for the caller's own principal.
 pub(crate) struct Derived {
-    /// Has the restrictions, expiry, certificate, subject and ancestors of the caller's credential, and no secret.
+    /// Has the restrictions, expiry, certificate and lineage of the caller's credential, and no secret.
     pub(crate) claims: Claims,
     pub(crate) origin: Origin,
 }
@@ -40,13 +40,14 @@ impl Derived {
                 federation: parent.federation.clone(),
                 source: parent.source.clone(),
                 ancestors: parent.ancestors.clone(),
+                credentials: parent.credentials.clone(),
                 ..new
             },
         };
         Ok(Self { claims, origin: Origin::of_caller(ctx) })
     }
 
-    /// Returns the parents of a join token. Unlike a session, it is also revoked when an ancestor is deleted.
+    /// Returns the parents of a join token.
     pub(crate) fn into_join_creator(self) -> JoinCreator {
         let Self { claims, origin } = self;
         let identities = claims
@@ -56,7 +57,9 @@ impl Derived {
         let certificate = claims.certificate.clone().map(Parent::Certificate);
         let subject =
             claims.subject().map(|it| Parent::Subject { provider: it.provider.clone(), subject: it.subject.clone() });
-        let parents = identities.chain(root).chain(certificate).chain(subject).fold(origin, Origin::with).parents;
+        let audience = claims.subject().map(|it| Parent::audience(&it.provider, &it.audience));
+        let credentials = claims.credentials.iter().cloned().chain(certificate).chain(subject).chain(audience);
+        let parents = identities.chain(root).chain(credentials).fold(origin, Origin::with).parents;
         JoinCreator { authenticated_at: claims.begun_on, parents }
     }
 }
@@ -89,6 +92,7 @@ impl Claims {
             federation: None,
             source: None,
             ancestors: Ancestors::default(),
+            credentials: Vec::new(),
         })
     }
 }

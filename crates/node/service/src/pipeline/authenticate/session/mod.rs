@@ -8,6 +8,9 @@
 //! invalidates every session issued at an earlier index. The comparison uses log indices because clocks can disagree.
 //! Decrypted tokens are cached in memory, like decrypted secret access keys.
 //!
+//! A token also names everything that the session came from: users, roles, an access key, MFA devices, a certificate or
+//! an identity provider. Each request checks that none of them has been revoked since that index.
+//!
 //! A cluster restored from a backup may have lost revocations. A token is therefore bound to one cluster epoch and
 //! cannot be decrypted in any other.
 //!
@@ -57,6 +60,8 @@ pub(crate) struct Session {
     /// The credentials that were presented at sign-in. `None` for an STS session, unless it was derived from a password
     /// session or a single sign-on session.
     pub(crate) origin: Option<Origin>,
+    /// The client ID that admitted the federated subject. It is built once, because every request checks it.
+    audience: Option<Parent>,
 }
 
 impl std::ops::Deref for Session {
@@ -85,7 +90,8 @@ impl Session {
 
     fn of(claims: Claims, term: TokenTerm, console: Option<ConsoleAttributes>) -> Option<Self> {
         let policy = claims.policy.as_deref().map(|text| Policy::parse(text, Kind::Identity)).transpose().ok()?;
-        Some(Self { claims, term, policy: policy.map(Arc::new), console, origin: None })
+        let audience = claims.subject().map(|it| Parent::audience(&it.provider, &it.audience));
+        Some(Self { claims, term, policy: policy.map(Arc::new), console, origin: None, audience })
     }
 
     /// Checks that the barrier key term of the session's token can still authenticate it.
@@ -120,15 +126,18 @@ impl Session {
         self.certificate.as_ref().is_some_and(is_unbound)
             || state.all_sessions_revoked_since(self.begun_on)
             || self.ancestors.is_revoked(state, self.begun_on)
-            || self.subject().is_some_and(|it| state.is_subject_revoked(&it.provider, &it.subject, self.begun_on))
+            || !self.credentials.iter().chain(&self.audience).all(|parent| state.is_unrevoked(parent, self.begun_on))
+            || self.subject().is_some_and(|it| {
+                !state.accepts_audience(&it.provider, &it.audience)
+                    || state.is_subject_revoked(&it.provider, &it.subject, self.begun_on)
+            })
             || self.origin.as_ref().is_some_and(|origin| origin.is_revoked(state))
             || (self.origin.is_some() && state.is_session_revoked(&self.access_key))
     }
 
-    /// Returns whether the session has no origin, federated subject or ancestors, so that `apply` can detect every
-    /// revocation of it.
+    /// Returns whether the session depends only on its holder, so that `apply` can detect every revocation of it.
     pub(crate) fn is_plain_sts(&self) -> bool {
-        self.origin.is_none() && self.subject().is_none() && self.ancestors.is_empty()
+        self.origin.is_none() && self.subject().is_none() && self.ancestors.is_empty() && self.credentials.is_empty()
     }
 
     fn customer_policies(&self) -> Vec<UniqueId> {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use serde_json::{Value, json};
+use state::{IdentityChange, ProviderFacts, SsoClient};
 use types::{ApiError, ErrorCode};
 
 use super::{AUDIENCE, Cluster, ISSUER, register_provider};
@@ -20,6 +21,7 @@ use crate::sts::messages::{
     AssumeRoleInput, AssumeRoleWithWebIdentityInput, AssumeRoleWithWebIdentityOutput, Credentials,
 };
 use crate::sts::operations::AssumeRole;
+use crate::tests::sts::ancestors::{assume, create_role, is_valid};
 use crate::tests::support::principals::People;
 use crate::tests::support::world::{START, Signed, caller, text};
 
@@ -324,4 +326,46 @@ async fn explain_evaluates_claims_for_a_provider() {
         };
         assert_eq!(fixture.people.world.read::<ExplainDecision>(input).await.unwrap().decision, expected);
     }
+}
+
+#[tokio::test]
+async fn sessions_end_with_their_provider_or_client_id() {
+    for is_deleted in [true, false] {
+        let fixture = Fixture::new().await;
+        let people = &fixture.people;
+        create_role(people, "second");
+        let first = in_session(&fixture.assume(Some("run"), "").await.unwrap().credentials);
+        let chained = assume(people, &first, "second").await;
+
+        let facts = people.world.state().oidc_provider(PROVIDER).unwrap().facts.clone();
+        let changes = if is_deleted {
+            [IdentityChange::DeleteOidcProvider(PROVIDER.into()), IdentityChange::CreateOidcProvider(facts)]
+        } else {
+            [ProviderFacts { client_ids: Vec::new(), ..facts.clone() }, facts].map(IdentityChange::ChangeOidcProvider)
+        };
+        for change in changes {
+            people.change(change).unwrap();
+            assert!(!is_valid(people, &first).await, "deleted: {is_deleted}");
+            assert!(!is_valid(people, &chained).await, "deleted: {is_deleted}");
+        }
+
+        let later = in_session(&fixture.assume(Some("run"), "").await.unwrap().credentials);
+        assert!(is_valid(people, &later).await);
+    }
+}
+
+#[tokio::test]
+async fn absent_claim_cannot_escape_a_deny_where_people_sign_in() {
+    let fixture = Fixture::new().await;
+    let is_contractor = json!({"ForAnyValue:StringEquals": {"idp.example:groups": "contractors"}});
+    let is_staff = json!({"ForAllValues:StringNotEquals": {"idp.example:groups": "contractors"}});
+    assert_eq!(fixture.applies(&is_contractor, "").await, (false, false));
+
+    let client =
+        SsoClient { client_id: AUDIENCE.into(), client_secret: None, name_claim: "sub".into(), scopes: vec![] };
+    fixture.people.change(IdentityChange::ConfigureSso { provider: PROVIDER.into(), client: Some(client) }).unwrap();
+
+    assert_eq!(fixture.applies(&is_contractor, "").await, (false, true));
+    assert_eq!(fixture.applies(&is_staff, "").await, (false, true));
+    assert_eq!(fixture.applies(&is_contractor, r#""groups":["staff"]"#).await, (false, false));
 }
