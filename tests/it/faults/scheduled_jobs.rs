@@ -83,6 +83,7 @@ const JOBS: &[(&str, Schedule)] = &[
     ("gRPC health", Undated),
     ("health metrics", Undated),
     ("health report", Undated),
+    ("lost revocations", Undated),
     ("identity provider keys", Undated),
     ("join", Undated),
     ("key cache eviction", Undated),

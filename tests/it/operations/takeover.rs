@@ -63,6 +63,8 @@ fn site_with_old_data_returns_with_shares() {
     assert!(listed.contains("DeleteUser"), "{listed}");
     assert!(!listed.contains("CreateUser"), "{listed}");
     assert!(listed.lines().all(|line| line.ends_with("abandoned")), "{listed}");
+    let user = sites.cluster.at(&[sites.node], ["iam", "get-user", "--user-name", "kept"]);
+    until("the deletion to be repeated", WAIT_TIMEOUT, || Ok((user.run()?.code == Some(4)).then_some(()))).unwrap();
 }
 
 #[ignore = "cluster"]

@@ -41,12 +41,15 @@ pub struct ClusterFacts {
     pub review_credentials: Vec<(String, Timestamp)>,
     pub settings: SettingsFacts,
     pub client_cas: ClientCaFacts,
+    pub lost_revocations: LostRevocations,
     /// The size of the replicated keyring.
     pub keyring_bytes: usize,
     /// `None` unless the policy `ReadOnlyAccess` allows reading secret values.
     pub legacy_read_only: Option<ReadOnlyFacts>,
     /// The users whose inline policy covers the MFA devices of another user.
     pub wide_mfa_policies: Vec<String>,
+    /// The ARNs of the roles whose trust policy admits other customers of a shared issuer.
+    pub open_roles: Vec<String>,
     /// The highest timestamp in the log, or zero if it is unknown.
     pub log_time: Timestamp,
     pub storage: Option<StorageFacts>,
@@ -401,6 +404,15 @@ pub enum CertificateKind {
     AuditSink,
     #[serde(other)]
     Other,
+}
+
+/// The abandoned revocations that the cluster has not repeated.
+#[derive(Clone, Debug, Default)]
+pub struct LostRevocations {
+    /// Each one's operation and object, oldest first.
+    pub outstanding: Vec<String>,
+    /// Why the last attempt to repeat them failed, if it did.
+    pub failure: Option<String>,
 }
 
 /// The changes to access that a recovery or a restore has discarded.

@@ -29,9 +29,10 @@ pub use crate::checks::{
 pub use crate::facts::{
     AbandonedFacts, AlarmFacts, AuditCapacity, AuditFacts, AuditForecast, AuditTraffic, BackupFacts, CapacityFacts,
     Certificate, CertificateKind, ClientCaFacts, ClientCertificate, ClockOffset, ClusterFacts, DestinationFault,
-    DestinationProbe, Disk, Endpoint, EndpointFailure, HistoryConflict, JoinFacts, JoinStage, KeyFault, Member,
-    NextStart, NodeReport, NodeState, ProviderFailure, ProviderFailures, ReadOnlyFacts, ReductionFacts, RepairFacts,
-    RotationFacts, Running, SealFacts, SettingsFacts, SinkFacts, StorageFacts, Unsealing, UnusableKey,
+    DestinationProbe, Disk, Endpoint, EndpointFailure, HistoryConflict, JoinFacts, JoinStage, KeyFault,
+    LostRevocations, Member, NextStart, NodeReport, NodeState, ProviderFailure, ProviderFailures, ReadOnlyFacts,
+    ReductionFacts, RepairFacts, RotationFacts, Running, SealFacts, SettingsFacts, SinkFacts, StorageFacts, Unsealing,
+    UnusableKey,
 };
 pub use crate::finding::{Check, Finding, Severity, sort};
 pub use crate::key_setup::{Credential, KeySetup, KeyfileCopy};

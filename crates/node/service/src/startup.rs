@@ -9,6 +9,7 @@ use types::Region;
 
 use crate::admin::backups::BackupState;
 use crate::admin::health::secret_keys::UnusableKeys;
+use crate::admin::lost_revocations::LostRevocations;
 use crate::admin::node_load::Load;
 use crate::admin::seal::{KeyCustody, Providers};
 use crate::admin::settings::SettingsValidator;
@@ -66,6 +67,7 @@ impl Service {
         pipeline.access_dates.propose_periodically(&isolated);
         isolated.spawn_loop("key maintenance", &pipeline, crate::kms::maintenance::run);
         isolated.spawn_loop("time repair", &pipeline, crate::admin::time_repair::run);
+        isolated.spawn_loop("lost revocations", &pipeline, crate::admin::lost_revocations::run);
         isolated.spawn_loop("standby lag", &pipeline, crate::admin::standbys::run);
         Self { pipeline, intake: Intake::default(), offload: Offload::default() }
     }
@@ -90,6 +92,7 @@ pub(crate) fn new_pipeline<R: Replicated + Clone + 'static>(
     extensions.insert(RotationState::default());
     extensions.insert(BackupState::default());
     extensions.insert(UnusableKeys::default());
+    extensions.insert(LostRevocations::default());
     extensions.insert(StandbyProgress::default());
     // Set by `Service::start_settings`.
     extensions.insert(OnceLock::<SettingsValidator>::new());

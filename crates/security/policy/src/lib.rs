@@ -36,6 +36,7 @@ mod public_access;
 mod replica;
 mod retarget;
 mod scope;
+mod shared_issuers;
 mod simulate;
 mod subject;
 mod template;
@@ -62,6 +63,7 @@ pub use pattern::{ActionPattern, ResourcePattern};
 pub use principal::PrincipalPattern;
 pub use retarget::{Move, Untransferable, retarget};
 pub use scope::Scope;
+pub use shared_issuers::is_shared_issuer;
 pub use simulate::{
     ContextEntry, EntryKind, EvaluationResult, MatchedStatement, Simulation, SimulationError, Source, simulate,
     simulate_pairs,
@@ -70,4 +72,4 @@ pub use subject::{Subject, SubjectKind};
 pub use topic::AlarmMessage;
 pub use types::Steps;
 pub use unknowns::Keys;
-pub use web_identity::{is_github_issuer, is_reserved_issuer, is_wide_subject};
+pub use web_identity::{is_reserved_issuer, is_wide_subject};

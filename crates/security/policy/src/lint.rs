@@ -21,7 +21,7 @@ use crate::document::{Actions, Effect, Kind, Policy, Position, Principals, Resou
 use crate::pattern::{ActionPattern, ResourcePattern};
 use crate::principal::PrincipalPattern;
 use crate::public_access::is_public;
-use crate::web_identity::{fails_without_key, open_github_trust, open_issuers};
+use crate::web_identity::{fails_without_key, open_issuers, open_shared_issuer};
 
 /// The maximum number of findings, excluding the one that reports an incomplete check.
 const MAX_FINDINGS: usize = 500;
@@ -302,8 +302,9 @@ fn check_principals(findings: &mut Findings, statement: &Statement, kind: Kind) 
 }
 
 fn check_web_identity(findings: &mut Findings, steps: &Steps, statement: &Statement) -> Result<(), TooComplex> {
-    if let Some(message) = open_github_trust(steps, statement, &[])? {
-        findings.add(SecurityWarning, "ALLOWS_EVERY_GITHUB_REPOSITORY", message);
+    if let Some((issuer, message)) = open_shared_issuer(steps, statement, &[])? {
+        let code = if issuer.is_github() { "ALLOWS_EVERY_GITHUB_REPOSITORY" } else { "ALLOWS_EVERY_SUBJECT" };
+        findings.add(SecurityWarning, code, message);
     }
     for issuer in open_issuers(steps, statement)? {
         let message = format!(

@@ -1,7 +1,7 @@
 //! Static analysis of trust policies that admit OpenID Connect (OIDC) tokens.
 //!
-//! GitHub Actions signs tokens for every repository with one issuer, and any workflow can choose its audience. A trust
-//! policy is therefore safe only if each Allow statement pins a claim that names an owner or a repository. The analysis
+//! A [shared issuer](crate::shared_issuers) signs tokens for all of its customers, who can often choose the audience. A
+//! trust policy is therefore safe only if each Allow statement pins a claim that names an owner. The analysis
 //! is conservative: it ignores Deny statements, and a condition that it cannot prove restrictive does not count.
 
 use types::Steps;
@@ -12,48 +12,13 @@ use crate::condition::{Condition, Family, Order, Quantifier};
 use crate::document::{Effect, Policy, Principals, Statement};
 use crate::lint::is_service_namespace;
 use crate::principal::PrincipalPattern;
-
-/// The issuer of GitHub Actions tokens, without its scheme.
-const GITHUB: &str = "token.actions.githubusercontent.com";
-
-/// GitHub claims whose value starts with `OWNER/`.
-const OWNER_PREFIXED_CLAIMS: &[&str] = &["repo", "repository", "job_workflow_ref", "workflow_ref"];
-/// GitHub claims whose whole value identifies an enterprise, an owner or a repository.
-const OWNER_CLAIMS: &[&str] =
-    &["enterprise", "enterprise_id", "repository_id", "repository_owner", "repository_owner_id"];
+use crate::shared_issuers::{SHARED_ISSUERS, SharedIssuer};
 
 /// Claims that unrelated subjects of one issuer commonly share.
 const SHARED_CLAIMS: &[&str] =
     &["acr", "amr", "aud", "azp", "environment", "iss", "oaud", "ref", "ref_protected", "ref_type", "typ"];
-/// Prefixes that all subjects of a well-known issuer share.
-const SHARED_SUBJECT_PREFIXES: &[&str] =
-    &["system:serviceaccount:", "project_path:", "repo:", "organization:", "org/", "spiffe://"];
-/// Subject prefixes that an owner's name follows: those of GitLab, GitHub Enterprise and Forgejo, HCP Terraform and
-/// Buildkite, CircleCI, Vercel, Scalr, and Pulumi.
-const OWNER_SUBJECT_PREFIXES: &[&str] = &[
-    "project_path:",
-    "repo:",
-    "organization:",
-    "org/",
-    "owner:",
-    "account:",
-    "pulumi:deploy:org:",
-    "pulumi:environments:org:",
-];
-/// Issuers, other than GitHub, that sign tokens for anyone who registers.
-const PUBLIC_ISSUERS: &[&str] = &[
-    "accounts.google.com",
-    "agent.buildkite.com",
-    "api.pulumi.com/oidc",
-    "app.eu.terraform.io",
-    "app.terraform.io",
-    "codeberg.org/api/actions",
-    "gitlab.com",
-    "oidc.circleci.com",
-    "oidc.codefresh.io",
-    "oidc.vercel.com",
-    "scalr.io",
-];
+/// The prefix that all subjects of a Kubernetes cluster share.
+const SERVICE_ACCOUNTS: &str = "system:serviceaccount:";
 
 /// The built-in keys of AssumeRoleWithWebIdentity, in lower case. A trailing `/` or `:` marks a prefix.
 pub(crate) const REQUEST_KEYS: &[&str] = &[
@@ -74,27 +39,20 @@ pub(crate) const REQUEST_KEYS: &[&str] = &[
 ];
 
 impl Policy {
-    /// Explains why any GitHub repository, whoever owns it, could assume a role with this trust policy. Returns `None`
-    /// if the policy does not allow that.
+    /// Explains why any customer of a shared issuer could assume a role with this trust policy. Returns `None` if the
+    /// policy does not allow that.
     ///
-    /// `aliases` are the names of providers that accept GitHub's tokens under another URL, without the scheme.
-    pub fn open_github_trust(&self, steps: &Steps, aliases: &[&str]) -> Result<Option<String>, TooComplex> {
+    /// `aliases` are the providers that accept a shared issuer's tokens: each one's URL without the scheme, and that issuer.
+    pub fn open_trust(&self, steps: &Steps, aliases: &[(&str, &str)]) -> Result<Option<String>, TooComplex> {
         capped(steps, |steps| {
-            self.statements
-                .iter()
-                .find_map(|statement| open_github_trust(steps, statement, aliases).transpose())
-                .transpose()
+            for statement in &self.statements {
+                if let Some((_, reason)) = open_shared_issuer(steps, statement, aliases)? {
+                    return Ok(Some(reason));
+                }
+            }
+            Ok(None)
         })
     }
-}
-
-/// Returns whether an issuer URL, with or without its scheme, is the one that all GitHub repositories share.
-///
-/// An issuer with a path belongs to a single enterprise.
-pub fn is_github_issuer(url: &str) -> bool {
-    let url = strip_prefix_ignoring_case(url, "https://").unwrap_or(url).trim_end_matches('/');
-    let host = url.split_once(':').map_or(url, |(host, _port)| host);
-    !url.contains('/') && host.trim_end_matches('.').eq_ignore_ascii_case(GITHUB)
 }
 
 /// Returns whether a `sub` pattern, in which only `*` is special, matches all of an issuer's subjects or those of an
@@ -118,44 +76,68 @@ fn charge_issuers(steps: &Steps, statement: &Statement, issuers: usize) -> Resul
     charge(steps, statement.size().saturating_mul(issuers), each)
 }
 
-pub(crate) fn open_github_trust(
+/// Returns a shared issuer whose other customers the statement admits, and an explanation.
+pub(crate) fn open_shared_issuer(
     steps: &Steps,
     statement: &Statement,
-    aliases: &[&str],
-) -> Result<Option<String>, TooComplex> {
+    aliases: &[(&str, &str)],
+) -> Result<Option<(&'static SharedIssuer, String)>, TooComplex> {
     if !allows_web_identity(statement) {
         return Ok(None);
     }
     charge_issuers(steps, statement, providers(statement).count() + aliases.len() + 1)?;
-    let is_pinned =
-        |issuer: &str| statement.conditions.iter().any(|condition| pins_owner(statement, condition, issuer));
-    let is_github = |issuer: &str| is_github_issuer(issuer) || aliases.contains(&issuer);
-    if let Some((principal, issuer)) = providers(statement).find(|(_, issuer)| is_github(issuer) && !is_pinned(issuer))
-    {
-        // The first sentence matches AWS's error message.
-        return Ok(Some(format!(
-            "Trust policy with trusted principal {principal} must evaluate, using StringEquals, StringLike or \
-             StringEqualsIgnoreCase, {issuer}:sub or {issuer}:job_workflow_ref which is not scoped to all. Every value \
-             must name an owner in full, such as \"repo:OWNER/*\". A condition on repository, repository_id, \
-             repository_owner or repository_owner_id is accepted too."
-        )));
+    let is_pinned = |name: &str, shared: &SharedIssuer| {
+        statement.conditions.iter().any(|condition| pins_owner(statement, condition, name, shared))
+    };
+    for (principal, name) in providers(statement) {
+        let url = aliases.iter().find(|(alias, _)| *alias == name).map_or(name, |(_, url)| *url);
+        if let Some(shared) = SharedIssuer::at(url).filter(|shared| !is_pinned(name, shared)) {
+            return Ok(Some((shared, missing_owner(principal, name, shared))));
+        }
     }
-    let is_open = |issuer: &str| !is_pinned(issuer) && is_satisfiable(statement, issuer);
-    Ok((has_wildcard_principal(statement) && (is_open(GITHUB) || aliases.iter().any(|alias| is_open(alias)))).then(|| {
-        "Trust policy allows sts:AssumeRoleWithWebIdentity to every principal, which includes every GitHub repository \
-         once GitHub is an identity provider of the account. Name a Federated principal, or allow only sts:AssumeRole."
-            .to_owned()
-    }))
+    if !has_wildcard_principal(statement) {
+        return Ok(None);
+    }
+    let aliased = aliases.iter().filter_map(|(alias, url)| Some((*alias, SharedIssuer::at(url)?)));
+    for (name, shared) in SHARED_ISSUERS.iter().map(|shared| (shared.url, shared)).chain(aliased) {
+        charge_issuers(steps, statement, 1)?;
+        if !is_pinned(name, shared) && is_satisfiable(statement, name) {
+            let reason = format!(
+                "Trust policy allows sts:AssumeRoleWithWebIdentity to every principal, which includes every customer of \
+                 {} once that is an identity provider of the account. Name a Federated principal, or allow only \
+                 sts:AssumeRole.",
+                shared.url
+            );
+            return Ok(Some((shared, reason)));
+        }
+    }
+    Ok(None)
 }
 
-/// Returns the issuers, other than GitHub, for which the statement allows every subject, or those of unnamed owners.
+/// The first sentence matches AWS's error message.
+fn missing_owner(principal: &str, name: &str, shared: &SharedIssuer) -> String {
+    let workflow = if shared.is_github() { format!(" or {name}:job_workflow_ref") } else { String::new() };
+    let example = shared.subject_prefixes.first().map(|prefix| format!(", after \"{prefix}\" and before any wildcard"));
+    let others = match shared.owner_claims {
+        [] => String::new(),
+        claims => format!(" A condition on one of these claims is accepted too: {}.", claims.join(", ")),
+    };
+    format!(
+        "Trust policy with trusted principal {principal} must evaluate, using StringEquals, StringLike or \
+         StringEqualsIgnoreCase, {name}:sub{workflow} which is not scoped to all. Every value must name an owner in \
+         full{}.{others}",
+        example.unwrap_or_default()
+    )
+}
+
+/// Returns the private issuers for which the statement allows every subject, or those of unnamed owners.
 pub(crate) fn open_issuers<'s>(steps: &Steps, statement: &'s Statement) -> Result<Vec<&'s str>, TooComplex> {
     if !allows_web_identity(statement) {
         return Ok(Vec::new());
     }
     charge_issuers(steps, statement, providers(statement).count())?;
     let is_open = |issuer: &&str| {
-        !is_github_issuer(issuer)
+        SharedIssuer::at(issuer).is_none()
             && !statement.conditions.iter().any(|condition| restricts_subject(statement, condition, issuer))
     };
     Ok(providers(statement).map(|(_, issuer)| issuer).filter(is_open).collect())
@@ -261,17 +243,17 @@ fn required_values<'c>(
     })
 }
 
-/// Returns whether the condition restricts tokens to explicitly named GitHub owners.
-fn pins_owner(statement: &Statement, condition: &Condition, issuer: &str) -> bool {
-    let Some(claim) = claim_of(&condition.key, issuer) else { return false };
-    let pins =
-        |value| if claim.eq_ignore_ascii_case("sub") { subject_names_owner(value) } else { names_owner(claim, value) };
-    required_values(statement, condition, issuer).is_some_and(|mut values| values.all(pins))
+/// Returns whether the condition restricts the tokens of the provider `name` to explicitly named owners.
+fn pins_owner(statement: &Statement, condition: &Condition, name: &str, shared: &SharedIssuer) -> bool {
+    let Some(claim) = claim_of(&condition.key, name) else { return false };
+    let is_subject = claim.eq_ignore_ascii_case("sub");
+    let pins = |value| if is_subject { !is_wide(shared.url, value) } else { names_owner(shared, claim, value) };
+    required_values(statement, condition, name).is_some_and(|mut values| values.all(pins))
 }
 
 /// GitHub's subject has the form `claim:value:claim:value`. Each repository can choose which claims to include, so even
 /// an exact value such as `environment:production` does not identify an owner.
-fn subject_names_owner(subject: Literal<'_>) -> bool {
+fn github_subject_names_owner(github: &SharedIssuer, subject: Literal<'_>) -> bool {
     let parts: Vec<&str> = subject.prefix.split(':').collect();
     if let [word] = parts.as_slice() {
         // A placeholder such as "disabled" matches no token.
@@ -279,19 +261,21 @@ fn subject_names_owner(subject: Literal<'_>) -> bool {
     }
     parts.iter().zip(parts.iter().skip(1)).enumerate().any(|(index, (claim, value))| {
         let is_last = index + 2 == parts.len();
-        names_owner(claim, Literal { prefix: value, is_exact: subject.is_exact || !is_last })
+        names_owner(github, claim, Literal { prefix: value, is_exact: subject.is_exact || !is_last })
     })
 }
 
 /// The owner name must be given in full: anyone can register `corp-x` to match `corp*`.
-fn names_owner(claim: &str, value: Literal<'_>) -> bool {
-    let is_owner_prefixed = is_listed(claim, OWNER_PREFIXED_CLAIMS);
-    // Immutable subjects write the owner as `NAME@ID`.
-    let owner = match value.prefix.split_once(['/', '@']) {
-        Some((owner, _)) => Some(owner),
-        None => value.is_exact.then_some(value.prefix),
+fn names_owner(shared: &SharedIssuer, claim: &str, value: Literal<'_>) -> bool {
+    // GitHub's immutable subjects write the owner as `NAME@ID`. In an email address, the owner follows that sign.
+    let separators: &[char] = if shared.is_github() { &['/', '@'] } else { &['/'] };
+    let owner = match value.prefix.split_once(separators) {
+        // An audience can be a URL, whose scheme names nobody.
+        Some((owner, _)) if !owner.ends_with(':') => Some(owner),
+        _ => value.is_exact.then_some(value.prefix),
     };
-    (is_owner_prefixed || is_listed(claim, OWNER_CLAIMS)) && owner.is_some_and(is_github_name)
+    let is_valid = |owner: &str| if shared.is_github() { is_github_name(owner) } else { !owner.is_empty() };
+    is_listed(claim, shared.owner_claims) && owner.is_some_and(is_valid)
 }
 
 fn is_github_name(name: &str) -> bool {
@@ -299,20 +283,26 @@ fn is_github_name(name: &str) -> bool {
 }
 
 fn is_wide(issuer: &str, subject: Literal<'_>) -> bool {
-    if is_github_issuer(issuer) {
-        return !subject_names_owner(subject);
+    let shared = SharedIssuer::at(issuer);
+    if let Some(github) = shared.filter(|shared| shared.is_github()) {
+        return !github_subject_names_owner(github, subject);
     }
     if subject.is_exact {
         return false;
     }
-    if SHARED_SUBJECT_PREFIXES.iter().any(|shared| shared.starts_with(subject.prefix)) {
+    // A private issuer may be a self-hosted installation of any shared one.
+    let candidates = shared.map_or(SHARED_ISSUERS, std::slice::from_ref);
+    let prefixes = || candidates.iter().flat_map(|candidate| candidate.subject_prefixes);
+    if prefixes().chain(&[SERVICE_ACCOUNTS, "spiffe://"]).any(|prefix| prefix.starts_with(subject.prefix)) {
         return true;
     }
-    match OWNER_SUBJECT_PREFIXES.iter().find_map(|prefix| subject.prefix.strip_prefix(prefix)) {
-        // The owner's name must end before the wildcard: anyone can register `corp-x` to match `corp*`.
-        Some(rest) => rest.find(['/', ':', '@']).is_none_or(|length| length == 0),
-        None => PUBLIC_ISSUERS.iter().any(|public| issuer.trim_end_matches('/').eq_ignore_ascii_case(public)),
-    }
+    let first_value = match prefixes().find_map(|prefix| subject.prefix.strip_prefix(prefix)) {
+        Some(rest) => Some(rest),
+        None if shared.is_some() => return true,
+        None => subject.prefix.split_once(':').map(|(_, rest)| rest.trim_start_matches('/')),
+    };
+    // The owner's name must end before the wildcard: anyone can register `corp-x` to match `corp*`.
+    first_value.is_some_and(|rest| rest.find(['/', ':', '@']).is_none_or(|length| length == 0))
 }
 
 /// Returns whether the condition plausibly selects some subjects of an issuer. This is a heuristic for a lint.

@@ -2,7 +2,8 @@
 
 use types::format::counted;
 
-use crate::facts::{AbandonedFacts, ClusterFacts, HistoryConflict};
+use super::read_only_access::shortened;
+use crate::facts::{AbandonedFacts, ClusterFacts, HistoryConflict, LostRevocations};
 use crate::finding::{Check, Finding};
 use crate::format::list;
 
@@ -35,12 +36,30 @@ pub(super) fn abandoned_changes(facts: &ClusterFacts) -> Vec<Finding> {
         .map(|millis| jiff::Timestamp::from_second((millis / 1_000).cast_signed()).unwrap_or_default());
     let message = format!(
         "a takeover, recovery or restore abandoned {} to IAM, KMS or resource policies, made from {first} to {last}. \
-         Revocations among them are not in effect",
+         The cluster repeats only the revocations among them",
         counted(count, "change")
     );
-    let action = "List them, and repeat those that still apply. This warning ends 14 days after their records arrived";
+    let action =
+        "List them, and repeat the others if they still apply. This warning ends 14 days after their records arrived";
     let command = format!("conclave audit lookup --all-accounts --abandoned --since {first} --until {last}");
     vec![Finding::warning(Check::AbandonedChanges, message, action).run(command)]
+}
+
+pub(super) fn lost_revocations(facts: &ClusterFacts) -> Vec<Finding> {
+    let LostRevocations { outstanding, failure } = &facts.lost_revocations;
+    let mut findings = Vec::new();
+    if !outstanding.is_empty() {
+        let changes = shortened(outstanding.iter().cloned()).join("; ");
+        let message = format!("the cluster has not repeated these lost changes, which may reduce access: {changes}");
+        let action = "Make each change again, even if you then undo it. See \"Lost revocations\" in the manual";
+        findings.push(Finding::problem(Check::LostRevocations, message, action));
+    }
+    if let Some(failure) = failure {
+        let message = format!("the cluster cannot repeat its lost revocations: {failure}");
+        let action = "It keeps trying. Until it succeeds, repeat the abandoned revocations yourself";
+        findings.push(Finding::problem(Check::LostRevocations, message, action));
+    }
+    findings
 }
 
 /// Removes the symptoms of a conflict. Their advice, such as another recovery, would make it worse.

@@ -34,6 +34,7 @@ mod stored_bytes;
 #[cfg(test)]
 mod testing;
 mod time;
+mod trust_policies;
 
 use types::shell::quoted;
 
@@ -50,6 +51,7 @@ pub use self::sealed::explain_seal;
 const CHECKS: &[fn(&ClusterFacts) -> Vec<Finding>] = &[
     history::conflict,
     history::abandoned_changes,
+    history::lost_revocations,
     availability::quorum,
     availability::members,
     availability::network,
@@ -91,6 +93,7 @@ const CHECKS: &[fn(&ClusterFacts) -> Vec<Finding>] = &[
     expiry::secrets,
     read_only_access::legacy,
     mfa_policies::too_wide,
+    trust_policies::open,
     host_names::missing,
     audit::trails,
     audit::integrity,

@@ -210,7 +210,7 @@ fn sample(sources: &MetricSources, history: &mut History) -> NodeReport {
             }),
             is_evicting: history.is_evicting(now),
             is_copying: sources.trail.is_copying(),
-            abandoned: abandoned_facts(&sources.trail, &mut history.abandoned),
+            abandoned: abandoned_facts(sources, &mut history.abandoned),
             contradicted: sources.trail.contradicted_chains().into_iter().map(|id| id.0).collect(),
             ..gap_facts(&sources.trail, trail.evicted)
         },
@@ -221,10 +221,11 @@ fn sample(sources: &MetricSources, history: &mut History) -> NodeReport {
     }
 }
 
-fn abandoned_facts(trail: &NodeTrail, survey: &mut AbandonedSurvey) -> Option<AbandonedFacts> {
-    if let Err(error) = survey.advance(trail) {
+fn abandoned_facts(sources: &MetricSources, survey: &mut AbandonedSurvey) -> Option<AbandonedFacts> {
+    if let Err(error) = survey.advance(&sources.trail) {
         tracing::warn!(%error, "cannot search the audit trail for abandoned changes");
     }
+    sources.service.note_abandoned_changes(survey.found());
     let AbandonedChanges { count, first, last } = survey.found()?;
     Some(AbandonedFacts { count, first_ms: first.as_millis(), last_ms: last.as_millis() })
 }

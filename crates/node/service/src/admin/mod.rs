@@ -10,6 +10,7 @@ pub(crate) mod health;
 pub(crate) mod join;
 pub(crate) mod key_policy_reset;
 pub(crate) mod keyring_delivery;
+pub(crate) mod lost_revocations;
 pub(crate) mod node_load;
 pub(crate) mod quotas;
 pub(crate) mod restore;

@@ -4,7 +4,7 @@
 //! same state used to authorize the request. If an identity has changed or been deleted by the time the command is
 //! applied, the request is evaluated again.
 
-mod access;
+pub(crate) mod access;
 mod access_keys;
 mod account_summary;
 mod administrators;
@@ -19,6 +19,7 @@ mod managed_policies;
 pub(crate) mod messages;
 mod mfa_devices;
 mod oidc_providers;
+pub(crate) mod open_trust;
 mod pagination;
 pub(crate) mod passwords;
 pub(crate) mod policy_lint;

@@ -25,7 +25,7 @@ use super::validate::{
     update_open_id_connect_provider_sign_in, update_open_id_connect_provider_thumbprint,
     update_open_id_connect_provider_token_review,
 };
-use super::{change, note, tags};
+use super::{change, note, open_trust, tags};
 use crate::pipeline::authorize::{Action, Authorized, may_tag};
 use crate::pipeline::macros::{changes, use_case};
 use crate::pipeline::{Plan, Read, RequestContext, UseCase, Write};
@@ -47,7 +47,7 @@ use_case! {
 changes! {
     type Change = IdentityChange;
 
-    /// Deletes an identity provider. Its single sign-on sessions are revoked, but web identity sessions remain valid.
+    /// Deletes an identity provider, and revokes the sessions that came from it.
     DeleteOpenIDConnectProvider(DeleteOpenIDConnectProviderInput => IdentityRequest<()>) -> ()
         = delete_open_id_connect_provider, change = |request, ctx| {
             provider(&request.entity, ctx).map(|known| IdentityChange::DeleteOidcProvider(known.facts.arn.clone()))
@@ -66,7 +66,7 @@ changes! {
             }
             Ok(IdentityChange::ChangeOidcProvider(facts))
         };
-    /// Removes a client ID (audience). Succeeds if the provider does not have it.
+    /// Removes a client ID (audience), and revokes its sessions. Succeeds if the provider does not have it.
     RemoveClientIDFromOpenIDConnectProvider(RemoveClientIDFromOpenIDConnectProviderInput => IdentityRequest<ClientId>)
         -> () = remove_client_id_from_open_id_connect_provider, change = |request, ctx| {
             let mut facts = provider(&request.entity, ctx)?.facts.clone();
@@ -166,7 +166,7 @@ fn sso_client(barrier: &Barrier, provider: &OidcProvider, params: &SsoParams) ->
     })
 }
 
-fn new_provider(request: &NewProviderParams) -> IdentityChange {
+fn new_provider(request: &NewProviderParams) -> ProviderFacts {
     let facts = ProviderFacts {
         arn: request.arn.clone(),
         url: request.url.clone(),
@@ -178,7 +178,7 @@ fn new_provider(request: &NewProviderParams) -> IdentityChange {
         authorities: None,
         tags: request.tags.clone(),
     };
-    IdentityChange::CreateOidcProvider(with_source(facts, &request.source))
+    with_source(facts, &request.source)
 }
 
 fn with_source(facts: ProviderFacts, source: &KeySource) -> ProviderFacts {
@@ -189,11 +189,13 @@ fn with_source(facts: ProviderFacts, source: &KeySource) -> ProviderFacts {
 impl Write for CreateOpenIDConnectProvider {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
         may_tag(ctx, Action::TagOpenIDConnectProvider, &request.tags, &**request)?;
-        Ok(change(ctx, new_provider(request)))
+        let facts = new_provider(request);
+        open_trust::check_new_provider(&facts, ctx)?;
+        Ok(change(ctx, IdentityChange::CreateOidcProvider(facts)))
     }
 
     fn output(_: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
-        note(Self::ACTION, &new_provider(request), ctx);
+        note(Self::ACTION, &IdentityChange::CreateOidcProvider(new_provider(request)), ctx);
         let open_id_connect_provider_arn = request.arn.as_ref().to_owned();
         Some(CreateOpenIDConnectProviderOutput { open_id_connect_provider_arn, tags: request.tags.clone() })
     }

@@ -16,7 +16,7 @@ use super::validate::{
     Entity, IdentityRequest, ListByPathParams, NewRoleParams, UpdateRoleParams, create_role, delete_role, get_role,
     list_roles, no_such, update_assume_role_policy, update_role, update_role_description,
 };
-use super::{applied, change, describe, id_of, policy_ref, role};
+use super::{applied, change, describe, id_of, open_trust, policy_ref, role};
 use crate::pipeline::authorize::{Action, Authorized, may_tag};
 use crate::pipeline::macros::{changes, use_case};
 use crate::pipeline::{Plan, Read, RequestContext, Write};
@@ -48,7 +48,7 @@ changes! {
         };
 }
 
-/// Rejects a new trust policy that names a deleted user or role, or that admits any GitHub repository.
+/// Rejects a new trust policy that names a deleted user or role, or that admits strangers.
 ///
 /// The state machine does not repeat this check, so roles that are already stored keep working.
 fn check_trust_policy(trust: &str, role: &Entity, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
@@ -61,10 +61,7 @@ fn check_trust_policy(trust: &str, role: &Entity, ctx: &RequestContext<'_>) -> R
     if trust.chars().filter(|c| !c.is_ascii_whitespace()).count() > limits::TRUST_POLICY_CHARS {
         return Err(refusal(IdentityRefusal::TrustPolicyTooLong, role));
     }
-    let providers = ctx.state().oidc_providers(ctx.namespace.account).map(|provider| &provider.facts);
-    let github = providers.filter(|facts| policy::is_github_issuer(facts.token_issuer()));
-    let aliases: Vec<&str> = github.map(|facts| facts.issuer()).collect();
-    policy.open_github_trust(&ctx.work.steps, &aliases)?.map_or(Ok(()), |reason| Err(malformed(reason)))
+    open_trust::check_policy(&policy, ctx)
 }
 
 impl Write for CreateRole {

@@ -1,6 +1,7 @@
 use serde_json::{Value, json};
 
 use super::*;
+use crate::shared_issuers::GITHUB;
 use crate::{Kind, lint};
 
 const KUBERNETES: &str = "kubernetes.default.svc";
@@ -31,7 +32,7 @@ fn parse(statements: &Value, kind: Kind) -> Policy {
 }
 
 fn is_open(statements: &Value) -> bool {
-    parse(statements, Kind::Trust).open_github_trust(&Steps::default(), &["ci.example"]).unwrap().is_some()
+    parse(statements, Kind::Trust).open_trust(&Steps::default(), &[("ci.example", GITHUB)]).unwrap().is_some()
 }
 
 fn has_finding(statement: &Value, kind: Kind, code: &str) -> bool {
@@ -140,6 +141,30 @@ fn every_statement_that_admits_github_is_checked() {
 }
 
 #[test]
+fn every_shared_issuer_needs_an_owner() {
+    for shared in SHARED_ISSUERS {
+        for condition in ["", r#"{"StringLike":{"@sub":"*"}}"#, r#"{"StringLike":{"@aud":"https://*"}}"#] {
+            assert!(is_open(&allow(shared.url, condition)), "{} {condition}", shared.url);
+        }
+    }
+    for (expected, issuer, condition) in [
+        (true, "gitlab.com", r#"{"StringEquals":{"@aud":"sts.amazonaws.com"}}"#),
+        (true, "GitLab.com.:443/", r#"{"StringEquals":{"@ref":"main"}}"#),
+        (true, "gitlab.com", r#"{"StringLike":{"@namespace_path":"acme*"}}"#),
+        (true, "accounts.google.com", r#"{"StringLike":{"@email":"ann@*"}}"#),
+        (false, "gitlab.com", r#"{"StringEquals":{"@namespace_id":"42"}}"#),
+        (false, "gitlab.com", r#"{"ForAnyValue:StringEquals":{"@groups":"acme/ops"}}"#),
+        (false, "accounts.google.com", r#"{"StringEquals":{"@hd":"acme.example"}}"#),
+        (false, "oidc.vercel.com", r#"{"StringEquals":{"@aud":"https://vercel.com/acme"}}"#),
+        (false, "oidc.vercel.com/acme", ""),
+    ] {
+        assert_eq!(is_open(&allow(issuer, condition)), expected, "{issuer} {condition}");
+    }
+    let audience = allow("gitlab.com", r#"{"StringEquals":{"@aud":"sts.amazonaws.com"}}"#);
+    assert!(is_open(&with(audience, "Principal", "Principal", json!("*"))));
+}
+
+#[test]
 fn lint_warns_about_open_issuers() {
     assert!(has_finding(&allow(GITHUB, ""), Kind::Trust, "ALLOWS_EVERY_GITHUB_REPOSITORY"));
     for (expected, condition) in [
@@ -167,6 +192,14 @@ fn wildcard_subject_must_name_its_owner() {
         (true, "gitlab.com", "project_path:*/shop:ref_type:branch:ref:main"),
         (true, "gitlab.com", "*:ref:main"),
         (true, "gitlab.example.com", "project_path:acme*"),
+        (true, "gitlab.com", "ref_type:branch:*"),
+        (true, "gitlab.example.com", "project_id:*"),
+        (true, "gitlab.example.com", "project_id:4711*"),
+        (true, "gitlab.example.com", "job_project_i*"),
+        (true, "idp.example", "tenant:acme*"),
+        (true, "idp.example", "spiffe://corp*"),
+        (false, "idp.example", "spiffe://corp/*"),
+        (false, "gitlab.com", "project_id:4711:ref_type:branch:ref:*"),
         (true, "app.terraform.io", "organization:acme*"),
         (true, "accounts.google.com", "1079*"),
         (true, "k8s.example", "system:serviceaccount:*"),

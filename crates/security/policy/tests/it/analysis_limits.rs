@@ -42,7 +42,7 @@ fn no_analysis_succeeds_without_a_budget() {
     let simulation = Simulation { policies, actions: &[ACTION], ..Simulation::default() };
     assert_eq!(simulate(&steps, &simulation), Err(TooComplex.into()));
     assert_eq!(policy.grants_public_access(&steps), Err(TooComplex));
-    assert_eq!(policy.open_github_trust(&steps, &[]), Err(TooComplex));
+    assert_eq!(policy.open_trust(&steps, &[]), Err(TooComplex));
     assert!(policy.check_for_topic(&steps, "111122223333".parse().unwrap()).is_err());
     let finding = lint(&steps, &policy, Kind::Identity).pop().unwrap();
     assert_eq!((finding.severity, finding.code), (Severity::SecurityWarning, "CHECK_INCOMPLETE"));
@@ -75,7 +75,7 @@ fn principals_times_conditions_exceed_the_budget() {
     let statement = json!({ "Effect": "Allow", "Action": "sts:*", "Principal": principal, "Condition": condition });
     let policy = parse(&statement, Kind::Trust);
     assert_eq!(lint(&Steps::new(ANALYSIS_STEPS), &policy, Kind::Trust).pop().unwrap().code, "CHECK_INCOMPLETE");
-    assert_eq!(policy.open_github_trust(&Steps::default(), &[]), Err(TooComplex));
+    assert_eq!(policy.open_trust(&Steps::default(), &[]), Err(TooComplex));
 }
 
 #[test]

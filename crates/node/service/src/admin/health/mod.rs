@@ -22,6 +22,8 @@ use types::{ApiError, ErrorCode, Namespace, NodeId, Principal, Timestamp};
 
 use self::secret_keys::UnusableKeys;
 use super::backups;
+use super::lost_revocations::LostRevocations;
+use crate::iam::open_trust;
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::caller::Caller;
 use crate::pipeline::macros::use_case;
@@ -148,12 +150,13 @@ impl Service {
                 rotations::failing(&state, settled),
                 read_only_access::legacy(&state),
                 mfa_policies::too_wide(&state),
+                open_trust::open_roles(&state),
                 client_cas::facts(&state, &voters),
                 pipeline.extension::<UnusableKeys>().count(&state),
             )
         })
         .await;
-        let (alarms, rotations, legacy_read_only, wide_mfa_policies, client_cas, unusable_keys) =
+        let (alarms, rotations, legacy_read_only, wide_mfa_policies, open_roles, client_cas, unusable_keys) =
             counted.map_err(|_| ErrorCode::InternalService)?;
         Ok(ClusterFacts {
             now,
@@ -169,6 +172,7 @@ impl Service {
             conflict: replica.history_conflict().map(|consensus::Conflict { address, other_serves, must_wait }| {
                 ::health::HistoryConflict { address, other_serves, must_wait }
             }),
+            lost_revocations: self.pipeline.extension::<LostRevocations>().facts(),
             backups: backups::status(&published.state, settled).map(|status| BackupFacts {
                 last: status.last.map(|last| last.at),
                 failure: status.failure.map(|failure| failure.to_string()),
@@ -181,6 +185,7 @@ impl Service {
             settings,
             legacy_read_only,
             wide_mfa_policies,
+            open_roles,
             client_cas,
             keyring_bytes: published.state.keyring().map_or(0, |keyring| keyring.sealed.len() + keyring.terms.len()),
             log_time: published.state.time(),

@@ -111,6 +111,19 @@ impl GrantDocument {
         format!("{document:#}")
     }
 
+    /// Removes the grants of a path that match a recorded request. `None` matches all. Returns whether there were any.
+    pub(super) fn revoke_as_recorded(
+        &mut self,
+        path: &SecretPath,
+        write: Option<bool>,
+        temporary: Option<bool>,
+    ) -> bool {
+        self.remove(path, |terms| {
+            write.is_none_or(|write| write == (terms.level == AccessLevel::Write))
+                && temporary.is_none_or(|temporary| temporary == terms.expiration.is_some())
+        })
+    }
+
     /// Returns the grants, including expired ones.
     pub(super) fn grants(&self) -> impl Iterator<Item = (SecretPath, Terms)> {
         let of_level = move |level: AccessLevel| {

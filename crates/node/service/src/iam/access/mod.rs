@@ -12,6 +12,7 @@ mod path;
 mod reach;
 mod remedies;
 mod removal;
+pub(crate) mod repetition;
 mod review;
 mod steps;
 

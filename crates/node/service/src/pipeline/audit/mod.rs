@@ -51,7 +51,7 @@ use rotation_event::RotationEvent;
 
 pub use counters::{RequestMetrics, Totals};
 pub use recorder::Rejected;
-pub(crate) use recorder::{DeletionEvent, Recording, flush_pending_records};
+pub(crate) use recorder::{DeletionEvent, REVOCATION_REPEATED, Recording, flush_pending_records};
 pub(crate) use resources::of_cluster;
 #[cfg(test)]
 pub(crate) use resources::{Subject, subject};

@@ -34,6 +34,8 @@ use crate::pipeline::resource_id::key_arn;
 const GLOBAL_REGION: &str = "us-east-1";
 /// Event name for a request that does not specify a known operation.
 const UNKNOWN: (&str, &str) = ("conclave", "UnknownOperation");
+/// The event that marks a lost revocation as being in effect again.
+pub(crate) const REVOCATION_REPEATED: &str = "RepeatRevocation";
 
 /// The audit sinks, and the node information needed to build records.
 pub(crate) struct Recording {
@@ -294,6 +296,12 @@ impl Recording {
     /// Records that this node has moved log time back without an operator.
     pub(crate) fn time_repaired(&self, moved_back_ms: u64) {
         self.node("RepairTime", None, vec![("movedBackMs".to_owned(), Value::Text(moved_back_ms.to_string()))]);
+    }
+
+    /// Records that a lost revocation is in effect at the log index `index`. A later fork can abandon this record too.
+    pub(crate) fn revocation_repeated(&self, details: Members, account: AccountId, index: u64) {
+        let event = self.service_event(["conclave:", REVOCATION_REPEATED].concat(), Some(account));
+        drop(self.trail.add(Record { details, applied_index: Some(index), ..event }));
     }
 
     /// Records that a lower limit has taken effect. It may delete the record of the request that set it.

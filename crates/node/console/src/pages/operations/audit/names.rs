@@ -6,8 +6,9 @@ use service::Action;
 use types::ErrorCode;
 
 /// Events that are not named after an action.
-const SERVICE_EVENTS: [&str; 13] = [
+const SERVICE_EVENTS: [&str; 14] = [
     "CheckMfa",
+    "RepeatRevocation",
     "SwitchRole",
     "SsoRedirect",
     "SsoCallback",

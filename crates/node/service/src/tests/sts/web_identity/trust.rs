@@ -1,11 +1,12 @@
-//! Tests of trust policies that would let any GitHub repository assume the role.
+//! Tests of trust policies that would let any customer of a shared issuer assume the role.
 
 use serde_json::json;
 use state::IdentityChange;
-use types::ErrorCode;
+use types::{ApiError, ErrorCode};
 
 use super::{AUDIENCE, Cluster};
 use crate::iam::messages::{CreateOpenIDConnectProviderInput, CreateRoleInput, UpdateAssumeRolePolicyInput};
+use crate::iam::open_trust::open_roles;
 use crate::iam::{CreateOpenIDConnectProvider, CreateRole, UpdateAssumeRolePolicy};
 use crate::pipeline::caller::Credential;
 use crate::sts::messages::AssumeRoleWithWebIdentityInput;
@@ -24,7 +25,7 @@ fn trust(issuer: &str, subject: &str) -> String {
 }
 
 /// Registers a provider that accepts GitHub's tokens, under the given name.
-async fn register(people: &People, github: &Cluster, name: &str) {
+async fn register(people: &People, github: &Cluster, name: &str) -> Result<(), ApiError> {
     let provider = CreateOpenIDConnectProviderInput {
         url: Some(format!("https://{name}")),
         token_issuer: Some(format!("https://{GITHUB}")),
@@ -32,16 +33,16 @@ async fn register(people: &People, github: &Cluster, name: &str) {
         keys: Some(github.jwks()),
         ..Default::default()
     };
-    people.world.write::<CreateOpenIDConnectProvider>(provider).await.unwrap();
+    people.world.write::<CreateOpenIDConnectProvider>(provider).await.map(drop)
 }
 
 #[tokio::test]
-async fn open_github_trust_is_rejected() {
+async fn open_trust_is_rejected() {
     let people = People::new();
-    register(&people, &Cluster::new("key"), "ci.example").await;
-    for issuer in [GITHUB, "ci.example"] {
-        for (subject, expected) in [("repo:*", Some(ErrorCode::MalformedPolicyDocument)), ("repo:corp/*", None)] {
-            let document = Some(trust(issuer, subject));
+    register(&people, &Cluster::new("key"), "ci.example").await.unwrap();
+    for (issuer, prefix) in [(GITHUB, "repo"), ("ci.example", "repo"), ("gitlab.com", "project_path")] {
+        for (owner, expected) in [("*", Some(ErrorCode::MalformedPolicyDocument)), ("corp/*", None)] {
+            let document = Some(trust(issuer, &format!("{prefix}:{owner}")));
             let create = CreateRoleInput {
                 role_name: text(issuer),
                 assume_role_policy_document: document.clone(),
@@ -56,13 +57,25 @@ async fn open_github_trust_is_rejected() {
 }
 
 #[tokio::test]
-async fn stored_open_trust_keeps_working() {
+async fn provider_cannot_open_an_existing_role() {
+    let people = People::new();
+    let update =
+        UpdateAssumeRolePolicyInput { role_name: text("app"), policy_document: Some(trust("ci.example", "*")) };
+    people.world.write::<UpdateAssumeRolePolicy>(update).await.unwrap();
+
+    let refused = register(&people, &Cluster::new("key"), "ci.example").await.unwrap_err();
+    assert!(refused.message.contains("role app"), "{refused}");
+}
+
+#[tokio::test]
+async fn stored_open_trust_is_reported_and_keeps_working() {
     let people = People::new();
     let github = Cluster::new("key");
-    register(&people, &github, GITHUB).await;
+    register(&people, &github, GITHUB).await.unwrap();
     people
         .change(IdentityChange::UpdateTrustPolicy { role: people.role, document: trust(GITHUB, "*").into() })
         .unwrap();
+    assert_eq!(open_roles(&people.world.state()), ["arn:aws:iam::123456789012:role/app"]);
     let expiry = START.as_millis() / 1_000 + 600;
     let claims =
         json!({"iss": format!("https://{GITHUB}"), "sub": "repo:a/b:pull_request", "aud": AUDIENCE, "exp": expiry});
