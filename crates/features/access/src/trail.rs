@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt::Display;
 
+use audit_event::Outcome;
 use serde_json::Value;
 use types::Timestamp;
 
@@ -27,7 +28,7 @@ pub(crate) async fn user_names<T: Trail>(trail: &mut T, current: &str) -> Result
     let mut add_earlier = |event: &Value| {
         let new = text(event, "/requestParameters/newUserName").unwrap_or_default();
         let old = text(event, "/resources/0/ARN").and_then(|arn| arn.rsplit('/').next());
-        if let Some(old) = old.filter(|_| has_succeeded(event) && names.contains(new)) {
+        if let Some(old) = old.filter(|_| may_have_succeeded(event) && names.contains(new)) {
             names.insert(old.to_owned());
         }
     };
@@ -54,12 +55,16 @@ pub(crate) fn is_by(event: &Value, id: &str) -> bool {
 }
 
 pub(crate) fn has_succeeded(event: &Value) -> bool {
-    event["errorCode"].is_null()
+    Outcome::of_event(event) == Outcome::Succeeded
 }
 
-/// Returns whether a crash interrupted the request. It may have succeeded, but its response was not recorded.
+pub(crate) fn may_have_succeeded(event: &Value) -> bool {
+    Outcome::of_event(event).may_have_succeeded()
+}
+
+/// Returns whether the caller may have received a response that was not recorded.
 pub(crate) fn was_interrupted(event: &Value) -> bool {
-    event["errorCode"] == audit_event::OUTCOME_UNKNOWN
+    Outcome::of(event["errorCode"].as_str(), true) == Outcome::Unknown
 }
 
 pub(crate) fn text<'a>(event: &'a Value, pointer: &str) -> Option<&'a str> {

@@ -4,6 +4,8 @@
 
 use serde_json::Value;
 
+use crate::outcome::{OUTCOME_UNKNOWN, Outcome};
+
 /// The events that can be reads. Watches, the console, the cluster's own consumers and each secret of a batch are all
 /// recorded as `GetSecretValue`. A batch's own record lists secrets only if the batch failed or was interrupted.
 pub const READ_EVENTS: [&str; 3] = ["GetSecretValue", "BatchGetSecretValue", "RecoverSecret"];
@@ -11,8 +13,6 @@ pub const READ_EVENTS: [&str; 3] = ["GetSecretValue", "BatchGetSecretValue", "Re
 /// the search for batches would read most blocks of the first search again.
 pub const READ_SEARCHES: [(&str, Option<&str>); READ_EVENTS.len()] =
     [("GetSecretValue", None), ("BatchGetSecretValue", Some(OUTCOME_UNKNOWN)), ("RecoverSecret", None)];
-/// The error code of a request that a crash interrupted. Its caller may have received the response.
-pub const OUTCOME_UNKNOWN: &str = "OutcomeUnknown";
 
 /// Returns whether an event in CloudTrail's format is a read of the secret, its primary or any of its replicas.
 pub fn is_read_of(event: &Value, secret_arn: &str) -> bool {
@@ -22,7 +22,7 @@ pub fn is_read_of(event: &Value, secret_arn: &str) -> bool {
 }
 
 pub fn is_read(event_name: &str, error_code: Option<&str>) -> bool {
-    READ_EVENTS.contains(&event_name) && error_code.is_none_or(|code| code == OUTCOME_UNKNOWN)
+    READ_EVENTS.contains(&event_name) && Outcome::of(error_code, event_name != "RecoverSecret").may_have_succeeded()
 }
 
 /// A replica's ARN differs from its primary's only in the region. Unlike a lookup in the state, this comparison still

@@ -49,7 +49,7 @@ impl Fork {
 
     /// Returns whether the record of a node that was left behind describes a change that this fork discarded.
     pub(crate) fn discarded(&self, record: &Record) -> bool {
-        let is_change = !record.read_only && record.failure.is_none();
+        let is_change = !record.read_only && record.outcome().may_have_succeeded();
         is_change
             && record.applied_index.is_some_and(|index| index > self.last_index)
             && self.kept_until.is_none_or(|kept| record.time > kept)

@@ -47,7 +47,8 @@ mod fixtures;
 mod tests;
 
 pub use audit_event::{
-    ABANDONED_DETAIL, OUTCOME_UNKNOWN, READ_SEARCHES, caller_attribute_key, caller_name, is_read_of,
+    ABANDONED_DETAIL, OUTCOME_UNKNOWN, Outcome, READ_SEARCHES, REQUEST_ABANDONED, caller_attribute_key, caller_name,
+    is_read_of,
 };
 pub use cloudtrail::cloudtrail;
 pub use gaps::declaration::MissingRange;

@@ -213,6 +213,10 @@ impl Record {
         }
     }
 
+    pub fn outcome(&self) -> audit_event::Outcome {
+        audit_event::Outcome::of(self.failure.as_ref().map(|failure| failure.code.as_str()), self.read_only)
+    }
+
     /// Returns whether someone without credentials for the record's account could have caused this record.
     pub fn is_unauthenticated(&self) -> bool {
         let kind = self.actor.kind;

@@ -60,7 +60,11 @@ pub(super) fn events(record: &Record) -> impl Iterator<Item = (&'static str, Sco
     let events = [
         ("FailedAuthentication", Scope::Account, is_failed_authentication(record)),
         ("RootActivity", Scope::Account, record.actor.kind == ActorKind::Root),
-        ("PolicyChange", Scope::Account, !record.read_only && record.failure.is_none() && changes_policy(record)),
+        (
+            "PolicyChange",
+            Scope::Account,
+            !record.read_only && record.outcome().may_have_succeeded() && changes_policy(record),
+        ),
         ("AccessDenied", scope, code == "AccessDenied"),
         ("DeletedSecretAccess", scope, reason == Some(Reason::SecretPendingDeletion) && record.is_read_attempt()),
         ("PendingDeletionKeyUse", scope, reason == Some(Reason::KeyPendingDeletion)),

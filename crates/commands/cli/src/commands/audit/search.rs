@@ -133,7 +133,10 @@ pub(super) fn cells(event: &Event, members: &Value, with_account: bool) -> [Stri
     let object = event.resources.first().map_or("-", |object| object.resource_name.as_str());
     let object = members["requestParameters"]["secretId"].as_str().unwrap_or(object);
     let outcome = if is_abandoned(members) { "abandoned" } else { "-" };
-    let error = members["errorCode"].as_str().unwrap_or(outcome).to_owned();
+    let error = match (members["errorCode"].as_str(), audit_event::Outcome::of_event(members)) {
+        (Some(code), audit_event::Outcome::Unknown) => format!("unknown ({code})"),
+        (code, _) => code.unwrap_or(outcome).to_owned(),
+    };
     let account = members["userIdentity"]["accountId"].as_str().filter(|_| with_account);
     let name = audit_event::caller_name(members);
     let caller = account.map_or_else(|| name.clone(), |account| format!("{account}:{name}"));

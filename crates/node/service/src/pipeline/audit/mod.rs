@@ -63,8 +63,7 @@ const LOG_TARGET: &str = "service::record";
 pub(crate) const ACCESS_DENIED: &str = "AccessDenied";
 /// CloudTrail's resource type for secrets.
 const SECRET: &str = "AWS::SecretsManager::Secret";
-/// Error code for a request whose caller disconnected.
-const ABANDONED: &str = "RequestAbandoned";
+const ABANDONED: &str = audit::REQUEST_ABANDONED;
 const ABANDONED_TEXT: &str = "The client disconnected before the response was sent. The request may have taken effect.";
 
 /// Minimum time allowed for a record to become durable, even after the request's deadline.

@@ -49,6 +49,10 @@ impl Event {
         }
     }
 
+    pub(super) fn is_outcome_unknown(&self) -> bool {
+        service::AuditOutcome::of_event(&self.record) == service::AuditOutcome::Unknown
+    }
+
     /// Returns the caller's name for display. Unlike [`Self::user_name`], it shows the kind of caller.
     pub(super) fn caller(&self) -> String {
         service::caller_name(&self.record)

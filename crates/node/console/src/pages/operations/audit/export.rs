@@ -76,12 +76,16 @@ fn attachment(disposition: &'static str, file: String) -> Response {
 }
 
 fn row(event: &Event) -> String {
+    let outcome = match event.failure() {
+        Some(code) if event.is_outcome_unknown() => format!("unknown ({code})"),
+        failure => failure.unwrap_or("success").to_owned(),
+    };
     let cells: [&str; HEADINGS.len()] = [
         event.text("/eventTime"),
         &event.caller(),
         event.name(),
         event.resource(),
-        event.failure().unwrap_or("success"),
+        &outcome,
         event.text("/errorMessage"),
         &event.count().to_string(),
         event.text("/eventSource"),
