@@ -3,10 +3,11 @@
 //! Requests and responses are the messages of `conclave.identity.v1`.
 
 pub use proto::identity::v1::{
-    GrantAccessRequest, GrantAccessResponse, GrantPolicy, GrantTemporaryAccessRequest, GrantTemporaryAccessResponse,
-    ListAccessGrantsRequest, ListAccessGrantsResponse, ListPathAccessRequest, ListPathAccessResponse, PathAccess,
-    RemoveIdentityRequest, RemoveIdentityResponse, RemovedItem, RevokeAccessRequest, RevokeAccessResponse,
-    TemporaryGrant,
+    GrantAccessRequest, GrantAccessResponse, GrantPolicy, GrantTemporaryAccessRequest,
+    GrantTemporaryAccessResponse, ListAccessGrantsRequest, ListAccessGrantsResponse, 
+    ListPathAccessRequest, ListPathAccessResponse, PathAccess, RemoveIdentityRequest,
+    RemoveIdentityResponse, RemovedItem, RevokeAccessGrantRequest, RevokeAccessGrantResponse, RevokeAccessRequest,
+    RevokeAccessResponse, TemporaryGrant,
 };
 
 use crate::messages::services;
@@ -20,6 +21,8 @@ services! {
         Never grant_temporary_access(GrantTemporaryAccessRequest) -> GrantTemporaryAccessResponse;
         /// Revokes grants.
         Idempotent revoke_access(RevokeAccessRequest) -> RevokeAccessResponse;
+        /// Revokes some of a path's grants, and keeps the others.
+        Idempotent revoke_access_grant(RevokeAccessGrantRequest) -> RevokeAccessGrantResponse;
         /// Returns one page of the account's grants.
         Read list_access_grants(ListAccessGrantsRequest) -> ListAccessGrantsResponse;
         /// Lists who can read or change a secret or folder through any policy.

@@ -1,34 +1,23 @@
 //! Merges the grants that one identity has on one path, which can be spread over several policies.
 
+use std::collections::BTreeMap;
+
 use types::Timestamp;
 
-/// How long an identity may read and write a path.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Granted {
-    read: Option<End>,
-    write: Option<End>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum End {
-    At(Timestamp),
-    Never,
-}
+/// The expiration of each grant that can be revoked alone, by whether it is for writing and whether it is temporary.
+#[derive(Clone, Debug, Default)]
+pub struct Granted(BTreeMap<(bool, bool), Option<Timestamp>>);
 
 impl Granted {
     /// Adds a grant. It is permanent unless it has an `expiration`.
     pub fn add(&mut self, write: bool, expiration: Option<Timestamp>) {
-        let end = if write { &mut self.write } else { &mut self.read };
-        *end = (*end).max(Some(expiration.map_or(End::Never, End::At)));
+        let end = self.0.entry((write, expiration.is_some())).or_default();
+        *end = expiration.max(*end);
     }
 
-    /// Returns whether each level is for writing, and its expiration. Reading is listed only if it outlasts writing.
-    pub fn levels(self) -> impl Iterator<Item = (bool, Option<Timestamp>)> {
-        let read = self.read.filter(|read| Some(*read) > self.write);
-        [(false, read), (true, self.write)].into_iter().filter_map(|(write, end)| match end? {
-            End::At(expiration) => Some((write, Some(expiration))),
-            End::Never => Some((write, None)),
-        })
+    /// Returns whether each grant is for writing, and its expiration.
+    pub fn levels(&self) -> impl Iterator<Item = (bool, Option<Timestamp>)> {
+        self.0.iter().map(|((write, _), expiration)| (*write, *expiration))
     }
 }
 
@@ -37,13 +26,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_grants_that_add_access_are_listed() {
+    fn each_revocable_grant_is_listed_once() {
         let [soon, later] = [1, 2].map(|ms| Some(Timestamp::from_millis(ms)));
         for (grants, expected) in [
-            ([(false, None), (false, soon)], &[(false, None)][..]),
+            ([(false, None), (false, None)], &[(false, None)][..]),
             ([(false, later), (false, soon)], &[(false, later)]),
-            ([(true, soon), (false, soon)], &[(true, soon)]),
-            ([(true, None), (false, None)], &[(true, None)]),
+            ([(true, soon), (true, None)], &[(true, None), (true, soon)]),
             ([(true, soon), (false, None)], &[(false, None), (true, soon)]),
         ] {
             let mut granted = Granted::default();

@@ -257,6 +257,7 @@ pub(crate) const RECORDED: &[&str] = &[
     "Tags",
     "TargetArn",
     "TargetKeyId",
+    "Temporary",
     "Threshold",
     "ThumbprintList",
     "TimeoutMs",

@@ -64,8 +64,10 @@ pub(super) const READERS: [(&str, Reader); 13] = [
     }),
     ("console/src/pages/iam/exposure.rs", |site, period| {
         let name = period.subject();
-        let form = format!("do=delete&confirm={name}");
-        Some(!send(site, &format!("/person?kind=user&name={name}"), Some(&form)).contains("list is incomplete"))
+        let path = format!("/person?kind=user&name={name}");
+        let confirmation = send(site, &path, Some("do=delete"));
+        let id = confirmation.split(r#"name="id" value=""#).nth(1).unwrap().split('"').next().unwrap();
+        Some(!send(site, &path, Some(&format!("do=delete&confirm={name}&id={id}"))).contains("list is incomplete"))
     }),
     ("console/src/pages/secret/readers.rs", |site, period| {
         Some(!page(site, &format!("/us-east-1/secret?name={}", period.subject())).contains("list is incomplete"))

@@ -45,7 +45,7 @@ use crate::pipeline::authorize::{Action, Object, must_be_allowed};
 use crate::pipeline::{Change, Plan, RequestContext, audit};
 use validate::{Entity, IdentityRequest, no_such, no_such_policy};
 
-pub(crate) use access::{ListAccessGrants, ListPathAccess};
+pub(crate) use access::{ListAccessGrants, ListAllowedPrincipals, ListPathAccess};
 pub(crate) use access_keys::{CreateAccessKey, DeleteAccessKey, GetAccessKeyLastUsed, ListAccessKeys, UpdateAccessKey};
 pub(crate) use account_summary::GetAccountSummary;
 pub(crate) use attachments::{

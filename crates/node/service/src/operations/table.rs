@@ -2,7 +2,9 @@
 
 use std::future::ready;
 
-use api::access::{GrantAccessInput, GrantTemporaryAccessInput, RemoveIdentityInput, RevokeAccessInput};
+use api::access::{
+    GrantAccessInput, GrantTemporaryAccessInput, RemoveIdentityInput, RevokeAccessGrantInput, RevokeAccessInput,
+};
 use api::backups::RecoverSecretInput;
 use api::cluster::{SealStatusInput, ShredStatusInput, UnsealInput};
 use api::login_profiles::{ChangePasswordInput, CreateLoginProfileInput, UpdateLoginProfileInput};
@@ -151,6 +153,9 @@ const CUSTOM: &[Entry] = &[
     }),
     Entry::new(RevokeAccessInput::OPERATION, Action::CreatePolicyVersion, || {
         custom(|service, caller, input| Box::pin(service.pipeline.revoke_access(caller, input)))
+    }),
+    Entry::new(RevokeAccessGrantInput::OPERATION, Action::CreatePolicyVersion, || {
+        custom(|service, caller, input| Box::pin(service.pipeline.revoke_access_grant(caller, input)))
     }),
     Entry::new(RemoveIdentityInput::OPERATION, Action::DeleteUser, || {
         custom(|service, caller, input| Box::pin(service.pipeline.remove_identity(caller, input)))
@@ -458,7 +463,7 @@ operations! {
 
     // Console
     read secrets::SearchSecrets;
-    read secrets::ListAllowedPrincipals;
+    read iam::ListAllowedPrincipals;
     read iam::GetLoginProfile;
     write iam::DeleteLoginProfile;
     write sign_in::CreateConsoleLink;

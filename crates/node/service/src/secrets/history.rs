@@ -33,7 +33,7 @@ use_case! {
 }
 
 pub(crate) struct SecretQuery {
-    pub(super) secret: SecretTarget,
+    pub(crate) secret: SecretTarget,
 }
 
 secret_targets! {

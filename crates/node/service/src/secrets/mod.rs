@@ -16,7 +16,7 @@ mod fields;
 mod filter;
 mod folder;
 mod get;
-mod history;
+pub(crate) mod history;
 mod list;
 pub(crate) mod messages;
 mod next_token;
@@ -35,7 +35,7 @@ mod version_stage;
 mod versions;
 pub(crate) mod watch;
 
-pub(crate) use access::{ExplainOwnAccess, ListAllowedPrincipals};
+pub(crate) use access::ExplainOwnAccess;
 pub(crate) use batch_get::BatchGetSecretValue;
 pub(crate) use create::CreateSecret;
 pub(crate) use date_index::DateOrders;

@@ -33,7 +33,7 @@ pub enum AccessCommand {
         #[arg(long = "for", value_name = "DURATION", value_parser = parse_duration)]
         duration: Option<Duration>,
     },
-    /// Revoke grants.
+    /// Revoke all grants of a path, or only some.
     ///
     /// If access remains through another grant, a group, a role or a policy, exits 1 and prints the commands that end it.
     Revoke {
@@ -43,6 +43,8 @@ pub enum AccessCommand {
         /// User, group or role. If the name is ambiguous, write user/NAME, group/NAME or role/NAME.
         #[arg(long, value_name = "NAME")]
         from: String,
+        #[command(flatten)]
+        only: GrantSelection,
     },
     /// List all grants, or who can read or change a path through any policy.
     List {
@@ -51,14 +53,30 @@ pub enum AccessCommand {
     },
     /// Remove a person, service or group, and list the secrets to change.
     ///
-    /// Revokes all sessions of a user or role, and deletes it. The list has the secrets whose current value it has read
-    /// or written. Those that have changed or been deleted since are listed for review, because a new version or a copy
-    /// can keep the values. Removing a group revokes no session.
+    /// Revokes all sessions of a user or role, and deletes it. The list has the secrets of which it knows a key that is
+    /// unchanged, or a password that the database still accepts, in any region. Those that have been replaced or deleted
+    /// since are listed for review. Removing a group revokes no session.
     ///
     /// For a person who uses single sign-on, pass --provider and --subject, and disable the person at the provider too.
     /// The command can be interrupted and repeated, also to see the lists again. It exits 6 if they may be incomplete, and
     /// 1 if a group's members still have role sessions.
     Remove(RemoveArgs),
+}
+
+#[derive(Debug, Args)]
+pub struct GrantSelection {
+    /// Revoke only read grants.
+    #[arg(long, conflicts_with = "write")]
+    pub(super) read: bool,
+    /// Revoke only write grants.
+    #[arg(long)]
+    pub(super) write: bool,
+    /// Revoke only grants that were made with --for.
+    #[arg(long, conflicts_with = "permanent")]
+    pub(super) temporary: bool,
+    /// Revoke only grants that were made without --for.
+    #[arg(long)]
+    pub(super) permanent: bool,
 }
 
 #[derive(Debug, Args)]

@@ -7,12 +7,13 @@ use access::granted::Granted;
 use client::Client;
 use client::access::{
     GrantAccessRequest, GrantTemporaryAccessRequest, ListAccessGrantsRequest, ListPathAccessRequest, PathAccess,
-    RevokeAccessRequest,
+    RevokeAccessGrantRequest, RevokeAccessRequest,
 };
 use proto::from_wire_time;
 use serde_json::{Value, json};
 use types::{ErrorCode, Timestamp};
 
+use super::args::GrantSelection;
 use crate::output::format::format_timestamp;
 use crate::output::{Output, Table, note, stdio, warn};
 
@@ -94,20 +95,32 @@ pub(super) async fn revoke(
     client: &Client,
     paths: Vec<String>,
     identity_name: String,
+    only: &GrantSelection,
     output: Output,
 ) -> anyhow::Result<()> {
-    let request = RevokeAccessRequest { identity_name, secret_paths: paths.clone() };
-    let response = client.access().revoke_access(request).await?;
-    let identity = &response.identity_name;
-    let (unchanged, revoked): (Vec<_>, Vec<_>) = paths.iter().partition(|path| response.unchanged_paths.contains(path));
-    let json =
-        json!({ "identity": identity, "revoked": revoked, "unchanged": unchanged, "warnings": response.warnings });
+    let write = (only.read || only.write).then_some(only.write);
+    let temporary = (only.temporary || only.permanent).then_some(only.temporary);
+    let secret_paths = paths.clone();
+    let (identity, unchanged_paths, warnings) = if write.is_none() && temporary.is_none() {
+        let response = client.access().revoke_access(RevokeAccessRequest { identity_name, secret_paths }).await?;
+        (response.identity_name, response.unchanged_paths, response.warnings)
+    } else {
+        let request = RevokeAccessGrantRequest { identity_name, secret_paths, write, temporary };
+        let response = client.access().revoke_access_grant(request).await?;
+        (response.identity_name, response.unchanged_paths, response.warnings)
+    };
+    let duration = temporary.map(|temporary| if temporary { "temporary " } else { "permanent " });
+    let level = write.map(|write| format!("{} ", level_name(write)));
+    let kind = format!("{}{}", duration.unwrap_or_default(), level.unwrap_or_default());
+    let selected = if kind.is_empty() { String::new() } else { format!("the {kind}grant of ") };
+    let (unchanged, revoked): (Vec<_>, Vec<_>) = paths.iter().partition(|path| unchanged_paths.contains(path));
+    let json = json!({ "identity": identity, "revoked": revoked, "unchanged": unchanged, "warnings": warnings });
     let printed = output.print(&json, |out| {
-        revoked.iter().try_for_each(|path| writeln!(out, "Revoked {path} from {identity}"))?;
-        unchanged.iter().try_for_each(|path| writeln!(out, "{identity} has no grant of {path}"))
+        revoked.iter().try_for_each(|path| writeln!(out, "Revoked {selected}{path} from {identity}"))?;
+        unchanged.iter().try_for_each(|path| writeln!(out, "{identity} has no {kind}grant of {path}"))
     });
     // A closed pipe must not hide the verdict.
-    anyhow::ensure!(response.warnings.is_empty(), "access has not ended:\n  {}", response.warnings.join("\n  "));
+    anyhow::ensure!(warnings.is_empty(), "access has not ended:\n  {}", warnings.join("\n  "));
     printed
 }
 
@@ -166,15 +179,16 @@ pub(super) async fn list_path(client: &Client, path: String, output: Output) -> 
             "partial": entry.partial,
             "conditions": entry.conditions,
             "reason": entry.reason,
+            "through_roles": entry.through_roles,
         });
         with_expiration(json, entry.expiration.as_ref().and_then(from_wire_time))
     });
     let is_same_row = |one: &PathAccess, next: &PathAccess| {
-        one.identity_name == next.identity_name && one.reason == next.reason && limits(one) == limits(next)
+        one.identity_name == next.identity_name && source(one) == source(next) && limits(one) == limits(next)
     };
     let row = |same: &[PathAccess]| {
         let levels: Vec<_> = same.iter().map(|entry| entry.access.as_str()).collect();
-        [same[0].identity_name.clone(), levels.join(", ") + &limits(&same[0]), same[0].reason.clone()]
+        [same[0].identity_name.clone(), levels.join(", ") + &limits(&same[0]), source(&same[0])]
     };
     let rows: Vec<_> = entries.chunk_by(is_same_row).map(row).collect();
     output.print_table(
@@ -182,6 +196,10 @@ pub(super) async fn list_path(client: &Client, path: String, output: Output) -> 
         || Table::new(["WHO", "ACCESS", "THROUGH"]).with(&rows),
         |out| rows.iter().try_for_each(|row| stdio::write_fields(out, row)),
     )
+}
+
+fn source(entry: &PathAccess) -> String {
+    [entry.through_roles.as_slice(), std::slice::from_ref(&entry.reason)].concat().join(", ")
 }
 
 fn limits(entry: &PathAccess) -> String {

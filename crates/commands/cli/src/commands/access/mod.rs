@@ -35,7 +35,9 @@ async fn execute(command: AccessCommand, connection: &Connection, output: Output
         AccessCommand::Grant { paths, to, write, duration: None } => {
             grants::grant(&connect(connection)?, paths, to, write, output).await
         }
-        AccessCommand::Revoke { paths, from } => grants::revoke(&connect(connection)?, paths, from, output).await,
+        AccessCommand::Revoke { paths, from, only } => {
+            grants::revoke(&connect(connection)?, paths, from, &only, output).await
+        }
         AccessCommand::List { path: None } => grants::list(&connect(connection)?, output).await,
         AccessCommand::List { path: Some(path) } => grants::list_path(&connect(connection)?, path, output).await,
         AccessCommand::Remove(args) => Box::pin(remove::remove(&connect(connection)?, args, output)).await,

@@ -6,7 +6,7 @@ mod replay;
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 
-use client::console::ListAllowedPrincipalsRequest;
+use client::console::{AllowedPrincipal, ListAllowedPrincipalsRequest};
 use client::identity::{
     ContextEntry, ExplainDecisionRequest, ExplainDecisionResponse, ExplainedStatement, GetRoleRequest, GetUserRequest,
     Identity,
@@ -21,6 +21,7 @@ use super::iam::identity;
 use super::iam::json::Json;
 use crate::connection::Connection;
 use crate::input::read_policy;
+use crate::output::format::format_timestamp;
 use crate::output::{Output, Table, note, warn};
 use crate::values::parse_key_value;
 
@@ -46,13 +47,24 @@ pub fn run(command: IamPolicyCommand, output: Output) -> anyhow::Result<()> {
 
 async fn who(request: ListAllowedPrincipalsRequest, connection: &Connection, output: Output) -> anyhow::Result<()> {
     let principals = super::connect(connection)?.console().list_allowed_principals(request).await?.principals;
+    let end = |one: &AllowedPrincipal| one.expiration.as_ref().and_then(proto::from_wire_time).map(format_timestamp);
     let json = principals.iter().map(|one| {
-        json!({ "Arn": one.arn, "Kind": one.kind, "Name": one.name, "Conditions": one.conditions, "Reason": one.reason })
+        json!({
+            "Arn": one.arn,
+            "Kind": one.kind,
+            "Name": one.name,
+            "Conditions": one.conditions,
+            "Reason": one.reason,
+            "Expiration": end(one),
+            "ThroughRoles": one.through_roles,
+        })
     });
     let table = Table::new(["PRINCIPAL", "KIND", "ALLOWED", "BY"]).with(principals.iter().map(|one| {
         let allowed =
             if one.conditions.is_empty() { "yes".to_owned() } else { format!("if {}", one.conditions.join(", ")) };
-        [one.name.clone(), one.kind.clone(), allowed, one.reason.clone()]
+        let until = end(one).map(|end| format!(", until {end}")).unwrap_or_default();
+        let source = [one.through_roles.as_slice(), std::slice::from_ref(&one.reason)].concat().join(", ");
+        [one.name.clone(), one.kind.clone(), allowed + &until, source]
     }));
     output.print(&json!({ "Principals": json.collect::<Vec<_>>() }), |out| table.write(out))
 }

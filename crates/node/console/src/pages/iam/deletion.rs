@@ -11,19 +11,22 @@ use crate::request::{Visit, call, redirect_to};
 use crate::response_tree::{Doc, last_segment};
 
 pub(super) async fn submit(visit: &Visit<'_>, kind: Kind) -> Result<Response, ApiError> {
-    let identity = format!("{}/{}", kind.name(), visit.name());
+    // A reload or an old tab must not delete someone who has been given the name since the confirmation.
+    let confirmed_id = visit.form.non_empty("id");
+    let suffix = confirmed_id.as_ref().map(|id| format!(":{id}")).unwrap_or_default();
+    let identity = format!("{}/{}{suffix}", kind.name(), visit.name());
     let preview = call!(visit, RemoveIdentityInput { identity_name: identity.as_str(), dry_run: true })
         .map_err(|error| ApiError::new(error.code, format!("Nothing was deleted. {}", error.message)))?;
     let name = last_segment(preview["IdentityName"].text());
-    if !visit.has_typed(name) {
-        return confirm(visit, kind, name, preview["Items"].list()).await;
+    if confirmed_id.is_none() || !visit.has_typed(name) {
+        return confirm(visit, kind, name, &preview).await;
     }
     call!(visit, RemoveIdentityInput { identity_name: identity })?;
     let next = kind.list_or_start_url(visit);
     if kind == Kind::Group { Ok(redirect_to(&next, "deleted")) } else { exposure::show(visit, &preview, next).await }
 }
 
-async fn confirm(visit: &Visit<'_>, kind: Kind, name: &str, removed: &[Doc]) -> Result<Response, ApiError> {
+async fn confirm(visit: &Visit<'_>, kind: Kind, name: &str, preview: &Doc) -> Result<Response, ApiError> {
     let effect = match kind {
         Kind::User => {
             "The user's credentials and sessions stop working immediately. Applications that use them can no longer read secrets."
@@ -38,9 +41,10 @@ async fn confirm(visit: &Visit<'_>, kind: Kind, name: &str, removed: &[Doc]) -> 
     let mut confirmation =
         Confirmation::new(format!("Delete the {} {name}?", kind.name()), effect, format!("Delete {}", kind.name()))
             .note("This cannot be undone.")
+            .field("id", preview["Id"].text())
             .require_typing(name);
     let mut items = Vec::new();
-    for item in removed {
+    for item in preview["Items"].list() {
         items.push(match item["AccessKeyId"].text() {
             "" => item["Description"].to_string(),
             key => format!("{}: {}", item["Description"], credentials::describe_last_use(visit, key).await?),

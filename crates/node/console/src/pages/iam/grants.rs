@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use access::granted::Granted;
-use api::access::{ListAccessGrantsInput, RevokeAccessInput};
+use api::access::{ListAccessGrantsInput, RevokeAccessGrantInput};
 use axum::response::Response;
 use http::StatusCode;
 use types::{ApiError, Timestamp};
@@ -72,16 +72,31 @@ impl Grants {
         }
     }
 
-    /// Returns the badges of a row.
-    #[allow(clippy::unused_self, reason = "templates reach it through the table")]
-    pub(super) fn badges(&self, granted: &Granted) -> Vec<String> {
-        let until = |end: Timestamp| format_timestamp(end, " until %Y-%m-%d %H:%M UTC");
-        let badge = |(write, expiration): (bool, Option<Timestamp>)| {
-            let level = if write { "Read and write" } else { "Read" };
-            format!("{level}{}", expiration.map(until).unwrap_or_default())
-        };
-        granted.levels().map(badge).collect()
+    /// Returns one row for each grant.
+    pub(super) fn table(&self) -> Vec<Row<'_>> {
+        let mut rows = Vec::new();
+        for ((path, holder), granted) in &self.rows {
+            let has_siblings = granted.levels().count() > 1;
+            for (write, expiration) in granted.levels() {
+                let until = |end: Timestamp| format_timestamp(end, " until %Y-%m-%d %H:%M UTC");
+                let level = if write { "Read and write" } else { "Read" };
+                let badge = format!("{level}{}", expiration.map(until).unwrap_or_default());
+                let qualifier = if has_siblings { format!(" ({badge})") } else { String::new() };
+                rows.push(Row { path, holder, write, temporary: expiration.is_some(), badge, qualifier });
+            }
+        }
+        rows
     }
+}
+
+pub(super) struct Row<'a> {
+    pub(super) path: &'a str,
+    pub(super) holder: &'a str,
+    pub(super) write: bool,
+    pub(super) temporary: bool,
+    pub(super) badge: String,
+    /// Tells the row's button from those of the holder's other grants of the path.
+    pub(super) qualifier: String,
 }
 
 pub(super) async fn revoke(visit: &Visit<'_>) -> Result<Response, ApiError> {
@@ -91,14 +106,27 @@ pub(super) async fn revoke(visit: &Visit<'_>) -> Result<Response, ApiError> {
     if identity.len() > MAX_IDENTITY_BYTES {
         return Err(form_error("The identity's name is too long."));
     }
+    let [write, temporary] = ["write", "temporary"].map(|name| visit.form.get(name).parse::<bool>().ok());
     if !visit.is_confirmed() {
+        let duration = if temporary == Some(true) { "temporary " } else { "" };
+        let level = write.map_or("", |write| if write { "write " } else { "read " });
         let who = if identity.starts_with("group/") { "Every member of " } else { "" };
         let extent = if path.ends_with('/') { "every secret in " } else { "" };
-        let effect = format!("{who}{identity} immediately loses this access to {extent}{path}, in all regions.");
+        let effect = format!(
+            "{who}{identity} immediately loses this {duration}{level}grant for {extent}{path}, in all regions."
+        );
         let confirmation = Confirmation::new(format!("Revoke {path} from {identity}?"), effect, "Revoke access");
-        return confirmation.keep(visit, &["identity", "path"]).show(visit);
+        return confirmation.keep(visit, &["identity", "path", "write", "temporary"]).show(visit);
     }
-    let revoked = call!(visit, RevokeAccessInput { identity_name: identity, secret_paths: vec![path.to_owned()] })?;
+    let revoked = call!(
+        visit,
+        RevokeAccessGrantInput {
+            identity_name: identity,
+            secret_paths: vec![path.to_owned()],
+            write: write,
+            temporary: temporary
+        }
+    )?;
     Ok(report(visit, &revoked, (StatusCode::CONFLICT, "Access has not ended"), &visit.url(), "revoked"))
 }
 

@@ -93,8 +93,14 @@ async fn validate_draft(visit: &Visit<'_>, action: &str, now: &Doc) -> Result<Va
 }
 
 fn changes(now: &Doc, then: &Doc) -> Vec<(String, &'static str)> {
-    fn conditions(allowed: &Doc) -> BTreeMap<&str, String> {
-        allowed["Principals"].list().iter().map(|one| (one["Arn"].text(), one["Conditions"].to_string())).collect()
+    fn conditions(allowed: &Doc) -> BTreeMap<&str, Vec<(String, String)>> {
+        let mut ways = BTreeMap::<_, Vec<_>>::new();
+        for one in allowed["Principals"].list() {
+            ways.entry(one["Arn"].text())
+                .or_default()
+                .push((one["Conditions"].to_string(), one["Expiration"].second()));
+        }
+        ways
     }
     let now = conditions(now);
     let then = conditions(then);

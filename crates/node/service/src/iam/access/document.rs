@@ -32,6 +32,20 @@ impl Terms {
     }
 }
 
+/// Selects some of a path's grants. The default selects all.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Selection {
+    pub(super) level: Option<AccessLevel>,
+    pub(super) is_temporary: Option<bool>,
+}
+
+impl Selection {
+    pub(super) fn includes(self, terms: Terms) -> bool {
+        self.level.is_none_or(|level| level == terms.level)
+            && self.is_temporary.is_none_or(|is_temporary| is_temporary == terms.expiration.is_some())
+    }
+}
+
 /// What a grant allows. Writing includes reading.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum AccessLevel {
@@ -164,13 +178,8 @@ impl GrantDocument {
         (chars <= limits::MANAGED_POLICY_CHARS).then_some(next)
     }
 
-    /// Removes all grants of a path. Returns whether the document listed it.
-    pub(super) fn revoke(&mut self, path: &SecretPath) -> bool {
-        self.remove(path, |_| true)
-    }
-
     /// Removes a path from the statements whose terms are `selected`. Returns whether any of them listed it.
-    fn remove(&mut self, path: &SecretPath, selected: impl Fn(Terms) -> bool) -> bool {
+    pub(super) fn remove(&mut self, path: &SecretPath, selected: impl Fn(Terms) -> bool) -> bool {
         let revoked: [Value; 2] = [path.pattern(self.account).into(), path.partial_arn(self.account).into()];
         let mut was_listed = false;
         for level in AccessLevel::ALL {

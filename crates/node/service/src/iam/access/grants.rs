@@ -1,4 +1,4 @@
-//! The GrantAccess, GrantTemporaryAccess and RevokeAccess operations.
+//! The GrantAccess, GrantTemporaryAccess, RevokeAccess and RevokeAccessGrant operations.
 //!
 //! # Correctness
 //! A path is added or removed only by a new policy version, which is conditional on the text that it was derived from.
@@ -9,12 +9,12 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-use api::access::{GrantAccessInput, GrantTemporaryAccessInput, RevokeAccessInput};
+use api::access::{GrantAccessInput, GrantTemporaryAccessInput, RevokeAccessGrantInput, RevokeAccessInput};
 use api::responses;
 use state::{ManagedPolicy, PolicyRef};
 use types::{ApiError, ErrorCode, PolicyName, Timestamp, limits};
 
-use super::document::{AccessLevel, GrantDocument, Terms, stored_text};
+use super::document::{AccessLevel, GrantDocument, Selection, Terms, stored_text};
 use super::identity::{Identity, IdentityName, Kind, authorize_on};
 use super::path::SecretPath;
 use super::review;
@@ -58,6 +58,14 @@ impl<R: Replicated> Pipeline<R> {
         input: RevokeAccessInput,
     ) -> Result<ServiceResponse<ChangedAccess>, ApiError> {
         steps::run::<Revoke, R>(self, Action::CreatePolicyVersion, caller, input).await
+    }
+
+    pub(crate) async fn revoke_access_grant(
+        &self,
+        caller: &Caller,
+        input: RevokeAccessGrantInput,
+    ) -> Result<ServiceResponse<ChangedAccess>, ApiError> {
+        steps::run::<RevokeSelected, R>(self, Action::CreatePolicyVersion, caller, input).await
     }
 }
 
@@ -194,24 +202,80 @@ fn parse_duration(seconds: Option<i64>) -> Result<Duration, ApiError> {
     })
 }
 
-struct Revoke(Edit);
+struct Revoke {
+    edit: Edit,
+    selection: Selection,
+    /// The levels of the grants that have been selected.
+    levels: Vec<AccessLevel>,
+}
 
 impl Procedure for Revoke {
     type Input = RevokeAccessInput;
     type Output = ChangedAccess;
 
     fn start(input: RevokeAccessInput, ctx: &RequestContext<'_>) -> Result<Self, ApiError> {
-        Edit::start(input.identity_name, input.secret_paths, ctx).map(Self)
+        let edit = Edit::start(input.identity_name, input.secret_paths, ctx)?;
+        Ok(Self { edit, selection: Selection::default(), levels: Vec::new() })
     }
 
     async fn plan(&mut self, ctx: &RequestContext<'_>) -> Result<Steps, ApiError> {
-        let mut drafts = Draft::load_all(&self.0.identity, ctx)?;
-        for path in &self.0.paths {
-            drafts.iter_mut().try_for_each(|draft| draft.revoke(path))?;
+        let mut drafts = Draft::load_all(&self.edit.identity, ctx)?;
+        for (path, terms) in drafts.iter().flat_map(|draft| draft.document.grants()) {
+            if self.edit.paths.contains(&path) && self.selection.includes(terms) && !self.levels.contains(&terms.level)
+            {
+                self.levels.push(terms.level);
+            }
+        }
+        for path in &self.edit.paths {
+            drafts.iter_mut().try_for_each(|draft| draft.revoke(path, self.selection))?;
             ctx.work.steps.take(STEPS_PER_EDIT * drafts.len() as u64);
             ctx.work.yield_if_needed().await?;
         }
-        self.0.plan_saving(drafts, ctx)
+        self.edit.plan_saving(drafts, ctx)
+    }
+
+    fn advance(&mut self, action: Action) {
+        self.edit.advance(action);
+    }
+
+    fn has_progressed(&self) -> bool {
+        !self.edit.written.is_empty()
+    }
+
+    async fn finish(self, ctx: Option<&RequestContext<'_>>) -> ChangedAccess {
+        // A path without a grant may be a folder whose slash was omitted.
+        let folders = self.edit.paths.difference(&self.edit.written).filter_map(SecretPath::as_folder);
+        let paths = self.edit.paths.iter().cloned().chain(folders).collect();
+        // Whoever ends only a write grant expects reading to go on.
+        let levels = match self.selection.level {
+            Some(level) => vec![level],
+            None if self.selection.is_temporary.is_some() && !self.levels.is_empty() => self.levels,
+            None => AccessLevel::ALL.to_vec(),
+        };
+        let warnings = match ctx {
+            Some(ctx) => review::after_revocation(ctx, &self.edit.identity, &paths, &levels).await.ok(),
+            None => None,
+        };
+        self.edit.into_output(warnings)
+    }
+}
+
+/// An operation of its own, because an older node would ignore a new field and revoke all grants.
+struct RevokeSelected(Revoke);
+
+impl Procedure for RevokeSelected {
+    type Input = RevokeAccessGrantInput;
+    type Output = ChangedAccess;
+
+    fn start(input: RevokeAccessGrantInput, ctx: &RequestContext<'_>) -> Result<Self, ApiError> {
+        let RevokeAccessGrantInput { identity_name, secret_paths, write, temporary } = input;
+        let level = write.map(|write| if write { AccessLevel::Write } else { AccessLevel::Read });
+        let all = Revoke::start(RevokeAccessInput { identity_name, secret_paths }, ctx)?;
+        Ok(Self(Revoke { selection: Selection { level, is_temporary: temporary }, ..all }))
+    }
+
+    async fn plan(&mut self, ctx: &RequestContext<'_>) -> Result<Steps, ApiError> {
+        self.0.plan(ctx).await
     }
 
     fn advance(&mut self, action: Action) {
@@ -219,18 +283,11 @@ impl Procedure for Revoke {
     }
 
     fn has_progressed(&self) -> bool {
-        !self.0.written.is_empty()
+        self.0.has_progressed()
     }
 
     async fn finish(self, ctx: Option<&RequestContext<'_>>) -> ChangedAccess {
-        // A path without a grant may be a folder whose slash was omitted.
-        let folders = self.0.paths.difference(&self.0.written).filter_map(SecretPath::as_folder);
-        let paths = self.0.paths.iter().cloned().chain(folders).collect();
-        let warnings = match ctx {
-            Some(ctx) => review::after_revocation(ctx, &self.0.identity, &paths).await.ok(),
-            None => None,
-        };
-        self.0.into_output(warnings)
+        self.0.finish(ctx).await
     }
 }
 
@@ -358,8 +415,8 @@ impl<'v> Draft<'v> {
         true
     }
 
-    fn revoke(&mut self, path: &SecretPath) -> Result<(), ApiError> {
-        if !self.document.revoke(path) {
+    fn revoke(&mut self, path: &SecretPath, selection: Selection) -> Result<(), ApiError> {
+        if !self.document.remove(path, |terms| selection.includes(terms)) {
             return Ok(());
         }
         if self.is_shared {

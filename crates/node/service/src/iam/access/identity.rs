@@ -139,6 +139,7 @@ impl IdentityName {
 }
 
 /// A user, group or role, which is displayed as `user/anna`.
+#[derive(Clone)]
 pub(super) struct Identity {
     pub(super) kind: Kind,
     pub(super) id: UniqueId,

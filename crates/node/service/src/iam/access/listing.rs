@@ -6,12 +6,14 @@ use api::access::{ListAccessGrantsInput, ListPathAccessInput};
 use api::responses;
 use policy::Policy;
 use state::{ManagedPolicy, PolicyRef};
-use types::{ApiError, ErrorCode, Namespace, Principal};
+use types::{ApiError, ErrorCode, Namespace};
 
 use super::document::{AccessLevel, GrantDocument, Terms, stored_text};
 use super::identity::{GRANT_POLICIES, Identity, authorize_on};
 use super::path::SecretPath;
-use super::reach::{Holder, Reach, STEPS_PER_ANALYSIS, Scope, actions, existing};
+use super::principals::{ConditionBudget, foreign_principals, may_simulate, own_account};
+use super::reach::{Reach, STEPS_PER_ANALYSIS, Scope, actions, existing};
+use super::survey::{Question, Way, survey};
 use crate::iam::pagination::{Listing, page_from};
 use crate::iam::validate::{Entity, IdentityRequest, Page, take_page};
 use crate::pipeline::authorize::access_analysis::cross_account_conditions;
@@ -19,7 +21,6 @@ use crate::pipeline::authorize::{Action, Authorized, must_be_allowed};
 use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::validate::Constraints;
 use crate::pipeline::{Read, RequestContext};
-use crate::secrets::access::{ConditionBudget, foreign_principals, may_simulate};
 
 /// Cost of parsing one byte of a policy.
 const STEPS_PER_BYTE: u64 = 32;
@@ -88,30 +89,21 @@ impl Read for ListPathAccess {
         let PathQuery(path) = &*query;
         let mut scopes = Scope::in_all_regions(path, ctx);
         let foreign = other_accounts(path, &scopes, ctx).await?;
+        let (arns, identities): (Vec<_>, Vec<_>) = own_account(ctx).into_iter().unzip();
+        let mut levels = Vec::new();
+        for level in AccessLevel::ALL {
+            levels.push((level, survey(ctx, Question::Path(&mut scopes, level), &identities).await?.into_iter()));
+        }
         let mut entries = Vec::new();
-        for (arn, identity) in own_account(ctx) {
+        for (arn, identity) in arns.iter().zip(&identities) {
             let name = identity.as_ref().map_or_else(|| "root".to_owned(), Identity::to_string);
-            let load = || match &identity {
-                Some(identity) => Holder::of(identity, ctx),
-                None => Ok(Holder::of_principal(Principal::Root(ctx.namespace.account), ctx)),
-            };
-            let holder = load()?;
-            for level in AccessLevel::ALL {
-                let Some(mut reach) = holder.reach(ctx, &mut scopes, level).await? else { continue };
-                may_simulate(ctx, &arn)?;
-                // The end of one statement is the end of the access only if no other takes its place.
-                let mut time = ctx.now;
-                while let Some(end) = reach.access.expiration.filter(|end| *end > time)
-                    && let Some(later) = load()?.at(end).reach(ctx, &mut scopes, level).await?
-                {
-                    if !later.is_as_wide_as(&reach) {
-                        entries.push(Entry { name: name.clone(), level, reach });
-                    }
-                    reach = later;
-                    time = end;
+            for (level, ways) in &mut levels {
+                for way in ways.next().unwrap_or_default() {
+                    may_simulate(ctx, arn)?;
+                    entries.push(Entry::new(name.clone(), *level, way));
                 }
-                entries.push(Entry { name: name.clone(), level, reach });
             }
+            ctx.work.yield_if_needed().await?;
         }
         entries.extend(foreign);
         let mut budget = ConditionBudget::default();
@@ -120,17 +112,6 @@ impl Read for ListPathAccess {
         }
         Ok(PathAccess(entries))
     }
-}
-
-/// Returns root, which has no [`Identity`], and every group, user and role, each with its ARN.
-fn own_account(ctx: &RequestContext<'_>) -> Vec<(String, Option<Identity>)> {
-    let state = ctx.state();
-    let account = ctx.namespace.account;
-    let groups = state.groups(account, None).map(|group| (group.arn(), group.id));
-    let users = state.users(account, None).map(|user| (user.arn(), user.id));
-    let roles = state.roles(account, None).map(|role| (role.arn(), role.id));
-    let identities = groups.chain(users).chain(roles).map(|(arn, id)| (arn, Identity::with_id(state, id)));
-    [(Principal::Root(account).arn(), None)].into_iter().chain(identities).collect()
 }
 
 /// Returns the principals of other accounts that the secrets' own policies admit. The response quotes those policies,
@@ -163,7 +144,7 @@ async fn other_accounts(
                     let allowed = |action: &Action| cross_account_conditions(ctx, *action, (&object, &policy), &arn);
                     if let Some(access) = actions(level).iter().find_map(allowed) {
                         let reach = Reach { access, is_partial: path.is_folder(), example: None };
-                        vacant.insert(Entry { name: name.clone(), level, reach });
+                        vacant.insert(Entry::new(name.clone(), level, Way::direct(reach)));
                     }
                 }
                 ctx.work.steps.take(STEPS_PER_ANALYSIS);
@@ -207,6 +188,13 @@ struct Entry {
     name: String,
     level: AccessLevel,
     reach: Reach,
+    through_roles: Vec<String>,
+}
+
+impl Entry {
+    fn new(name: String, level: AccessLevel, way: Way) -> Self {
+        Self { name, level, through_roles: way.role_names(), reach: way.reach }
+    }
 }
 
 responses! {
@@ -236,5 +224,6 @@ responses! {
         "Conditions": entry.reach.access.conditions,
         "Reason": entry.reach.access.reason,
         "Expiration": entry.reach.access.expiration,
+        "ThroughRoles": entry.through_roles,
     }
 }

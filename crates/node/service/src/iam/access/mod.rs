@@ -9,11 +9,14 @@ mod grants;
 mod identity;
 mod listing;
 mod path;
+mod principals;
 mod reach;
 mod remedies;
 mod removal;
 pub(crate) mod repetition;
 mod review;
 mod steps;
+mod survey;
 
 pub(crate) use listing::{ListAccessGrants, ListPathAccess};
+pub(crate) use principals::ListAllowedPrincipals;

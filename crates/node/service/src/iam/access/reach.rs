@@ -72,6 +72,7 @@ impl<'v> Scope<'v> {
 }
 
 /// The access that an identity has to a path.
+#[derive(Clone)]
 pub(super) struct Reach {
     pub(super) access: AccessConditions,
     /// True if it is limited to some of a folder's secrets.
@@ -146,7 +147,7 @@ impl<'v> Holder<'v> {
     ) -> Result<Option<Reach>, ApiError> {
         for action in actions(level) {
             for scope in scopes.iter() {
-                if let Some(access) = self.analyze(ctx, scope, *action, &scope.whole()).await? {
+                if let Some(access) = self.analyze(ctx, &scope.namespace, *action, &scope.whole()).await? {
                     return Ok(Some(Reach { access, is_partial: false, example: None }));
                 }
             }
@@ -187,14 +188,16 @@ impl<'v> Holder<'v> {
                     return Ok(Some(not_analyzed()));
                 }
                 let is_candidate = *may_admit || prefixes.iter().any(|prefix| secret.arn.as_str().starts_with(prefix));
-                if is_candidate && let Some(access) = self.analyze(ctx, scope, *action, &existing(secret)).await? {
+                if is_candidate
+                    && let Some(access) = self.analyze(ctx, &scope.namespace, *action, &existing(secret)).await?
+                {
                     return Ok(Some(Reach { access, is_partial: true, example: Some(secret.name.clone()) }));
                 }
                 ctx.work.yield_if_needed().await?;
             }
             for pattern in patterns.iter().filter(|pattern| pattern.starts_with(&folder)) {
                 let example = missing(pattern.replace(['*', '?'], "~"));
-                if let Some(access) = self.analyze(ctx, scope, *action, &example).await? {
+                if let Some(access) = self.analyze(ctx, &scope.namespace, *action, &example).await? {
                     return Ok(Some(Reach { access, is_partial: true, example: None }));
                 }
             }
@@ -203,20 +206,13 @@ impl<'v> Holder<'v> {
         Ok(None)
     }
 
-    /// Returns the roles of the account that the identity may assume directly.
-    pub(super) async fn assumable_roles(&self, caller: &RequestContext<'_>) -> Result<Vec<Identity>, ApiError> {
+    /// Returns the conditions under which the identity may assume a role.
+    pub(super) fn assumption(&self, caller: &RequestContext<'_>, role: &Identity) -> Option<AccessConditions> {
+        caller.work.steps.take(STEPS_PER_ANALYSIS);
+        let role = caller.state().role(&role.id)?;
         let ctx = self.context(caller, &caller.namespace);
-        let analysis = self.analysis(&ctx);
-        let mut assumable = Vec::new();
-        for role in Vec::from_iter(ctx.state().roles(ctx.namespace.account, None)) {
-            let object = Object::Role(RoleObject { arn: role.arn().into(), role: Some(role) });
-            if analysis.on(Action::AssumeRole, &object).is_some() && self.principal.unique_id() != Some(role.id) {
-                assumable.extend(Identity::with_id(ctx.state(), role.id));
-            }
-            ctx.work.steps.take(STEPS_PER_ANALYSIS);
-            ctx.work.yield_if_needed().await?;
-        }
-        Ok(assumable)
+        self.analysis(&ctx)
+            .on(Action::AssumeRole, &Object::Role(RoleObject { arn: role.arn().into(), role: Some(role) }))
     }
 
     fn context<'c>(&self, caller: &'c RequestContext<'_>, namespace: &Namespace) -> RequestContext<'c> {
@@ -225,16 +221,16 @@ impl<'v> Holder<'v> {
         ctx
     }
 
-    async fn analyze(
+    pub(super) async fn analyze(
         &self,
         caller: &RequestContext<'_>,
-        scope: &Scope<'_>,
+        namespace: &Namespace,
         action: Action,
         object: &Object<'_>,
     ) -> Result<Option<AccessConditions>, ApiError> {
         caller.work.steps.take(STEPS_PER_ANALYSIS);
         caller.work.yield_if_needed().await?;
-        let ctx = self.context(caller, &scope.namespace);
+        let ctx = self.context(caller, namespace);
         Ok(self.analysis(&ctx).with_keys(caller, action, object))
     }
 

@@ -76,11 +76,19 @@ impl Procedure for Removal {
     type Output = RemovedIdentity;
 
     fn start(input: RemoveIdentityInput, ctx: &RequestContext<'_>) -> Result<Self, ApiError> {
-        let identity = IdentityName::parse(input.identity_name)?.resolve_even_deleted(ctx, |kind| match kind {
+        let (name, expected_id) = match input.identity_name.as_deref().and_then(|given| given.split_once(':')) {
+            Some((name, id)) => (Some(name.to_owned()), Some(id)),
+            None => (input.identity_name.clone(), None),
+        };
+        let identity = IdentityName::parse(name)?.resolve_even_deleted(ctx, |kind| match kind {
             Kind::User => Action::DeleteUser,
             Kind::Group => Action::DeleteGroup,
             Kind::Role => Action::DeleteRole,
         })?;
+        if expected_id.is_some_and(|expected| expected != identity.id.as_str()) {
+            let message = format!("The name {identity} now belongs to another identity. Nothing was removed.");
+            return Err(ApiError::new(ErrorCode::NoSuchEntity, message));
+        }
         if caller_depends_on(identity.id, ctx) {
             let message = format!("You cannot remove {identity}, because your own access depends on it.");
             return Err(ApiError::new(ErrorCode::InvalidInput, message));

@@ -12,6 +12,7 @@ use super::identity::{Identity, Kind};
 use super::path::SecretPath;
 use super::reach::{Holder, Reach, STEPS_PER_ANALYSIS, Scope, existing};
 use super::remedies;
+use super::survey::{Question, survey, with_assumable_roles};
 use crate::pipeline::RequestContext;
 use crate::pipeline::authorize::access_analysis::Analysis;
 use crate::pipeline::authorize::questions::optional;
@@ -91,29 +92,25 @@ pub(super) async fn after_revocation(
     ctx: &RequestContext<'_>,
     identity: &Identity,
     paths: &BTreeSet<SecretPath>,
+    levels: &[AccessLevel],
 ) -> Result<Vec<String>, ApiError> {
-    let holder = Holder::of(identity, ctx)?;
-    let roles = holder.assumable_roles(ctx).await?;
+    let identities = with_assumable_roles(ctx, identity).await?;
     let mut warnings = Vec::new();
     for path in paths {
         let mut scopes = Scope::in_all_regions(path, ctx);
-        for level in AccessLevel::ALL {
-            if let Some(reach) = holder.reach(ctx, &mut scopes, level).await? {
-                let remedy = remedies::describe(ctx, identity, (path, &mut scopes), level).await?;
-                warnings.push(format!("{identity} still has {}. {remedy}", describe(&reach, level, path, ctx)));
-                continue;
-            }
-            for role in &roles {
-                if let Some(reach) = Holder::of(role, ctx)?.reach(ctx, &mut scopes, level).await? {
-                    let access = describe(&reach, level, path, ctx);
-                    let remedy = remedies::describe(ctx, role, (path, &mut scopes), level).await?;
-                    warnings.push(format!(
-                        "{identity} can still assume {role}, which has {access}. {remedy} If the role needs that \
-                         access, change its trust policy and revoke its sessions instead."
-                    ));
-                    break;
-                }
-            }
+        for &level in levels {
+            let ways = survey(ctx, Question::Path(&mut scopes, level), &identities).await?;
+            let Some(way) = ways.first().and_then(|own| own.first()) else { continue };
+            let access = describe(&way.reach, level, path, ctx);
+            let holder = way.through.last().unwrap_or(identity);
+            let remedy = remedies::describe(ctx, holder, (path, &mut scopes), level).await?;
+            warnings.push(match way.role_names().join(" and then ").as_str() {
+                "" => format!("{identity} still has {access}. {remedy}"),
+                roles => format!(
+                    "{identity} can still assume {roles}, which has {access}. {remedy} If the role needs that access, \
+                     change its trust policy and revoke its sessions instead."
+                ),
+            });
         }
     }
     Ok(warnings)

@@ -171,6 +171,8 @@ pub(super) fn add(record: &mut Record, action: &str) {
         };
         for value in values {
             let Value::Text(text) = value else { continue };
+            // A removal can append the identity's unique ID.
+            let text = if *parameter == "identityName" { text.split(':').next().unwrap_or_default() } else { text };
             if !text.is_empty() && bytes < ADDED_BYTES {
                 bytes += text.len() + kind.len();
                 found.push(named(kind, shortened(text)));

@@ -40,6 +40,7 @@ const THEIR_ACCOUNT: &str = "its own account allows it too";
 const NOT_ANALYZED: &str = "its policies allow it (they exceed the work limit of this analysis)";
 
 /// The conditions under which a principal is allowed.
+#[derive(Clone)]
 pub(crate) struct AccessConditions {
     /// Conditions that a request must meet. Empty if access is unconditional.
     pub(crate) conditions: Vec<String>,

@@ -9,11 +9,11 @@ use api::{OPERATIONS, Output, RequestInput, Value, Writer};
 use types::ApiError;
 
 use crate::cloudwatch::{DescribeAlarmHistory, DescribeAlarms, PutCompositeAlarm, PutMetricAlarm};
+use crate::iam::ListAllowedPrincipals;
 use crate::iam::ListPathAccess;
 use crate::operations::{UseCaseVisitor, visit_use_cases};
 use crate::pipeline::authorize::Target;
 use crate::pipeline::{Read, UseCase, Write};
-use crate::secrets::ListAllowedPrincipals;
 use crate::tests::cloudwatch::alarm_on;
 use crate::tests::support::principals::{People, denied};
 use crate::tests::support::world::text;

@@ -11,7 +11,7 @@ use state::IdentityChange;
 use types::{IdentityKind, Steps, UniqueId, limits};
 
 use super::{create_group, grant, revoke};
-use crate::iam::ListPathAccess;
+use crate::iam::{ListAllowedPrincipals, ListPathAccess};
 use crate::kms::CreateGrant;
 use crate::kms::messages::CreateGrantInput;
 use crate::pipeline::Call;
@@ -20,7 +20,7 @@ use crate::pipeline::authorize::Action;
 use crate::pipeline::budget::RequestBudget;
 use crate::pipeline::caller::Caller;
 use crate::secrets::messages::{CreateSecretInput, GetSecretValueInput, TagInput, UpdateSecretInput};
-use crate::secrets::{CreateSecret, GetSecretValue, ListAllowedPrincipals, SearchSecrets, UpdateSecret};
+use crate::secrets::{CreateSecret, GetSecretValue, SearchSecrets, UpdateSecret};
 use crate::sts::messages::AssumeRoleInput;
 use crate::sts::operations::AssumeRole;
 use crate::tests::sts::sessions::in_session;

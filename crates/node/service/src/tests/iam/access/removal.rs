@@ -99,3 +99,22 @@ async fn refused_removal_changes_nothing() {
     remove(&people, &people.world.caller, "admins").await.unwrap();
     assert!(people.world.state().user(&people.user).unwrap().groups.is_empty());
 }
+
+#[tokio::test]
+async fn removal_by_id_spares_a_namesake() {
+    let people = with_deletable_key();
+    let group = create_group(&people, "team");
+    let caller = people.world.caller.with_fresh_deadline();
+    for (name, id) in [("user/ann", people.user), ("role/app", people.role), ("group/team", group)] {
+        let remove = |id: &str| {
+            let input = RemoveIdentityInput { identity_name: Some(format!("{name}:{id}")), dry_run: None };
+            people.world.pipeline.remove_identity(&caller, input)
+        };
+        let refused = Box::pin(remove("AIDAOFANEARLIERONE")).await.err().map(|error| error.code);
+        assert_eq!(refused, Some(ErrorCode::NoSuchEntity), "{name}");
+        assert!(people.world.state().permissions(&id).is_some(), "{name}");
+
+        Box::pin(remove(id.as_str())).await.unwrap();
+        assert!(people.world.state().permissions(&id).is_none(), "{name}");
+    }
+}

@@ -1,11 +1,13 @@
 //! Grants that end by themselves.
 
-use api::access::{GrantTemporaryAccessInput, ListAccessGrantsInput, ListPathAccessInput};
-use serde_json::Value;
+use api::access::{GrantTemporaryAccessInput, ListAccessGrantsInput, ListPathAccessInput, RevokeAccessGrantInput};
+use api::console::ListAllowedPrincipalsInput;
+use serde_json::{Value, json};
 use types::{ApiError, ErrorCode};
 
 use super::{create_group, grant, revoke};
-use crate::iam::{ListAccessGrants, ListPathAccess};
+use crate::iam::messages::CreateRoleInput;
+use crate::iam::{CreateRole, ListAccessGrants, ListAllowedPrincipals, ListPathAccess};
 use crate::tests::access_model::api::to_json;
 use crate::tests::support::principals::{People, denied, put};
 use crate::tests::support::world::{account, text};
@@ -163,4 +165,48 @@ async fn invalid_duration_changes_nothing() {
         assert_eq!(grant_for(&people, SECRET, "ann", false, seconds).await.unwrap_err().code, ErrorCode::InvalidInput);
     }
     assert_eq!(people.world.cluster.lock().proposals, 0);
+}
+
+#[tokio::test]
+async fn each_grant_is_revoked_alone() {
+    for (write, temporary, may_write) in
+        [(Some(true), None, false), (None, Some(true), false), (None, Some(false), true)]
+    {
+        let people = people().await;
+        grant(&people, SECRET, "ann", false).await.unwrap();
+        grant_for(&people, SECRET, "ann", true, HOUR).await.unwrap();
+
+        let secret_paths = Some(vec![SECRET.to_owned()]);
+        let input = RevokeAccessGrantInput { identity_name: text("ann"), secret_paths, write, temporary };
+        let caller = people.world.caller.with_fresh_deadline();
+        let revoked = people.world.pipeline.revoke_access_grant(&caller, input).await.unwrap().output;
+
+        assert!(can_read(&people).await);
+        assert_eq!(people.put_value(SECRET, "next").await.is_ok(), may_write);
+        // The write grant still allows what the revoked read grant did.
+        assert_eq!(revoked.warnings.len(), usize::from(may_write));
+    }
+}
+
+#[tokio::test]
+async fn access_through_a_chain_of_roles_is_listed_with_its_end() {
+    let people = people().await;
+    for (role, trusted) in [("gate", "user/ann"), ("on-call", "role/gate")] {
+        let principal = json!({"AWS": format!("arn:aws:iam::{}:{trusted}", account())});
+        let statement = json!({"Effect": "Allow", "Action": "sts:AssumeRole", "Principal": principal});
+        let document = Some(json!({"Version": "2012-10-17", "Statement": [statement]}).to_string());
+        let input =
+            CreateRoleInput { role_name: text(role), assume_role_policy_document: document, ..Default::default() };
+        people.world.write::<CreateRole>(input).await.unwrap();
+    }
+    let end = grant_for(&people, SECRET, "on-call", false, HOUR).await.unwrap()["Expiration"].take();
+
+    assert_eq!(listed_ends(&people).await, std::slice::from_ref(&end));
+    let input = ListAllowedPrincipalsInput { secret_id: text(SECRET), ..Default::default() };
+    let allowed = to_json(&people.world.read::<ListAllowedPrincipals>(input).await.unwrap());
+    let ann = allowed["Principals"].as_array().unwrap().iter().find(|one| one["Name"] == "ann").unwrap();
+    assert_eq!(ann["ThroughRoles"], json!(["role/gate", "role/on-call"]));
+    assert_eq!(ann["Expiration"], end);
+    let remaining = revoke(&people, SECRET, "ann").await.unwrap();
+    assert!(remaining.contains("can still assume role/gate and then role/on-call"), "{remaining}");
 }

@@ -45,10 +45,11 @@ const LONGEST_TURN: u64 = 1 << 27;
 const PROBE_STEPS: u64 = 2 * limits::DECISION_STEPS;
 
 /// Operations that bypass the table of use cases, each with a description of what limits its work.
-const OUTSIDE_THE_TABLE: [(&str, &str); 19] = [
+const OUTSIDE_THE_TABLE: [(&str, &str); 20] = [
     ("GrantAccess", "the step budget of its plan, and that of each IAM call"),
     ("GrantTemporaryAccess", "the step budget of its plan, and that of each IAM call"),
     ("RevokeAccess", "the step budget of its plan, and that of each IAM call"),
+    ("RevokeAccessGrant", "the step budget of its plan, and that of each IAM call"),
     ("RemoveIdentity", "the step budget of its plan, and that of each IAM call"),
     ("AssumeRoleWithWebIdentity", "a body of UNSIGNED_BODY_BYTES, and the limit on failed authentications"),
     ("SignIn", "a body of UNSIGNED_BODY_BYTES, the limit on failed authentications, and the pool of password hashes"),

@@ -403,7 +403,7 @@ matrix! {
     write i::DeleteLoginProfile: DeleteLoginProfileInput { user_name: USER };
     read s::DescribeSecretHistory: DescribeSecretHistoryInput { secret_id: SECRET } made;
     read s::ListSecretFields: ListSecretFieldsInput { secret_id: SECRET } made;
-    read s::ListAllowedPrincipals: ListAllowedPrincipalsInput { secret_id: SECRET } made;
+    read i::ListAllowedPrincipals: ListAllowedPrincipalsInput { secret_id: SECRET } made;
     read s::ExplainOwnAccess: ExplainOwnAccessInput { secret_id: SECRET, action_names: SECRET_ACTIONS };
 
     write m::SetAlarmState: SetAlarmStateInput { alarm_name: ALARM, state_value: |_| "OK".to_owned(), state_reason: INLINE };

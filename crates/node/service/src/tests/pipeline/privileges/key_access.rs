@@ -4,10 +4,10 @@ use api::console::ListAllowedPrincipalsInput;
 use state::{BuiltInPolicy, IdentityChange, PolicyRef};
 
 use crate::iam::ExplainDecision;
+use crate::iam::ListAllowedPrincipals;
 use crate::iam::messages::ExplainDecisionInput;
 use crate::kms::CreateGrant;
 use crate::kms::messages::CreateGrantInput;
-use crate::secrets::ListAllowedPrincipals;
 use crate::tests::support::principals::People;
 use crate::tests::support::world::text;
 
