@@ -3,11 +3,11 @@
 //! Requests and responses are the messages of `conclave.identity.v1`.
 
 pub use proto::identity::v1::{
-    GrantAccessRequest, GrantAccessResponse, GrantPolicy, GrantTemporaryAccessRequest,
-    GrantTemporaryAccessResponse, ListAccessGrantsRequest, ListAccessGrantsResponse, 
-    ListPathAccessRequest, ListPathAccessResponse, PathAccess, RemoveIdentityRequest,
+    ExposedSecret, GrantAccessRequest, GrantAccessResponse, GrantPolicy, GrantTemporaryAccessRequest,
+    GrantTemporaryAccessResponse, ListAccessGrantsRequest, ListAccessGrantsResponse, ListExposedSecretsRequest,
+    ListExposedSecretsResponse, ListPathAccessRequest, ListPathAccessResponse, PathAccess, RemoveIdentityRequest,
     RemoveIdentityResponse, RemovedItem, RevokeAccessGrantRequest, RevokeAccessGrantResponse, RevokeAccessRequest,
-    RevokeAccessResponse, TemporaryGrant,
+    RevokeAccessResponse, SeenSecret, TemporaryGrant,
 };
 
 use crate::messages::services;
@@ -29,5 +29,7 @@ services! {
         Read list_path_access(ListPathAccessRequest) -> ListPathAccessResponse;
         /// Revokes an identity's sessions, and deletes it with its credentials, memberships and grants.
         Idempotent remove_identity(RemoveIdentityRequest) -> RemoveIdentityResponse;
+        /// Compares the versions that someone has seen with what is live now.
+        Read list_exposed_secrets(ListExposedSecretsRequest) -> ListExposedSecretsResponse;
     }
 }

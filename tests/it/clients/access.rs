@@ -87,13 +87,14 @@ fn departure_lists_unchanged_secrets(cluster: &Cluster, admin: &Shell) -> String
     assert!(!anna.can_read("prod/shop"));
     let report = Shell::root(cluster).json("access remove anne --yes");
     let names = |list| report[list].as_array().unwrap().iter().map(|secret| &secret["name"]).collect::<Vec<_>>();
-    assert_eq!(names("secrets_to_change"), ["dev/kept", "dev/written", "prod/shop"]);
+    assert_eq!(names("secrets_to_change"), ["dev/changed", "dev/kept", "dev/written", "prod/shop"]);
     assert_eq!(report["complete"], true);
     // The new version still has the password that she has read.
     let text = Shell::root(cluster).text("access remove anne --yes");
     assert!(text.contains("\ndev/changed ") && !text.contains("dev/unread"), "{text}");
     assert!(text.contains("\ndev/moved (deleted) "), "{text}");
-    assert_eq!(names("secrets_to_review"), ["dev/changed", "dev/moved"]);
+    assert_eq!(names("secrets_to_review"), ["dev/moved"]);
+    assert_eq!(report["secrets_to_change"][0]["known_keys"], json!(["PASSWORD"]));
     password.to_owned()
 }
 

@@ -2,10 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use audit_event::Outcome;
 use serde_json::Value;
+use types::VersionId;
 
+use crate::seen::{Sighting, Sightings};
 use crate::sessions::{Sessions, caller_key};
-use crate::trail::{Trail, has_succeeded, text, was_interrupted};
+use crate::trail::{Trail, may_have_succeeded, text};
 
 /// The events in which the caller supplies the value of a new version.
 const WRITES: [&str; 3] = ["CreateSecret", "PutSecretValue", "UpdateSecret"];
@@ -13,50 +16,29 @@ const WRITES: [&str; 3] = ["CreateSecret", "PutSecretValue", "UpdateSecret"];
 const CREDENTIALS: [&str; 5] =
     ["CreateAccessKey", "CreateLoginProfile", "UpdateLoginProfile", "BindCertificate", "CreateAccount"];
 
-/// The time of the last read or write of each version. The version is `None` if a crash interrupted the request.
-pub(crate) type Versions = BTreeMap<Option<String>, String>;
-
 #[derive(Default)]
 pub(crate) struct Activity {
-    /// The account whose trail has the records.
-    pub(crate) account: Option<String>,
-    /// Keyed by the secret's ARN.
-    pub(crate) seen: BTreeMap<String, Versions>,
+    pub(crate) seen: Sightings,
     pub(crate) sessions: Sessions,
     /// The ARNs of the identities and accounts for which the caller has created a credential.
     pub(crate) credential_owners: BTreeSet<String>,
-    /// The times of the interrupted writes whose secret is unknown.
-    pub(crate) interrupted_writes: BTreeSet<String>,
+    /// The times of the writes whose outcome and secret are unknown.
+    pub(crate) unattributed_writes: BTreeSet<String>,
 }
 
 impl Activity {
     pub(crate) fn add(&mut self, event: &Value) {
-        if self.account.is_none() {
-            self.account = text(event, "/recipientAccountId").map(str::to_owned);
-        }
         let name = text(event, "/eventName").unwrap_or_default();
-        let time = text(event, "/eventTime").unwrap_or_default();
-        let version = text(event, "/additionalEventData/versionId");
-        let resource = text(event, "/resources/0/ARN");
         let arns = event["resources"].as_array().into_iter().flatten().filter_map(|resource| resource["ARN"].as_str());
         for arn in arns.filter(|arn| audit_event::is_read_of(event, arn)) {
-            self.add_version(arn, version, time);
+            let version = text(event, "/additionalEventData/versionId");
+            self.seen.add(arn, version.map_or(Sighting::Unknown, |id| Sighting::Version(id.to_owned())), event);
         }
-        if WRITES.contains(&name) && was_interrupted(event) {
-            // A new secret's ARN appears only in the response.
-            if let Some(arn) = resource.filter(|_| name != "CreateSecret") {
-                self.add_version(arn, None, time);
-            } else {
-                self.interrupted_writes.insert(time.to_owned());
-            }
-        } else if WRITES.contains(&name)
-            && let Some(arn) = text(event, "/responseElements/arn")
-            && version.is_some()
-        {
-            self.add_version(arn, version, time);
+        if WRITES.contains(&name) {
+            self.add_write(event);
         }
-        if CREDENTIALS.contains(&name) && (has_succeeded(event) || was_interrupted(event)) {
-            self.credential_owners.extend(resource.map(str::to_owned));
+        if CREDENTIALS.contains(&name) && may_have_succeeded(event) {
+            self.credential_owners.extend(text(event, "/resources/0/ARN").map(str::to_owned));
         }
         self.sessions.add(event);
     }
@@ -87,10 +69,27 @@ impl Activity {
         Ok(())
     }
 
-    fn add_version(&mut self, arn: &str, version: Option<&str>, time: &str) {
-        let last = self.seen.entry(arn.to_owned()).or_default().entry(version.map(str::to_owned)).or_default();
-        if time > last.as_str() {
-            time.clone_into(last);
+    fn add_write(&mut self, event: &Value) {
+        match Outcome::of_event(event) {
+            Outcome::Failed => {}
+            Outcome::Succeeded => {
+                let version = text(event, "/additionalEventData/versionId");
+                if let Some((arn, version)) = text(event, "/responseElements/arn").zip(version) {
+                    self.seen.add(arn, Sighting::Version(version.to_owned()), event);
+                }
+            }
+            Outcome::Unknown => {
+                // A new secret's ARN appears only in the response.
+                let is_new = event["eventName"] == "CreateSecret";
+                let Some(secret) = text(event, if is_new { "/requestParameters/name" } else { "/resources/0/ARN" })
+                else {
+                    return self.unattributed_writes.extend(text(event, "/eventTime").map(str::to_owned));
+                };
+                let token = text(event, "/requestParameters/clientRequestToken");
+                let token = token.filter(|token| VersionId::parse(token).is_ok());
+                let sighting = token.map_or(Sighting::Unknown, |token| Sighting::Attempt(token.to_owned()));
+                self.seen.add(secret, sighting, event);
+            }
         }
     }
 }

@@ -1,35 +1,44 @@
-//! Finds the secrets whose values a removed identity has read or written.
+//! Finds the secrets whose values a removed identity has read or written, and asks a node which of them are still live.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 use serde_json::Value;
 use types::Timestamp;
+use types::format::counted;
 
-use crate::activity::{Activity, Versions};
+use crate::activity::Activity;
+pub use crate::seen::SeenSecret;
 use crate::subjects::{self, Subject};
 use crate::trail::{Trail, creation_time, is_by, user_names};
 
 /// How many subjects of one name are examined. More than a few are workloads that share a session name.
 const MAX_SUBJECTS: usize = 10;
+/// The limit of ListExposedSecrets.
+const SECRETS_PER_REQUEST: usize = 100;
 
 /// The cluster, as the administrator may read it.
 pub trait Source: Trail {
-    /// Returns `None` if the secret does not exist. The region defaults to the administrator's.
-    fn describe(
-        &self,
-        region: Option<&str>,
-        secret: &str,
-    ) -> impl Future<Output = Result<Option<StoredSecret>, Self::Error>> + Send;
+    /// Calls ListExposedSecrets.
+    fn compare(&self, seen: &[SeenSecret]) -> impl Future<Output = Result<Comparison, Self::Error>> + Send;
 }
 
-/// A secret as DescribeSecret reports it.
+/// The response of ListExposedSecrets.
 #[derive(Debug)]
-pub struct StoredSecret {
-    pub arn: String,
-    pub is_scheduled_for_deletion: bool,
-    /// Each version's ID and staging labels.
-    pub versions: Vec<(String, Vec<String>)>,
+pub struct Comparison {
+    pub findings: Vec<Finding>,
+    pub examined: usize,
+}
+
+/// An entry of that response.
+#[derive(Debug, Default)]
+pub struct Finding {
+    pub position: usize,
+    pub arn: Option<String>,
+    pub state: String,
+    pub doubt: Option<String>,
+    pub known_keys: Vec<String>,
+    pub rotations_remaining: u64,
 }
 
 /// A user or role as RemoveIdentity reports it.
@@ -42,9 +51,9 @@ pub struct RemovedIdentity<'a> {
 
 #[derive(Debug, Default)]
 pub struct Exposure {
-    /// The secrets whose current or pending version the identity knows.
+    /// The secrets of which the identity knows, or may know, something that is still live.
     pub secrets: Vec<ExposedSecret>,
-    /// The secrets that have changed or been deleted since. A new version or a copy can keep the values.
+    /// The secrets that have been replaced or deleted since. Their values can still be valid elsewhere.
     pub changed: Vec<ExposedSecret>,
     /// The subjects that have signed in under a removed user's name. The lists include their secrets.
     pub sign_ins: Vec<SignIn>,
@@ -52,8 +61,6 @@ pub struct Exposure {
     pub since: Timestamp,
     /// Why secrets may be missing, or the person may still have access.
     pub gaps: Vec<String>,
-    /// Why secrets are not [certain](ExposedSecret::certain).
-    pub warnings: Vec<String>,
 }
 
 #[derive(Debug, Default, Serialize)]
@@ -62,10 +69,60 @@ pub struct ExposedSecret {
     pub region: String,
     pub arn: String,
     pub last_seen: String,
-    /// False if the version that was read could not be compared with the current one.
+    /// False if the secret is listed for lack of evidence.
     pub certain: bool,
+    /// Why it is not certain.
+    pub doubt: Option<String>,
     /// True if the secret no longer exists, or is scheduled for deletion.
     pub deleted: bool,
+    /// The keys that still have a known value, if the administrator may read the secret.
+    pub known_keys: Vec<String>,
+    /// The number of rotations after which the database rejects the known password.
+    pub rotations_remaining: u64,
+}
+
+impl ExposedSecret {
+    /// Describes what is known, and what it takes to end that.
+    pub fn remark(&self) -> String {
+        let mut parts = Vec::new();
+        if !self.known_keys.is_empty() {
+            parts.push(self.known_keys.join(", "));
+        }
+        if self.rotations_remaining > 0 {
+            parts.push(format!("the password works for {}", counted(self.rotations_remaining, "more rotation")));
+        }
+        parts.extend(self.doubt.clone());
+        parts.join("; ")
+    }
+
+    fn new(seen: &SeenSecret, finding: Finding) -> Self {
+        let arn = finding.arn.unwrap_or_else(|| seen.secret_id.clone());
+        let region = arn.split(':').nth(3).unwrap_or(&seen.region).to_owned();
+        let name = match arn.split_once(":secret:") {
+            Some((_, tail)) => tail.rsplit_once('-').map_or(tail, |(name, _)| name),
+            None => &arn,
+        };
+        Self {
+            name: name.to_owned(),
+            region,
+            last_seen: seen.last_seen.clone(),
+            certain: finding.doubt.is_none(),
+            doubt: finding.doubt,
+            deleted: finding.state == "deleted",
+            known_keys: finding.known_keys,
+            rotations_remaining: finding.rotations_remaining,
+            arn,
+        }
+    }
+
+    fn merge(mut self, weaker: Self) -> Self {
+        self.last_seen = self.last_seen.max(weaker.last_seen);
+        self.rotations_remaining = self.rotations_remaining.max(weaker.rotations_remaining);
+        self.known_keys.extend(weaker.known_keys);
+        self.known_keys.sort();
+        self.known_keys.dedup();
+        self
+    }
 }
 
 #[derive(Debug, Serialize)]
@@ -190,10 +247,7 @@ impl<S: Source> Search<'_, S> {
     async fn finish(self) -> Exposure {
         let Self { source, activity, mut exposure } = self;
         exposure.gaps.extend(unfollowed(&activity));
-        for (arn, versions) in activity.seen {
-            let is_foreign = arn.split(':').nth(4) != activity.account.as_deref();
-            classify(source, arn, is_foreign, &versions, &mut exposure).await;
-        }
+        classify(source, &activity.seen.into_secrets(), &mut exposure).await;
         exposure
     }
 }
@@ -209,8 +263,8 @@ fn unfollowed(activity: &Activity) -> BTreeSet<String> {
             "the identity has created a credential of {owner}, and reads with that credential are not listed. Replace it"
         ));
     }
-    for time in &activity.interrupted_writes {
-        gaps.insert(format!("a request that a crash interrupted at {time} may have written a secret"));
+    for time in &activity.unattributed_writes {
+        gaps.insert(format!("a request at {time}, whose outcome is unknown, may have written a secret"));
     }
     gaps
 }
@@ -221,52 +275,42 @@ fn is_arn_of(arn: &str, kind: &str, name: &str) -> bool {
     segments.next() == Some(kind) && segments.next_back().is_some_and(|last| last.eq_ignore_ascii_case(name))
 }
 
-/// Adds a secret to the right list. A deleted secret is listed too, because its value may live on elsewhere.
-async fn classify(source: &impl Source, arn: String, is_foreign: bool, versions: &Versions, exposure: &mut Exposure) {
-    let region = arn.split(':').nth(3).unwrap_or_default().to_owned();
-    let tail = arn.split_once(":secret:").map_or(arn.as_str(), |(_, tail)| tail);
-    let name = tail.rsplit_once('-').map_or(tail, |(name, _)| name).to_owned();
-    let last_seen = versions.values().max().cloned().unwrap_or_default();
-    let mut secret = ExposedSecret { name, region, arn, last_seen, certain: true, deleted: false };
-    let stored = match describe(source, &secret, is_foreign).await {
-        Ok(stored) => stored.filter(|stored| !stored.is_scheduled_for_deletion),
-        Err(error) => {
-            exposure.warnings.push(format!("cannot tell whether {} has changed: {error}", secret.name));
-            secret.certain = false;
-            return exposure.secrets.push(secret);
-        }
-    };
-    let is_live = |stage: &String| stage == "AWSCURRENT" || stage == "AWSPENDING";
-    let live = stored.iter().flat_map(|stored| &stored.versions).filter(|(_, stages)| stages.iter().any(is_live));
-    let known_since = live.filter_map(|(id, _)| versions.get(&Some(id.clone()))).max();
-    let exists = stored.is_some_and(|stored| without_region(&stored.arn) == without_region(&secret.arn));
-    match (known_since, versions.get(&None)) {
-        (Some(time), _) => exposure.secrets.push(ExposedSecret { last_seen: time.clone(), ..secret }),
-        (None, Some(time)) if exists => {
-            exposure.secrets.push(ExposedSecret { last_seen: time.clone(), certain: false, ..secret });
-        }
-        (None, _) => exposure.changed.push(ExposedSecret { deleted: !exists, ..secret }),
+/// Asks the node about the secrets that were seen, and adds them to the right lists.
+async fn classify(source: &impl Source, seen: &[SeenSecret], exposure: &mut Exposure) {
+    let mut findings = Vec::new();
+    let mut rest = seen;
+    while !rest.is_empty() {
+        let batch = &rest[..rest.len().min(SECRETS_PER_REQUEST)];
+        let examined = match source.compare(batch).await {
+            Ok(comparison) => {
+                findings.extend(comparison.findings.into_iter().filter_map(|it| Some((batch.get(it.position)?, it))));
+                comparison.examined.clamp(1, batch.len())
+            }
+            Err(error) => {
+                exposure.gaps.push(format!("the secrets could not be compared with their current values: {error:#}"));
+                let doubtful = || Finding { doubt: Some("it could not be compared".to_owned()), ..Finding::default() };
+                findings.extend(rest.iter().map(|seen| (seen, doubtful())));
+                rest.len()
+            }
+        };
+        rest = &rest[examined..];
     }
-}
 
-/// Describes a secret. If it is gone, tries the caller's region, where the primary of a removed replica usually is.
-///
-/// Fails with the reason why the secret's state is unknown.
-async fn describe(
-    source: &impl Source,
-    secret: &ExposedSecret,
-    is_foreign: bool,
-) -> Result<Option<StoredSecret>, String> {
-    let described = match source.describe(Some(&secret.region), &secret.arn).await {
-        // Another account's secret also looks missing to a caller who may not see it.
-        Ok(None) if is_foreign => return Err("it belongs to another account".to_owned()),
-        Ok(None) => source.describe(None, &secret.name).await,
-        described => described,
-    };
-    described.map_err(|error| format!("{error:#}"))
-}
-
-/// Returns the part of an ARN that a secret shares with its replicas, but not with a later secret of its name.
-fn without_region(arn: &str) -> Option<&str> {
-    arn.splitn(5, ':').nth(4)
+    // Reads in several regions lead to the same secret.
+    let mut merged = BTreeMap::<(String, String), (bool, ExposedSecret)>::new();
+    for (seen, finding) in findings {
+        let is_live = !["changed", "deleted"].contains(&finding.state.as_str());
+        let mut secret = ExposedSecret::new(seen, finding);
+        let key = (secret.region.clone(), secret.arn.clone());
+        let mut was_live = false;
+        if let Some((is_other_live, other)) = merged.remove(&key) {
+            was_live = is_other_live;
+            let is_other_stronger = (is_other_live, other.certain) > (is_live, secret.certain);
+            secret = if is_other_stronger { other.merge(secret) } else { secret.merge(other) };
+        }
+        merged.insert(key, (is_live || was_live, secret));
+    }
+    for (is_live, secret) in merged.into_values() {
+        if is_live { exposure.secrets.push(secret) } else { exposure.changed.push(secret) }
+    }
 }

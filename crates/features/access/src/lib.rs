@@ -11,6 +11,7 @@ pub mod granted;
 pub mod group;
 pub mod hint;
 mod identity;
+mod seen;
 pub mod sessions;
 pub mod subjects;
 pub mod trail;

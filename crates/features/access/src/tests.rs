@@ -6,7 +6,7 @@ use std::task::{Context, Poll, Waker};
 use serde_json::{Value, json};
 use types::Timestamp;
 
-use crate::exposure::{self, Exposure, RemovedIdentity, Source, StoredSecret};
+use crate::exposure::{self, Comparison, Exposure, Finding, RemovedIdentity, SeenSecret, Source};
 use crate::group::unexpired_sessions;
 use crate::trail::{Filter, Trail};
 
@@ -17,10 +17,12 @@ const SECRET: &str = "arn:aws:secretsmanager:us-east-1:123456789012:secret:db-Ab
 const EXPIRY: Timestamp = Timestamp::from_millis(1_722_517_509_000);
 
 #[test]
-fn interrupted_write_is_listed_as_uncertain() {
-    let exposure = remove_ann(vec![failed("PutSecretValue", "OutcomeUnknown")]);
-    let [secret] = &exposure.secrets[..] else { panic!("{exposure:?}") };
-    assert!(!secret.certain);
+fn write_with_an_unknown_outcome_is_listed() {
+    for code in ["OutcomeUnknown", "InternalServiceError", "RequestAbandoned"] {
+        let exposure = remove_ann(vec![failed("PutSecretValue", code)]);
+        let [secret] = &exposure.secrets[..] else { panic!("{code}: {exposure:?}") };
+        assert!(!secret.certain, "{code}");
+    }
 }
 
 #[test]
@@ -132,7 +134,13 @@ impl Trail for Recorded {
 }
 
 impl Source for Recorded {
-    async fn describe(&self, _: Option<&str>, _: &str) -> Result<Option<StoredSecret>, String> {
-        Ok(Some(StoredSecret { arn: SECRET.to_owned(), is_scheduled_for_deletion: false, versions: Vec::new() }))
+    /// Finds every secret live, and certainly so if a version is named.
+    async fn compare(&self, seen: &[SeenSecret]) -> Result<Comparison, String> {
+        let finding = |(position, seen): (usize, &SeenSecret)| Finding {
+            position,
+            doubt: seen.any_version_until.map(|_| "unknown version".to_owned()),
+            ..Finding::default()
+        };
+        Ok(Comparison { findings: seen.iter().enumerate().map(finding).collect(), examined: seen.len() })
     }
 }

@@ -105,7 +105,7 @@ pub(crate) fn object(text: &str) -> Option<Object<'_>> {
     if text.starts_with('{') { serde_json::from_str(text).ok() } else { None }
 }
 
-fn array(raw: &str) -> Option<Vec<&RawValue>> {
+pub(crate) fn array(raw: &str) -> Option<Vec<&RawValue>> {
     if raw.starts_with('[') { serde_json::from_str(raw).ok() } else { None }
 }
 

@@ -9,6 +9,7 @@
 //! those limits the diff is coarser, but still covers every difference.
 
 pub mod folder;
+mod fragments;
 mod keys;
 mod outline;
 mod stale;
@@ -25,6 +26,7 @@ use types::text::strip_byte_order_mark;
 use types::value_text::with_json_boolean;
 use zeroize::Zeroizing;
 
+pub use crate::fragments::Fragments;
 pub use crate::keys::{KeyChanges, LostType, lost_type};
 pub use crate::outline::Outline;
 pub use crate::stale::{Followed, StaleCopy, follow_changes};

@@ -459,7 +459,7 @@ fn test_timed_out() -> Failure {
 }
 
 /// Returns the name of the user that alternates with `user`.
-fn alternate(user: &str) -> String {
+pub fn alternate(user: &str) -> String {
     user.strip_suffix(CLONE_SUFFIX).map_or_else(|| format!("{user}{CLONE_SUFFIX}"), str::to_owned)
 }
 

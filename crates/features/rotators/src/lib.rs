@@ -45,6 +45,7 @@ use egress::DefaultEgress;
 use limiter::Bounded;
 use subprocess::Isolated;
 
+pub use built_in::alternate as alternate_user;
 pub use config::{Config, Database, InvalidConfig, Kind, RotatorAllowlist};
 pub use egress::{PendingFilter, RotatorEgress};
 pub use subprocess::{ChildCommand, helper_main};

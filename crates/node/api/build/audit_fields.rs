@@ -231,6 +231,7 @@ pub(crate) const RECORDED: &[&str] = &[
     "SecretIdList",
     "SecretPath",
     "SecretPaths",
+    "SeenSecrets",
     "SerialNumber",
     "SetAsDefault",
     "Shares",

@@ -98,11 +98,6 @@ impl Visit<'_> {
         self.call_if(input, |_| Ok(())).await
     }
 
-    /// Like [`Self::call`], in another region.
-    pub(crate) async fn call_in<I: RequestInput>(&self, region: Region, input: I) -> Result<Doc, ApiError> {
-        Box::pin(self.send(region, request_for(input)?, I::OPERATION)).await
-    }
-
     /// Like [`Self::call`], for a write on which `set_precondition` sets a condition.
     pub(crate) async fn call_if<I: RequestInput>(
         &self,
@@ -111,12 +106,12 @@ impl Visit<'_> {
     ) -> Result<Doc, ApiError> {
         let mut request = request_for(input)?;
         set_precondition(&mut request)?;
-        Box::pin(self.send(self.region.clone(), request, I::OPERATION)).await
+        Box::pin(self.send(request, I::OPERATION)).await
     }
 
-    async fn send(&self, region: Region, mut request: Request, operation: usize) -> Result<Doc, ApiError> {
+    async fn send(&self, mut request: Request, operation: usize) -> Result<Doc, ApiError> {
         let attempt = Attempt::of(&OPERATIONS[operation], &mut request);
-        let response = self.service.call(&caller(self.head, region), request).await;
+        let response = self.service.call(&caller(self.head, self.region.clone()), request).await;
         if response.as_ref().is_err_and(|error| error.code == ErrorCode::AccessDenied) {
             attempt.denied(self);
         }

@@ -156,8 +156,8 @@ async function teamWorkflow(root, explore) {
   await root.textbox("Type “maria” to confirm").fill("maria");
   await root.send("Delete user");
   const listed = (table) => root.getByRole("table").nth(table).getByRole("link").allInnerTexts();
-  assert.deepEqual([await listed(0), await listed(1)], [["dev/shop"], ["dev/changed"]]);
-  await root.sees("Review these secrets.");
+  assert.deepEqual(await listed(0), ["dev/changed", "dev/shop"]);
+  await root.sees("TOKEN");
 }
 
 module.exports = { teamWorkflow };

@@ -460,6 +460,7 @@ operations! {
     // Access by path
     read iam::ListAccessGrants;
     read iam::ListPathAccess;
+    read secrets::ListExposedSecrets;
 
     // Console
     read secrets::SearchSecrets;

@@ -42,9 +42,18 @@ pub(super) fn open(
     version: &Version,
     ctx: &RequestContext<'_>,
 ) -> Result<Option<SecretValue>, ApiError> {
+    may_decrypt_version(secret, version, ctx)?;
+    open_for_comparison(secret, version, ctx)
+}
+
+/// Like [`open`], without checking the caller's permissions. The value must not leave the node.
+pub(super) fn open_for_comparison(
+    secret: &Secret,
+    version: &Version,
+    ctx: &RequestContext<'_>,
+) -> Result<Option<SecretValue>, ApiError> {
     let Some(sealed) = &version.value else { return Ok(None) };
     let Some(wrap) = ctx.state().used_wrap(secret, version) else { return Ok(None) };
-    may_decrypt_version(secret, version, ctx)?;
     let arn = ctx.state().sealed_under(secret, version);
     let wrapped = WrappedDataKey { arn, version: &version.id, by: wrap.by, wrapped_key: wrap.wrapped_key };
     ctx.vault.open(ctx.state(), &wrapped, sealed.kind, sealed.ciphertexts.value()).map(Some)
@@ -115,7 +124,11 @@ pub(crate) fn keys_unchanged_since(secret: &Secret, state: &State, since: u64) -
 
 /// Checks that the caller may use the key that decrypts a version. If that is the primary's key, the caller also needs
 /// access to the replica's configured key.
-fn may_decrypt_version(secret: &Secret, version: &Version, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
+pub(super) fn may_decrypt_version(
+    secret: &Secret,
+    version: &Version,
+    ctx: &RequestContext<'_>,
+) -> Result<(), ApiError> {
     let Some(wrap) = ctx.state().used_wrap(secret, version) else { return Ok(()) };
     let arn = ctx.state().sealed_under(secret, version);
     if wrap.is_borrowed {

@@ -1,11 +1,10 @@
 //! Runs the search for the secrets that a removed identity knows, and reports what it could not cover.
 
-use access::exposure::{self, Exposure, RemovedIdentity, Source, StoredSecret};
+use access::exposure::{self, Comparison, Exposure, Finding, RemovedIdentity, SeenSecret, Source};
 use access::subjects::Subject;
 use client::Client;
-use client::access::RemoveIdentityResponse;
-use proto::from_wire_time;
-use types::ErrorCode;
+use client::access::{ListExposedSecretsRequest, RemoveIdentityResponse};
+use proto::{from_wire_time, to_wire_time};
 
 use crate::commands::audit::{ClusterTrail, Coverage};
 use crate::error::Incomplete;
@@ -55,9 +54,6 @@ fn report(found: anyhow::Result<Exposure>, searched: Coverage) -> KnownSecrets {
     for gap in &exposure.gaps {
         warn(&format!("this result is incomplete: {}", stdio::escape(gap)));
     }
-    for warning in &exposure.warnings {
-        warn(warning);
-    }
     let mut coverage = Coverage::default();
     coverage.add_since(searched, exposure.since);
     let is_complete = coverage.report(Some(period::now().since(exposure.since))) && exposure.gaps.is_empty();
@@ -65,16 +61,24 @@ fn report(found: anyhow::Result<Exposure>, searched: Coverage) -> KnownSecrets {
 }
 
 impl Source for ClusterTrail<'_> {
-    async fn describe(&self, region: Option<&str>, secret: &str) -> anyhow::Result<Option<StoredSecret>> {
-        let regional = region.map(|region| self.client.with_region(region)).transpose()?;
-        let described = match regional.as_ref().unwrap_or(self.client).describe_secret(secret).await {
-            Err(error) if error.code() == Some(ErrorCode::ResourceNotFound) => return Ok(None),
-            described => described?,
+    async fn compare(&self, seen: &[SeenSecret]) -> anyhow::Result<Comparison> {
+        let to_wire = |seen: &SeenSecret| client::access::SeenSecret {
+            region: seen.region.clone(),
+            secret_id: seen.secret_id.clone(),
+            version_ids: seen.version_ids.clone(),
+            attempted_version_ids: seen.attempted_version_ids.clone(),
+            any_version_until: seen.any_version_until.map(to_wire_time),
         };
-        Ok(Some(StoredSecret {
-            arn: described.arn,
-            is_scheduled_for_deletion: described.deleted_date.is_some(),
-            versions: described.version_ids_to_stages.into_iter().collect(),
-        }))
+        let request = ListExposedSecretsRequest { seen_secrets: seen.iter().map(to_wire).collect() };
+        let response = self.client.access().list_exposed_secrets(request).await?;
+        let findings = response.exposed_secrets.into_iter().map(|secret| Finding {
+            position: secret.position as usize,
+            arn: secret.arn,
+            state: secret.state,
+            doubt: secret.doubt,
+            known_keys: secret.known_keys,
+            rotations_remaining: secret.rotations_remaining.into(),
+        });
+        Ok(Comparison { findings: findings.collect(), examined: response.examined as usize })
     }
 }

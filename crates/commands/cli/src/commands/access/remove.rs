@@ -86,7 +86,9 @@ async fn remove_subject(client: &Client, removed: &Subject, output: Output) -> a
 /// Deletes the identity, and reports that at once, because the search that follows can take long.
 async fn delete(client: &Client, preview: &RemoveIdentityResponse, output: Output) -> anyhow::Result<()> {
     let identity = &preview.identity_name;
-    client.access().remove_identity(RemoveIdentityRequest { identity_name: identity.clone(), dry_run: false }).await?;
+    // The name may have passed to someone else since the preview, or may do so before a retry.
+    let identity_name = format!("{identity}:{}", preview.id);
+    client.access().remove_identity(RemoveIdentityRequest { identity_name, dry_run: false }).await?;
     if output == Output::Json {
         return Ok(());
     }
@@ -146,11 +148,11 @@ fn write_known(out: &mut dyn Write, identity: &str, known: &KnownSecrets) -> io:
         write_sign_ins(out, &exposure.sign_ins)?;
     }
     if !exposure.secrets.is_empty() {
-        writeln!(out, "Change these secrets. {identity} has read or written their current values:")?;
+        writeln!(out, "Change these secrets. {identity} knows values that are still in use:")?;
         write_secrets(out, &exposure.secrets)?;
     }
     if !exposure.changed.is_empty() {
-        writeln!(out, "Review these secrets. Newer versions or copies may have kept values that {identity} knows:")?;
+        writeln!(out, "Review these secrets. The old values that {identity} knows may still be valid elsewhere:")?;
         write_secrets(out, &exposure.changed)?;
     }
     if !exposure.secrets.is_empty() || !exposure.changed.is_empty() {
@@ -176,7 +178,7 @@ fn write_secrets(out: &mut dyn Write, secrets: &[ExposedSecret]) -> io::Result<(
             ExposedSecret { certain: false, .. } => " (may have changed)",
             _ => "",
         };
-        [format!("{}{mark}", secret.name), secret.region.clone(), secret.last_seen.clone()]
+        [format!("{}{mark}", secret.name), secret.region.clone(), secret.last_seen.clone(), secret.remark()]
     });
-    Table::new(["SECRET", "REGION", "LAST SEEN"]).with(rows).write(out)
+    Table::new(["SECRET", "REGION", "LAST SEEN", "KNOWN"]).with(rows).write(out)
 }

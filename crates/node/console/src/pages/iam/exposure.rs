@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use access::exposure::{self, Exposure, RemovedIdentity, Source, StoredSecret};
+use access::exposure::{self, Comparison, Exposure, Finding, RemovedIdentity, SeenSecret, Source};
 use access::trail::{Filter, Trail};
+use api::access::{ListExposedSecretsInput, SeenSecretInput};
 use api::audit::{LookupAttributeInput, SearchEventsInput};
-use api::secrets::DescribeSecretInput;
 use askama::Template;
 use axum::response::Response;
 use serde_json::Value;
@@ -98,23 +98,29 @@ impl Trail for ClusterTrail<'_> {
 }
 
 impl Source for ClusterTrail<'_> {
-    async fn describe(&self, region: Option<&str>, secret: &str) -> Result<Option<StoredSecret>, ApiError> {
-        let name = region.unwrap_or(self.visit.region.as_str());
-        let region = self.visit.regions().into_iter().find(|served| served.as_str() == name);
-        let region = region.ok_or_else(|| form_error("The region is no longer served."))?;
-        let described = match self.visit.call_in(region, input!(DescribeSecretInput { secret_id: secret })).await {
-            Err(error) if error.code == ErrorCode::ResourceNotFound => return Ok(None),
-            described => described?,
+    async fn compare(&self, seen: &[SeenSecret]) -> Result<Comparison, ApiError> {
+        let to_input = |seen: &SeenSecret| {
+            input!(SeenSecretInput {
+                region: seen.region.as_str(),
+                secret_id: seen.secret_id.as_str(),
+                version_ids: seen.version_ids.clone(),
+                attempted_version_ids: seen.attempted_version_ids.clone(),
+                any_version_until: seen.any_version_until,
+            })
         };
-        let stored = &described["Secret"];
-        let mut versions = Vec::new();
-        if let Doc::Map(stages_by_id) = &stored["VersionIdsToStages"] {
-            for (id, stages) in stages_by_id {
-                versions.push((id.clone(), stages.list().iter().map(Doc::to_string).collect()));
-            }
-        }
-        let is_scheduled_for_deletion = stored["DeletedDate"].is_present();
-        Ok(Some(StoredSecret { arn: stored["ARN"].to_string(), is_scheduled_for_deletion, versions }))
+        let seen_secrets: Vec<_> = seen.iter().map(to_input).collect();
+        let response = call!(self.visit, ListExposedSecretsInput { seen_secrets: seen_secrets })?;
+        let count = |number: &Doc| usize::try_from(number.integer()).unwrap_or(usize::MAX);
+        let optional = |text: &Doc| text.is_present().then(|| text.to_string());
+        let findings = response["ExposedSecrets"].list().iter().map(|secret| Finding {
+            position: count(&secret["Position"]),
+            arn: optional(&secret["Arn"]),
+            state: secret["State"].to_string(),
+            doubt: optional(&secret["Doubt"]),
+            known_keys: secret["KnownKeys"].list().iter().map(Doc::to_string).collect(),
+            rotations_remaining: secret["RotationsRemaining"].integer(),
+        });
+        Ok(Comparison { findings: findings.collect(), examined: count(&response["Examined"]) })
     }
 }
 

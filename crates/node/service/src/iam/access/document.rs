@@ -40,6 +40,11 @@ pub(super) struct Selection {
 }
 
 impl Selection {
+    /// Takes the fields of a request.
+    pub(super) fn new(write: Option<bool>, is_temporary: Option<bool>) -> Self {
+        Self { level: write.map(|write| if write { AccessLevel::Write } else { AccessLevel::Read }), is_temporary }
+    }
+
     pub(super) fn includes(self, terms: Terms) -> bool {
         self.level.is_none_or(|level| level == terms.level)
             && self.is_temporary.is_none_or(|is_temporary| is_temporary == terms.expiration.is_some())
@@ -123,19 +128,6 @@ impl GrantDocument {
         let mut document = self.header.clone();
         document["Statement"] = self.statements.clone().into();
         format!("{document:#}")
-    }
-
-    /// Removes the grants of a path that match a recorded request. `None` matches all. Returns whether there were any.
-    pub(super) fn revoke_as_recorded(
-        &mut self,
-        path: &SecretPath,
-        write: Option<bool>,
-        temporary: Option<bool>,
-    ) -> bool {
-        self.remove(path, |terms| {
-            write.is_none_or(|write| write == (terms.level == AccessLevel::Write))
-                && temporary.is_none_or(|temporary| temporary == terms.expiration.is_some())
-        })
     }
 
     /// Returns the grants, including expired ones.

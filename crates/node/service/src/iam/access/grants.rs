@@ -269,9 +269,8 @@ impl Procedure for RevokeSelected {
 
     fn start(input: RevokeAccessGrantInput, ctx: &RequestContext<'_>) -> Result<Self, ApiError> {
         let RevokeAccessGrantInput { identity_name, secret_paths, write, temporary } = input;
-        let level = write.map(|write| if write { AccessLevel::Write } else { AccessLevel::Read });
         let all = Revoke::start(RevokeAccessInput { identity_name, secret_paths }, ctx)?;
-        Ok(Self(Revoke { selection: Selection { level, is_temporary: temporary }, ..all }))
+        Ok(Self(Revoke { selection: Selection::new(write, temporary), ..all }))
     }
 
     async fn plan(&mut self, ctx: &RequestContext<'_>) -> Result<Steps, ApiError> {

@@ -3,7 +3,7 @@
 use state::IdentityChange;
 use types::{ApiError, ErrorCode, UniqueId, limits};
 
-use super::document::GrantDocument;
+use super::document::{GrantDocument, Selection};
 use super::identity::{GRANT_POLICIES, Identity};
 use super::path::SecretPath;
 use crate::pipeline::RequestContext;
@@ -26,11 +26,12 @@ pub(crate) fn next_revocation(
     ctx: &RequestContext<'_>,
 ) -> Result<Option<IdentityChange>, ApiError> {
     let identity = Identity::with_id(ctx.state(), id).ok_or(ErrorCode::NoSuchEntity)?;
+    let selection = Selection::new(write, temporary);
     for policy in identity.grant_policies(ctx) {
         let mut document = GrantDocument::of(policy)?;
         let mut has_changed = false;
         for path in paths {
-            has_changed |= document.revoke_as_recorded(&SecretPath::parse(path)?, write, temporary);
+            has_changed |= document.remove(&SecretPath::parse(path)?, |terms| selection.includes(terms));
         }
         if !has_changed {
             continue;

@@ -70,6 +70,8 @@ pub(super) struct Held {
     material: Material,
     /// The chain by which it was obtained, starting with the first credential.
     pub(super) ways: Vec<Way>,
+    /// The access key or certificate that it descends from.
+    source: Option<String>,
 }
 
 #[derive(Clone)]
@@ -147,15 +149,62 @@ impl Site {
             Some(parent) => Box::pin(self.derive(person, way, parent)).await?,
             None => Box::pin(self.start_chain(person, way)).await?,
         };
+        let source = match (way, &material) {
+            (Way::AccessKey | Way::ServiceKey, Material::Key(key)) => Some(key.id.clone()),
+            (Way::Certificate, Material::Certificate { uri, .. }) => Some(uri.clone()),
+            _ => parent.as_ref().and_then(|parent| parent.source.clone()),
+        };
         let mut ways = parent.map(|parent| parent.ways).unwrap_or_default();
         ways.push(way);
-        let held = Held { material, ways };
+        let held = Held { material, ways, source };
         // The trail links the name of a web identity session to its subject only through the session's requests.
         if way == Way::WebIdentity {
             call!(self.world, held.caller(), read GetCallerIdentity {}).unwrap();
         }
         self.people[person].credentials.push(held.clone());
         Some(held)
+    }
+
+    /// Revokes an access key or a certificate. All that descends from it must stop working, and nothing else.
+    pub(super) async fn revoke_any_credential(&mut self, person: usize) {
+        let is_long_term = |held: &Held| matches!(held.ways[..], [Way::AccessKey | Way::Certificate]);
+        let Some(Held { source: Some(source), ways, .. }) = self.pick_parent(person, is_long_term) else { return };
+        let Identity { account, name, .. } = self.people[person].identity.clone();
+        let mut working = Vec::new();
+        for held in &self.people[person].credentials {
+            if self.works(held).await {
+                working.push(held.clone());
+            }
+        }
+
+        let is_deletion = self.rng.bool();
+        let root = &self.roots[account];
+        let revoked = match ways[0] {
+            Way::Certificate => call!(self.world, root, write iam::UnbindCertificate { certificate_uri: &source }),
+            _ if is_deletion => {
+                call!(self.world, root, write iam::DeleteAccessKey { user_name: name, access_key_id: &source })
+            }
+            _ => call!(self.world, root, write iam::UpdateAccessKey {
+                user_name: name, access_key_id: &source, status: "Inactive",
+            }),
+        };
+        // It may have been revoked before.
+        if revoked.is_err() {
+            return;
+        }
+
+        for held in working {
+            let descends = held.source.as_ref() == Some(&source);
+            if self.works(&held).await == descends {
+                let problem = if descends { "survives its source" } else { "ends with another credential" };
+                self.violations.push(format!("{:?} {problem}", held.ways));
+            }
+        }
+        Box::pin(self.obtain(person, ways[0])).await;
+    }
+
+    pub(super) async fn works(&self, held: &Held) -> bool {
+        call!(self.world, held.caller(), read GetCallerIdentity {}).is_ok()
     }
 
     fn pick_parent(&mut self, person: usize, is_suitable: impl Fn(&Held) -> bool) -> Option<Held> {

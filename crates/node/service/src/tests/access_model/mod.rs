@@ -1,23 +1,29 @@
 //! A seeded model that checks the answers to "who can read this?" and "what did they know?".
 //!
-//! People obtain credentials in every [`Way`], and read and write secrets, while an administrator changes policies and
-//! moves secrets. The model never predicts a decision. It notes what succeeded, without consulting the access analysis
+//! People obtain credentials in every [`Way`], and read, watch and write secrets, while an administrator changes
+//! policies, and moves, replicates and rotates secrets. The model never predicts a decision. It notes what succeeded, without consulting the access analysis
 //! or the audit trail, and then requires that:
 //!
 //! * whoever has read a secret is in its access list at that moment;
 //! * nobody can read a secret after the end that the list gives for their access;
 //! * every value that a person has seen is in the lists of their removal, unless that is incomplete;
-//! * after a complete removal, none of the person's credentials works.
+//! * a secret is among those to change exactly if its application or database still accepts something that they have seen;
+//! * the database stops accepting it after the stated number of rotations;
+//! * a session ends with the key or certificate that it descends from;
+//! * after a complete removal, none of the person's credentials or watches works.
 //!
 //! A new kind of permission therefore needs only a way to create it: a statement in `policies`, or a [`Step`].
 
 pub(super) mod api;
 mod coverage;
 mod credentials;
+mod database;
 mod departure;
 mod policies;
+mod regions;
 mod secrets;
 mod site;
+mod watches;
 
 use std::sync::Arc;
 
@@ -26,7 +32,7 @@ use self::site::Site;
 use crate::tests::sign_in::sso::provider::Provider;
 
 const SEEDS: u64 = 8;
-const STEPS: usize = 120;
+const STEPS: usize = 150;
 /// Hashing a password takes as long as a whole run, so only one seed in this many uses passwords.
 const SEEDS_PER_PASSWORD: u64 = 8;
 
@@ -35,6 +41,11 @@ enum Step {
     Obtain,
     Read,
     Write,
+    WriteAsRoot,
+    Watch,
+    Rotate,
+    ChangeReplica,
+    RevokeCredential,
     CreateSecret,
     MoveSecret,
     DeleteSecret,
@@ -50,10 +61,15 @@ enum Step {
 }
 
 /// Each step and its relative frequency.
-const WEIGHTS: [(Step, usize); 15] = [
+const WEIGHTS: [(Step, usize); 20] = [
     (Step::Obtain, 60),
     (Step::Read, 90),
-    (Step::Write, 16),
+    (Step::Write, 24),
+    (Step::WriteAsRoot, 16),
+    (Step::Watch, 6),
+    (Step::Rotate, 8),
+    (Step::ChangeReplica, 12),
+    (Step::RevokeCredential, 4),
     (Step::CreateSecret, 3),
     (Step::MoveSecret, 3),
     (Step::DeleteSecret, 2),
@@ -112,6 +128,9 @@ impl Site {
                 let way = self.pick(ways);
                 // A new credential is used at once, so that long chains of sessions get to read.
                 if let Some(held) = Box::pin(self.obtain(person, way)).await {
+                    if held.ways == [Way::AccessKey, Way::AssumeRole] {
+                        Box::pin(self.read_through_role(person, &held)).await;
+                    }
                     self.read_any(person, &held).await;
                 }
             }
@@ -120,6 +139,11 @@ impl Site {
                 self.read_any(person, &held).await;
             }
             Step::Write => self.write_any(person).await,
+            Step::WriteAsRoot => self.write_any_as_root().await,
+            Step::Watch => Box::pin(self.watch_any(person)).await,
+            Step::Rotate => self.rotate_any().await,
+            Step::ChangeReplica => Box::pin(self.change_any_replica()).await,
+            Step::RevokeCredential => Box::pin(self.revoke_any_credential(person)).await,
             Step::CreateSecret => self.create_any_secret().await,
             Step::MoveSecret => self.move_any_secret().await,
             Step::DeleteSecret => self.delete_any_secret().await,

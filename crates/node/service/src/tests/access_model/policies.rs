@@ -4,8 +4,10 @@ use std::time::Duration;
 
 use api::access::{GrantAccessInput, GrantTemporaryAccessInput};
 use serde_json::{Value, json};
+use types::{ApiError, ErrorCode};
 
 use super::api::{call, input};
+use super::regions::at;
 use super::site::{ACCOUNTS, GROUP, Identity, Kind, PROVIDER, ROLES, Site};
 use crate::{iam, kms, secrets};
 
@@ -29,6 +31,11 @@ const NAME_PATTERNS: [&str; 8] = [
 
 pub(super) fn document(statements: &[Value]) -> String {
     json!({"Version": "2012-10-17", "Statement": statements}).to_string()
+}
+
+/// A grant is refused if key policies would make it useless.
+fn expect_granted_or_blocked(error: Option<ApiError>) {
+    assert!(error.as_ref().is_none_or(|error| error.code == ErrorCode::InvalidInput), "{error:?}");
 }
 
 impl Site {
@@ -77,7 +84,7 @@ impl Site {
         let Some(secret) = self.pick_existing_secret() else { return };
         let policy = document(&[self.allow_any_principal(&VALUE_ACTIONS), self.allow_any_principal(&VALUE_ACTIONS)]);
         let secret = &self.secrets[secret];
-        call!(self.world, self.roots[secret.account], write secrets::PutResourcePolicy {
+        call!(self.world, at(&self.roots[secret.account], &secret.arn), write secrets::PutResourcePolicy {
             secret_id: &secret.arn, resource_policy: policy,
         })
         .unwrap();
@@ -102,7 +109,7 @@ impl Site {
             write: self.rng.bool()
         });
         let root = self.roots[identity.account].with_fresh_deadline();
-        Box::pin(self.world.pipeline.grant_access(&root, grant)).await.unwrap();
+        expect_granted_or_blocked(Box::pin(self.world.pipeline.grant_access(&root, grant)).await.err());
     }
 
     pub(super) async fn grant_any_path_temporarily(&mut self) {
@@ -112,10 +119,10 @@ impl Site {
             identity_name: identity.qualified_name(),
             secret_paths: paths,
             write: self.rng.bool(),
-            duration_seconds: self.rng.i64(10..600),
+            duration_seconds: self.rng.i64(10..1_200),
         });
         let root = self.roots[identity.account].with_fresh_deadline();
-        Box::pin(self.world.pipeline.grant_temporary_access(&root, grant)).await.unwrap();
+        expect_granted_or_blocked(Box::pin(self.world.pipeline.grant_temporary_access(&root, grant)).await.err());
     }
 
     pub(super) async fn grant_any_key(&mut self) {

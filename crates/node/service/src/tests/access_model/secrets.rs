@@ -1,11 +1,12 @@
 //! Reading, writing, moving and deleting secrets, and the check of the access list after each read.
 
-use serde_json::Value;
-use types::{ApiError, Timestamp};
+use serde_json::{Value, json};
+use types::{ApiError, ErrorCode, Timestamp};
 
 use super::api::{call, field, secret};
 use super::credentials::Held;
 use super::policies::FOLDERS;
+use super::regions::{at, replica_arn};
 use super::site::{ACCOUNTS, Sighting, Site};
 use crate::iam::ListPathAccess;
 use crate::pipeline::caller::Caller;
@@ -18,9 +19,33 @@ pub(super) struct Secret {
     pub(super) account: usize,
     pub(super) name: String,
     pub(super) arn: String,
-    /// Oldest first. Each version's ID is the [`token`] of its value.
-    pub(super) values: Vec<String>,
+    pub(super) shape: Shape,
+    /// The IDs of the versions, oldest first.
+    pub(super) versions: Vec<String>,
+    pub(super) current: String,
+    /// The secret's own index or, for a promoted replica, that of its former primary.
+    pub(super) original: usize,
+    pub(super) has_replica: bool,
     pub(super) is_deleted: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Shape {
+    Text,
+    /// A JSON object with the [`KEYS`].
+    Keys,
+    /// A database login, which only rotation changes.
+    Login,
+}
+
+const KEYS: [&str; 2] = ["TOKEN", "SIGNING_KEY"];
+
+impl Secret {
+    /// Returns whether an application that uses the current value accepts a credential from `value`.
+    pub(super) fn shares_credential_with(&self, value: &str) -> bool {
+        let [own, other] = [&self.current, value].map(|text| serde_json::from_str::<Value>(text).unwrap_or_default());
+        self.current == value || self.shape == Shape::Keys && KEYS.iter().any(|key| own[key] == other[key])
+    }
 }
 
 impl Site {
@@ -31,16 +56,20 @@ impl Site {
 
     pub(super) async fn create_any_secret(&mut self) {
         let account = self.pick(&[0, 0, 0, 1]);
-        let value = self.unique("value");
-        self.create_secret(account, value).await;
+        let shape = self.pick(&[Shape::Text, Shape::Keys, Shape::Login]);
+        let value = self.new_value(shape);
+        self.create_secret(account, shape, value).await;
     }
 
     /// Copies the current value to another name, and deletes the original.
     pub(super) async fn move_any_secret(&mut self) {
         let Some(index) = self.pick_existing_secret() else { return };
-        let Secret { account, mut values, .. } = self.secrets[index].clone();
-        self.create_secret(account, values.pop().unwrap()).await;
-        self.delete_secret(index).await;
+        let Secret { account, shape, current, original, .. } = self.secrets[index].clone();
+        // Two secrets must not rotate one database.
+        if original == index {
+            self.create_secret(account, shape, current).await;
+            self.delete_secret(index).await;
+        }
     }
 
     pub(super) async fn delete_any_secret(&mut self) {
@@ -52,10 +81,13 @@ impl Site {
     /// Versions without a label keep the old key.
     pub(super) async fn change_any_key(&mut self) {
         let Some(index) = self.pick_existing_secret() else { return };
-        let Secret { account, arn, .. } = self.secrets[index].clone();
+        let Secret { account, arn, original, .. } = self.secrets[index].clone();
+        // The keys are all in the first region.
+        if original != index {
+            return;
+        }
         for _ in 0..self.rng.usize(..3) {
-            let root = self.roots[account].with_fresh_deadline();
-            self.put_value(index, &root).await.unwrap();
+            self.write_as_root(index).await;
         }
         let key = self.pick_key(account);
         let request = token(&self.unique("request"));
@@ -65,11 +97,42 @@ impl Site {
         .unwrap();
     }
 
+    /// Some writes end with an unknown outcome, and half of those are applied.
     pub(super) async fn write_any(&mut self, person: usize) {
         let Some(secret) = self.pick_existing_secret() else { return };
         let held = self.pick_credential(person);
-        if let Ok(value) = self.put_value(secret, &held.caller()).await {
+        let Some(value) = self.next_value(secret) else { return };
+        let is_applied = self.one_in(3).then(|| self.rng.bool());
+        self.world.cluster.lock().next_unknown_is_applied = is_applied;
+        let written = self.put_value(secret, &held.caller(), &value).await;
+        if self.secrets[secret].current == value {
             self.people[person].seen.insert(Sighting { secret, value, ways: held.ways });
+        } else if written.is_err_and(|error| error.code == ErrorCode::OutcomeUnknown) {
+            self.people[person].failed_attempts.insert(secret);
+        }
+    }
+
+    pub(super) async fn write_any_as_root(&mut self) {
+        if let Some(secret) = self.pick_existing_secret() {
+            self.write_as_root(secret).await;
+        }
+    }
+
+    pub(super) async fn write_as_root(&mut self, index: usize) {
+        let Some(value) = self.next_value(index) else { return };
+        let root = self.roots[self.secrets[index].account].with_fresh_deadline();
+        self.put_value(index, &root, &value).await.unwrap();
+    }
+
+    /// Notes a version as the current one, if it exists.
+    pub(super) async fn adopt_version(&mut self, index: usize, version: String) {
+        let secret = &mut self.secrets[index];
+        let root = at(&self.roots[secret.account], &secret.arn);
+        let read =
+            call!(self.world, root, read secrets::GetSecretValue { secret_id: &secret.arn, version_id: &version });
+        if let Ok(read) = read {
+            secret.current = field(&read, "/SecretString");
+            secret.versions.push(version);
         }
     }
 
@@ -82,9 +145,10 @@ impl Site {
 
     /// Returns whether the read succeeded.
     pub(super) async fn read(&mut self, person: usize, held: &Held, secret: usize) -> bool {
-        let Secret { arn, values, .. } = self.secrets[secret].clone();
-        let version = token(&self.pick(&values));
-        let caller = held.caller();
+        let Secret { arn, versions, has_replica, .. } = self.secrets[secret].clone();
+        let version = self.pick(&versions);
+        let arn = if has_replica && self.rng.bool() { replica_arn(&arn) } else { arn };
+        let caller = at(&held.caller(), &arn);
         let response = match self.rng.u8(..3) {
             0 => call!(self.world, caller, read secrets::GetSecretValue { secret_id: arn }),
             1 => call!(self.world, caller, read secrets::GetSecretValue { secret_id: arn, version_id: version }),
@@ -96,6 +160,22 @@ impl Site {
         self.people[person].seen.insert(Sighting { secret, value: value.to_owned(), ways: held.ways.clone() });
         self.check_listed(held, secret).await;
         true
+    }
+
+    /// Reads with a role session that a user's key has just started. The list must name the user too.
+    pub(super) async fn read_through_role(&mut self, person: usize, held: &Held) {
+        let Some(secret) = self.pick_existing_secret() else { return };
+        let user = self.people[person].identity.clone();
+        let session = call!(self.world, held.caller(), read GetCallerIdentity {}).unwrap();
+        let Secret { account, name, .. } = self.secrets[secret].clone();
+        if account != user.account || session["Account"] != ACCOUNTS[account] {
+            return;
+        }
+        let list = call!(self.world, self.roots[account], read ListPathAccess { secret_path: &name }).unwrap();
+        let is_user = |entry: &Value| entry["Access"] == "read" && entry["IdentityName"] == user.qualified_name();
+        if Box::pin(self.read(person, held, secret)).await && !list["Entries"].as_array().unwrap().iter().any(is_user) {
+            self.violations.push(format!("unlisted user: {} has read {name} as {}", user.name, session["Arn"]));
+        }
     }
 
     async fn check_listed(&mut self, held: &Held, secret: usize) {
@@ -124,24 +204,35 @@ impl Site {
     async fn check_ends(&mut self, held: &Held, secret: usize, end: Timestamp) {
         self.world.pass_seconds(end.since(self.now()).as_millis().div_ceil(1_000).try_into().unwrap());
         let Secret { arn, name, .. } = self.secrets[secret].clone();
-        if call!(self.world, held.caller(), read secrets::GetSecretValue { secret_id: arn }).is_ok() {
+        if call!(self.world, at(&held.caller(), &arn), read secrets::GetSecretValue { secret_id: arn }).is_ok() {
             self.violations.push(format!("late reader: {:?} has read {name} after the listed end", held.ways));
         }
     }
 
-    async fn create_secret(&mut self, account: usize, value: String) {
+    async fn create_secret(&mut self, account: usize, shape: Shape, value: String) {
+        let version = token(&self.unique("version"));
         let name = self.pick_name(account);
         let key = self.pick_key(account);
         let tags = self.any_tags();
         let created = call!(self.world, self.roots[account], write secrets::CreateSecret {
-            name: &name, client_request_token: token(&value), secret_string: secret(&value), kms_key_id: key, tags: tags,
+            name: &name, client_request_token: &version, secret_string: secret(&value), kms_key_id: key, tags: tags,
         });
         // The name of a secret that is scheduled for deletion is still taken.
         let Ok(created) = created else {
             return assert!(self.secrets.iter().any(|secret| secret.name == name), "{created:?}");
         };
         let arn = field(&created, "/ARN");
-        self.secrets.push(Secret { account, name, arn, values: vec![value], is_deleted: false });
+        self.secrets.push(Secret {
+            account,
+            name,
+            arn,
+            shape,
+            versions: vec![version],
+            current: value,
+            original: self.secrets.len(),
+            has_replica: false,
+            is_deleted: false,
+        });
     }
 
     /// Returns a new name, or sometimes that of a deleted secret.
@@ -158,19 +249,49 @@ impl Site {
         if self.one_in(3) { String::new() } else { self.pick(&self.keys[account].clone()) }
     }
 
-    async fn put_value(&mut self, index: usize, caller: &Caller) -> Result<String, ApiError> {
-        let value = self.unique("value");
-        call!(self.world, caller, write secrets::PutSecretValue {
-            secret_id: &self.secrets[index].arn, client_request_token: token(&value), secret_string: secret(&value),
-        })?;
-        self.secrets[index].values.push(value.clone());
-        Ok(value)
+    fn new_value(&mut self, shape: Shape) -> String {
+        let mut word = || self.unique("<value") + ">";
+        match shape {
+            Shape::Text => word(),
+            Shape::Keys => json!({KEYS[0]: word(), KEYS[1]: word()}).to_string(),
+            Shape::Login => {
+                let (host, password) = (word(), word());
+                self.databases.create(&host, &password)
+            }
+        }
+    }
+
+    /// Returns a value that replaces the current one, or often only one of its keys.
+    fn next_value(&mut self, index: usize) -> Option<String> {
+        let Secret { shape, current, .. } = self.secrets[index].clone();
+        match shape {
+            Shape::Login => None,
+            Shape::Keys if !self.one_in(4) => {
+                let mut merged: Value = serde_json::from_str(&current).unwrap();
+                let key = self.pick(&KEYS);
+                merged[key] = self.new_value(Shape::Text).into();
+                Some(merged.to_string())
+            }
+            _ => Some(self.new_value(shape)),
+        }
+    }
+
+    async fn put_value(&mut self, index: usize, caller: &Caller, value: &str) -> Result<Value, ApiError> {
+        let version = token(&self.unique("version"));
+        let arn = &self.secrets[index].arn;
+        let written = call!(self.world, at(caller, arn), write secrets::PutSecretValue {
+            secret_id: arn, client_request_token: &version, secret_string: secret(value),
+        });
+        self.world.cluster.lock().next_unknown_is_applied = None;
+        self.adopt_version(index, version).await;
+        written
     }
 
     async fn delete_secret(&mut self, index: usize) {
+        self.remove_replica(index).await;
         let is_forced = !self.one_in(3);
         let Secret { account, arn, .. } = &self.secrets[index];
-        call!(self.world, self.roots[*account], write secrets::DeleteSecret {
+        call!(self.world, at(&self.roots[*account], arn), write secrets::DeleteSecret {
             secret_id: arn, force_delete_without_recovery: is_forced,
         })
         .unwrap();

@@ -10,14 +10,21 @@ use types::Timestamp;
 
 use super::api::{call, field, input};
 use super::credentials::{Held, Way};
+use super::database::Databases;
 use super::policies::{TEAMS, document};
 use super::secrets::Secret;
+use super::watches::OpenWatch;
 use crate::admin::accounts::CreateAccount;
+use crate::pipeline::Pipeline;
 use crate::pipeline::caller::Caller;
+use crate::pipeline::consistency::RelaxedReads;
+use crate::pipeline::throttle::ServiceLimits;
 use crate::sign_in::ConsoleEndpoint;
+use crate::startup::new_pipeline;
 use crate::tests::sign_in::session::TIMES;
 use crate::tests::sign_in::sso::provider::{CLIENT_ID, Provider};
-use crate::tests::support::world::{World, caller, signed};
+use crate::tests::support::rotation::Events;
+use crate::tests::support::world::{Cluster, World, caller, signed};
 use crate::{iam, kms};
 
 /// The first account and a tenant. The model refers to an account by its index.
@@ -42,6 +49,7 @@ pub(super) struct Site {
     pub(super) people: Vec<Person>,
     /// Includes the deleted ones.
     pub(super) secrets: Vec<Secret>,
+    pub(super) databases: Databases,
     pub(super) violations: Vec<String>,
     pub(super) reads: usize,
     pub(super) complete_removals: usize,
@@ -83,6 +91,9 @@ pub(super) struct Person {
     pub(super) first_name: &'static str,
     pub(super) credentials: Vec<Held>,
     pub(super) seen: BTreeSet<Sighting>,
+    /// The secrets to which a write with an unknown outcome was not applied.
+    pub(super) failed_attempts: BTreeSet<usize>,
+    pub(super) watch: Option<OpenWatch>,
     pub(super) has_password: bool,
     /// The serial number and seed of the MFA device.
     pub(super) mfa_device: Option<(String, String)>,
@@ -108,7 +119,9 @@ pub(super) struct Sighting {
 
 impl Site {
     pub(super) async fn new(seed: u64, provider: Arc<Provider>) -> Self {
-        let world = World::new();
+        let mut world = World::new();
+        let databases = Databases::default();
+        world.pipeline.extensions.insert(databases.rotation_state());
         world.pipeline.extension::<OnceLock<ConsoleEndpoint>>().get_or_init(|| ConsoleEndpoint {
             url: String::new(),
             certificate: Box::new(|| None),
@@ -125,6 +138,7 @@ impl Site {
             keys: Default::default(),
             people: Vec::new(),
             secrets: Vec::new(),
+            databases,
             violations: Vec::new(),
             reads: 0,
             complete_removals: 0,
@@ -139,6 +153,23 @@ impl Site {
             site.create_any_secret().await;
         }
         site
+    }
+
+    /// Returns another node of the cluster, with the same audit trail.
+    pub(super) fn other_node(&self) -> Arc<Pipeline<Arc<Cluster>>> {
+        let World { cluster, barrier, pipeline, trail, .. } = &self.world;
+        let mut node = new_pipeline(
+            cluster.clone(),
+            barrier.clone(),
+            pipeline.regions().to_vec(),
+            pipeline.clock.clone(),
+            Arc::new(Events::default()),
+            ServiceLimits::default(),
+            RelaxedReads::default(),
+        );
+        node.extensions.insert(self.databases.rotation_state());
+        node.recording.trail = trail.clone();
+        Arc::new(node)
     }
 
     pub(super) fn now(&self) -> Timestamp {
@@ -201,6 +232,8 @@ impl Site {
                 first_name,
                 credentials: Vec::new(),
                 seen: BTreeSet::new(),
+                failed_attempts: BTreeSet::new(),
+                watch: None,
                 has_password: false,
                 mfa_device: None,
                 is_untraceable: false,

@@ -93,6 +93,8 @@ pub(crate) struct Replication {
     lags: bool,
     quorum: bool,
     outcome_unknown: bool,
+    /// If set, the next proposal's outcome is unknown, and this is whether it is applied.
+    pub(crate) next_unknown_is_applied: Option<bool>,
     /// Time elapsed on the cluster's clocks since `START`.
     elapsed_ms: u64,
     /// How far the leader's clock is ahead.
@@ -110,6 +112,7 @@ impl Default for Replication {
             lags: false,
             quorum: true,
             outcome_unknown: false,
+            next_unknown_is_applied: None,
             elapsed_ms: 0,
             ahead_ms: 0,
             before_proposals: VecDeque::new(),
@@ -249,6 +252,12 @@ impl Replicated for Arc<Cluster> {
         replication.proposals += 1;
         if let Some(change) = replication.before_proposals.pop_front() {
             change(&mut replication);
+        }
+        if let Some(is_applied) = replication.next_unknown_is_applied.take() {
+            if is_applied {
+                replication.apply(proposal);
+            }
+            return Err(ProposeError::Unknown);
         }
         match (replication.quorum, replication.outcome_unknown) {
             (false, _) => Err(ProposeError::Unavailable),

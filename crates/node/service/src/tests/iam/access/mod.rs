@@ -1,5 +1,6 @@
 //! Tests of access by path.
 
+mod exposure;
 mod grants;
 mod listing;
 mod removal;
