@@ -272,14 +272,16 @@ class ListSecretsResponse(_message.Message):
     def __init__(self, secret_list: _Optional[_Iterable[_Union[SecretEntry, _Mapping]]] = ..., next_token: _Optional[str] = ..., applied_index: _Optional[int] = ...) -> None: ...
 
 class DeleteSecretRequest(_message.Message):
-    __slots__ = ("secret_id", "recovery_window_in_days", "force_delete_without_recovery")
+    __slots__ = ("secret_id", "recovery_window_in_days", "force_delete_without_recovery", "expected_current_version_id")
     SECRET_ID_FIELD_NUMBER: _ClassVar[int]
     RECOVERY_WINDOW_IN_DAYS_FIELD_NUMBER: _ClassVar[int]
     FORCE_DELETE_WITHOUT_RECOVERY_FIELD_NUMBER: _ClassVar[int]
+    EXPECTED_CURRENT_VERSION_ID_FIELD_NUMBER: _ClassVar[int]
     secret_id: str
     recovery_window_in_days: int
     force_delete_without_recovery: bool
-    def __init__(self, secret_id: _Optional[str] = ..., recovery_window_in_days: _Optional[int] = ..., force_delete_without_recovery: _Optional[bool] = ...) -> None: ...
+    expected_current_version_id: str
+    def __init__(self, secret_id: _Optional[str] = ..., recovery_window_in_days: _Optional[int] = ..., force_delete_without_recovery: _Optional[bool] = ..., expected_current_version_id: _Optional[str] = ...) -> None: ...
 
 class DeleteSecretResponse(_message.Message):
     __slots__ = ("arn", "name", "deletion_date", "dependents", "applied_index")
