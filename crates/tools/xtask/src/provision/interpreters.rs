@@ -16,8 +16,8 @@ const COLLECTIONS: &str = "ansible==12.3.0";
 /// The files that pin the JavaScript packages and their dependencies.
 const PACKAGES: [&str; 3] = ["package.json", "package-lock.json", ".npmrc"];
 const PACKAGES_DIR: &str = "tests/clients/javascript";
-/// The minimum Node.js version for the AWS SDK.
-const MIN_NODE_VERSION: u32 = 20;
+/// The version that `package.json` requires.
+const MIN_NODE_VERSION: u32 = 26;
 
 /// Returns an installed Python that can create virtual environments.
 pub(super) fn system_python() -> Option<PathBuf> {

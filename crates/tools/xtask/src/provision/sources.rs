@@ -14,7 +14,7 @@ pub(crate) const PYTHON: Source = Derived {
 };
 /// The version in Debian 12 is too old.
 pub(crate) const NODE: Source = Derived {
-    base: &Choice(|_| installed_or(system_node, Conda { packages: &["nodejs=22"], path: "bin/node" })),
+    base: &Choice(|_| installed_or(system_node, Conda { packages: &["nodejs=26"], path: "bin/node" })),
     create: node_environment,
 };
 /// Go, with its gRPC libraries and code generators.
