@@ -55,6 +55,12 @@ impl<'a> RequestContext<'a> {
         self.now.max(self.state().time())
     }
 
+    /// Returns the time to compare with the dates of changes. The settled time alone would still vouch for wrong dates
+    /// in the minute after a fast clock has been corrected.
+    pub(crate) fn earliest_time(&self) -> Timestamp {
+        self.clock.settled().min(self.clock.now())
+    }
+
     /// Returns the served regions, starting with the default one.
     pub(crate) fn regions(&self) -> Arc<Vec<Region>> {
         self.state().served_regions(self.configured_regions)

@@ -64,7 +64,7 @@ impl Read for ExplainOwnAccess {
             denials.extend(crate::pipeline::authorize::questions::optional(ctx, || denial(action)));
             ctx.work.yield_if_needed().await?;
         }
-        Ok(Denials { by_action: denials, now: ctx.clock.settled() })
+        Ok(Denials { by_action: denials, now: ctx.earliest_time() })
     }
 }
 

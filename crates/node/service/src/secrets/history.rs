@@ -48,7 +48,7 @@ impl Read for DescribeSecretHistory {
         let secret = ctx.secret(&request.secret)?;
         let replaced = state.versions_replaced_by_rotation(secret);
         // Log time is repaired only some time after the clocks are right again.
-        let corrected = secret.without_future_events(ctx.clock.settled().plus(MAX_CLOCK_SKEW));
+        let corrected = secret.without_future_events(ctx.earliest_time().plus(MAX_CLOCK_SKEW));
         let versions =
             secret.versions.iter().rev().filter(|entry| entry.version.value.is_some()).map(|entry| NumberedVersion {
                 number: entry.version.part + 1,
