@@ -57,7 +57,7 @@ impl RetryBudget {
     }
 
     fn update(&self, change: impl Fn(u32) -> u32) {
-        let _previous = self.tokens.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |tokens| Some(change(tokens)));
+        self.tokens.update(Ordering::Relaxed, Ordering::Relaxed, change);
     }
 }
 

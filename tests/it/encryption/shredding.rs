@@ -21,7 +21,7 @@ fn probe(path: &Path) -> Option<Vec<u8>> {
     // Most of a log segment is empty.
     let is_dense =
         |part: &&[u8]| **part != [0; PROBE_BYTES] && part.iter().collect::<BTreeSet<_>>().len() > PROBE_BYTES / 2;
-    bytes.chunks_exact(PROBE_BYTES).rfind(is_dense).map(<[u8]>::to_vec)
+    bytes.as_chunks::<PROBE_BYTES>().0.iter().map(|probe| probe.as_slice()).rfind(is_dense).map(<[u8]>::to_vec)
 }
 
 fn files(path: &Path) -> Vec<std::path::PathBuf> {

@@ -24,7 +24,6 @@ impl Verify {
         verify
     }
 
-    #[expect(clippy::print_stdout, reason = "the test runner shows the progress if the test fails")]
     fn wait_for(&mut self, text: &str) {
         let mut lines = self.progress.by_ref().map(Result::unwrap).inspect(|line| println!("{line}"));
         assert!(lines.any(|line| line.contains(text)), "verify exited before it printed {text:?}");

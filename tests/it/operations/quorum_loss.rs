@@ -37,7 +37,6 @@ const COMPARISONS: usize = 1;
 const VALUE: &str = "a value that survives the quorum";
 const FENCED: &str = "the cluster was restored or recovered without this node";
 
-#[expect(clippy::print_stderr, reason = "the test runner shows the seed if the test fails")]
 fn random() -> fastrand::Rng {
     let seed = seed();
     eprintln!("replay with CONCLAVE_TEST_SEED={seed}");

@@ -47,7 +47,6 @@ impl Logged {
 }
 
 impl Drop for Logged {
-    #[expect(clippy::print_stderr, reason = "the test runner shows the log if the test fails")]
     fn drop(&mut self) {
         if matches!(self.process.try_wait(), Ok(None)) {
             signal(self.process.id(), Signal::TERM);

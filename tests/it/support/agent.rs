@@ -121,7 +121,6 @@ impl Agent {
 }
 
 impl Drop for Agent {
-    #[expect(clippy::print_stderr, reason = "the test runner shows the log if the test fails")]
     fn drop(&mut self) {
         let _gone = self.process.kill();
         let _reaped = self.process.wait();

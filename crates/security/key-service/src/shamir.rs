@@ -264,9 +264,8 @@ impl<'a> Wrap<'a> {
 
     /// Verifies a share of this set against its recorded digest.
     fn check(&self, share: &Share) -> Result<(), ShareError> {
-        let dealt = self.digests.chunks_exact(DIGEST_BYTES).nth(usize::from(share.index) - 1);
-        let is_right =
-            self.threshold == share.threshold && self.count == share.count && dealt == Some(digest(share).as_slice());
+        let dealt = self.digests.as_chunks::<DIGEST_BYTES>().0.get(usize::from(share.index) - 1);
+        let is_right = self.threshold == share.threshold && self.count == share.count && dealt == Some(&digest(share));
         if is_right { Ok(()) } else { Err(ShareError::Forged { index: share.index }) }
     }
 }

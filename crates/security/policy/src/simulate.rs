@@ -263,7 +263,7 @@ fn owner(simulation: &Simulation<'_>, subject: &Subject<'_>) -> Result<Option<Ac
     let root = Subject::from_arn(text).filter(|subject| subject.kind == SubjectKind::Root);
     match text.parse().ok().or_else(|| root?.account) {
         // Without a caller, the resources belong to the account that requested the simulation.
-        Some(account) => Ok(Some(account).filter(|_| simulation.caller.is_some())),
+        Some(account) => Ok(simulation.caller.is_some().then_some(account)),
         None => Err(SimulationError::Owner(text.to_owned())),
     }
 }

@@ -43,11 +43,8 @@ impl Module {
         fs::create_dir_all(directory)?;
         fs::write(directory.join("go.mod"), manifest + &fs::read_to_string(library.join("debian.mod"))?)?;
 
-        // The test executable is in `target/PROFILE/deps`. The binary under test can be anywhere.
-        let executable = std::env::current_exe()?;
-        let target = executable.ancestors().nth(3).context("the test is not in a target directory")?;
-        let cache =
-            std::env::var_os("CONCLAVE_TEST_CACHE").map_or_else(|| target.to_owned(), PathBuf::from).join("go-build");
+        let cache = std::env::var_os("CONCLAVE_TEST_CACHE").map(PathBuf::from).or_else(crate::provision::target_dir);
+        let cache = cache.context("the test is not in a target directory")?.join("go-build");
         fs::create_dir_all(&cache)?;
         let go = Program::new(provision.go()?, directory).in_directory(directory).envs([("GOCACHE", &cache)]);
         let go = go.envs([("GOPROXY", "off"), ("GOFLAGS", "-race -buildvcs=false")]);

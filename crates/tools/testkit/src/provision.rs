@@ -10,6 +10,8 @@ pub const BINARY_VARIABLE: &str = "CONCLAVE_BIN";
 /// A directory with a symbolic link `NAME` for each installed tool, and a file `NAME.tests` that lists the tests that
 /// may use it.
 pub const TOOLS_VARIABLE: &str = "CONCLAVE_TEST_TOOLS";
+/// The file that identifies Cargo's target directory.
+const TARGET_MARKER: &str = "CACHEDIR.TAG";
 
 /// Returns the path of an installed tool: a program, a library or a directory.
 ///
@@ -136,6 +138,11 @@ impl Provision {
 /// Returns the workspace root.
 pub fn source_root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..")
+}
+
+/// Returns Cargo's target directory, unless the test binary was copied out of it. The binary under test can be anywhere.
+pub(crate) fn target_dir() -> Option<PathBuf> {
+    env::current_exe().ok()?.ancestors().find(|parent| parent.join(TARGET_MARKER).is_file()).map(Path::to_owned)
 }
 
 fn file(variable: &str) -> Option<PathBuf> {

@@ -1,6 +1,5 @@
 //! Tests the web console in Chromium, and the commands that share its operations. The browser scripts are in
 //! `clients/javascript/console`.
-#![expect(clippy::print_stdout, reason = "the test prints its measurements")]
 
 mod browser_home;
 mod browser_iam;

@@ -3,8 +3,6 @@
 //! `rotation::applications` covers password rotation and certificate renewal, and `docs` runs the manual's programs.
 //! The scenarios print the delays that they observe, but assert none.
 
-#![expect(clippy::print_stdout, reason = "the scenarios report their measurements")]
-
 mod access;
 mod driver;
 mod faults;

@@ -1,7 +1,5 @@
 //! Applies random changes to a folder, keeps its own history, and rolls back to every past moment.
 
-#![allow(clippy::print_stderr, reason = "a failed test must show its seed")]
-
 use std::collections::BTreeMap;
 use std::time::SystemTime;
 

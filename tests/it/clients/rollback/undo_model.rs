@@ -3,8 +3,6 @@
 //! The oracle is a simulated database that accepts only the password that it was last given. The `state` crate's model
 //! covers wrong clocks, which a running cluster takes minutes to believe and to repair.
 
-#![allow(clippy::print_stderr, reason = "a failed test must show its seed")]
-
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::SystemTime;

@@ -34,7 +34,6 @@ impl fmt::Display for Cut {
 }
 
 /// Aims cuts at every kind of file in turn. Most interrupt a sync, and the others come right after one.
-#[expect(clippy::print_stderr, reason = "the test runner shows the seed if the test fails")]
 pub(super) fn choose(journals: &[Journal], count: usize) -> Vec<Cut> {
     let seed = settings::seed();
     eprintln!("replay with CONCLAVE_TEST_SEED={seed}");
@@ -56,7 +55,6 @@ pub(super) fn choose(journals: &[Journal], count: usize) -> Vec<Cut> {
     cuts.collect()
 }
 
-#[expect(clippy::print_stdout, reason = "the counts are the result of a long run")]
 pub(super) fn print(scenario: &str, cuts: &[Cut]) {
     let mut counts = BTreeMap::<&str, usize>::new();
     for cut in cuts {

@@ -1,5 +1,4 @@
 //! Nodes can be upgraded and downgraded one at a time while clients read and write.
-#![expect(clippy::print_stdout, reason = "the test prints its counts")]
 
 mod client_cas;
 mod mixed_versions;

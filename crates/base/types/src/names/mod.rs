@@ -115,18 +115,20 @@ macro_rules! text_id {
 
 text_id!(
     /// A region configured for the cluster, as it appears in the credential scope of a signature.
-    Region, Region,
-    |t| !t.is_empty() && t.len() <= 128
-        && t.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-')
+    Region,
+    Region,
+    |t| !t.is_empty() && t.len() <= 128 && t.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-')
 );
 text_id!(
     /// A secret version ID: the verbatim ClientRequestToken of the request that created the version.
-    VersionId, VersionId,
+    VersionId,
+    VersionId,
     |t| limits::CLIENT_REQUEST_TOKEN_CHARS.contains(&t.chars().count())
 );
 text_id!(
     /// A case-sensitive key alias: `alias/` followed by `A-Za-z0-9/_-`, at most 256 characters in total.
-    AliasName, AliasName,
+    AliasName,
+    AliasName,
     |t| t.len() <= limits::ALIAS_NAME_CHARS
         && t.strip_prefix("alias/").is_some_and(|name| {
             !name.is_empty() && name.bytes().all(|b| b.is_ascii_alphanumeric() || b"/_-".contains(&b))

@@ -3,8 +3,8 @@
 //! Whatever the damage, its result is a hole in a chain. The node asks every peer for the records in each hole. They go
 //! into a new archive file, because the log must hold each chain in order.
 
-use std::io;
 use std::ops::RangeInclusive;
+use std::{io, iter};
 
 use storage::repairs::{self, Component};
 use types::{NodeId, TrailCopy};
@@ -105,7 +105,7 @@ impl NodeTrail {
         for (node, span) in EvictionList::spans_in(&peer.evictions).filter(|(node, _)| *node != inner.node) {
             let stored = self.evidence(&store, &[]).status(node).stored;
             let absent = holes.iter().filter(|hole| hole.node == node).map(|hole| hole.sequences.clone());
-            for absent in absent.chain([stored + 1..=span.last]) {
+            for absent in absent.chain(iter::once(stored + 1..=span.last)) {
                 let first = if *absent.start() == 1 { span.first } else { *absent.start() };
                 let last = *absent.end();
                 if span.first <= first && first <= last && last <= span.last {

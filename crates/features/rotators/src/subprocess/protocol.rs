@@ -96,7 +96,7 @@ impl Job {
         };
         let reach = RotatorAllowlist { hosts: texts()?, cidrs: texts()?, users: texts()?, master_secrets: texts()? };
         let has_ca = reader.byte()? == 1;
-        let ca = Some(reader.text()?).filter(|_| has_ca);
+        let ca = has_ca.then_some(reader.text()?);
         let timeout = Duration::from_millis(reader.number()?.into());
         let config =
             Config { kind: Kind::BuiltIn { database, reach, tls_mode }, ca, timeout, at_once: reader.number()? };

@@ -15,8 +15,8 @@ use crate::mock_store::{MASTER_SECRET, Secret};
 /// along with the tests.
 pub(crate) fn helper() -> ChildCommand {
     let tests = std::env::current_exe().unwrap();
-    // Look next to Cargo's `deps` directory, or next to the test binary if it was copied.
-    let mut programs = tests.ancestors().skip(1).take(2).map(|dir| dir.join("examples/rotator_helper"));
+    // Cargo puts the test binary several levels below the directory that has the examples.
+    let mut programs = tests.ancestors().skip(1).map(|dir| dir.join("examples/rotator_helper"));
     let program = programs.find(|program| program.is_file());
     ChildCommand { program: program.expect("cargo build -p rotators --examples"), arguments: Vec::new() }
 }

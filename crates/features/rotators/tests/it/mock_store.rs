@@ -191,7 +191,7 @@ impl Store for Rotation {
             match &self.leads {
                 Leadership::Always => Ok(()),
                 Leadership::Times(left) => {
-                    let led = left.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1));
+                    let led = left.try_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1));
                     led.map(drop).map_err(|_| Failure::new("this node does not lead"))
                 }
                 Leadership::Paused(entered, resume) => {

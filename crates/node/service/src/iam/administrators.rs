@@ -70,7 +70,7 @@ pub(crate) fn admin_change_subject(change: &IdentityChange, state: &State) -> Op
         }
         IdentityChange::AddUserToGroup { user, group } | IdentityChange::RemoveUserFromGroup { user, group } => {
             let both = format!("{}, {}", of(user)?, of(group)?);
-            Some(both).filter(|_| administers(group, state, steps))
+            administers(group, state, steps).then_some(both)
         }
         IdentityChange::CreatePolicyVersion { policy, document, set_default: true } => {
             of(policy).filter(|_| document_grants_admin(document, steps) || administers(policy, state, steps))

@@ -99,7 +99,7 @@ impl Read for SimulatePrincipalPolicy {
         let sources = sources(id, ctx.state());
         let boundary = boundary(id, ctx.state());
         // A group cannot be a caller.
-        let caller = request.caller_arn.as_deref().or(Some(arn.as_str()).filter(|_| id.kind() != IdentityKind::Group));
+        let caller = request.caller_arn.as_deref().or((id.kind() != IdentityKind::Group).then_some(arn.as_str()));
         let listing = Listing { action: Action::SimulatePrincipalPolicy, of: &[arn] };
         simulate(&request, sources, boundary, caller, &listing, ctx).await
     }
@@ -207,7 +207,7 @@ fn source_of(arn: &str, ctx: &RequestContext<'_>) -> Result<UniqueId, ApiError> 
     let group = || {
         let name = arn.rsplit('/').next()?;
         let group = state.group_named(account, &types::GroupName::parse(name).ok()?)?;
-        Some(group.id).filter(|_| group.arn() == arn)
+        (group.arn() == arn).then_some(group.id)
     };
     let is_of_account = |id: &UniqueId| {
         state.user(id).is_some_and(|user| user.account == account)

@@ -231,6 +231,6 @@ fn entry(grant: &Grant, ctx: &RequestContext<'_>) -> GrantListEntry {
         retiring_principal: settings.retiring.as_ref().map(principal),
         issuing_account: format!("arn:aws:iam::{issuer}:root"),
         operations: settings.operations.iter().map(|operation| operation.name().to_owned()).collect(),
-        constraints: Some(constraints).filter(|_| has_constraints),
+        constraints: has_constraints.then_some(constraints),
     }
 }

@@ -133,7 +133,7 @@ pub(super) fn resume_command(secret: &Secret, ctx: &RequestContext<'_>) -> Optio
     let rotation = secret.rotation.as_ref()?;
     let job = ctx.state().rotation_job(secret.uid);
     let is_in_progress = job.is_some_and(|job| job.is_in_progress());
-    let how = Some(resumption(secret, ctx)).filter(|_| !is_in_progress)?;
+    let how = (!is_in_progress).then_some(resumption(secret, ctx))?;
     let retries_automatically = !rotation.enabled && how == RotationChange::Retry;
     (!retries_automatically).then(|| change(secret, token.clone(), how))
 }

@@ -113,7 +113,7 @@ pub(super) fn sealing_keys<'a>(
 /// keys.
 fn own_key(given: &str, namespace: &Namespace) -> Option<KeyName> {
     let target = KeyTarget::parse(given.to_owned(), namespace).ok()?;
-    Some(target.name).filter(|_| target.account == namespace.account)
+    (target.account == namespace.account).then_some(target.name)
 }
 
 /// Returns the customer alias that a request used to specify the key, if any.

@@ -111,7 +111,7 @@ impl Custody for TestCustody {
     }
 
     fn record_transfer(&self, _to: NodeId, _address: SocketAddr) -> io::Result<bool> {
-        let counted = self.transfers.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
+        let counted = self.transfers.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
         Ok(counted.is_ok())
     }
 }

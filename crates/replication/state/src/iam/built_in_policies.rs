@@ -248,7 +248,7 @@ impl BuiltInPolicy {
 
     /// Returns the policy ID, in the format of an IAM unique ID.
     pub fn id(self) -> String {
-        let letters = self.name().bytes().filter(u8::is_ascii_alphanumeric).chain([b'X'].into_iter().cycle());
+        let letters = self.name().bytes().filter(u8::is_ascii_alphanumeric).chain(std::iter::repeat(b'X'));
         let letters = letters.take(17).map(|letter| char::from(letter.to_ascii_uppercase()));
         "ANPA".chars().chain(letters).collect()
     }

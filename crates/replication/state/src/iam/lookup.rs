@@ -244,12 +244,12 @@ impl State {
         if let Some((account, tail)) = split_global_arn(arn, "sts") {
             let (role, session) = tail.strip_prefix("assumed-role/")?.split_once('/')?;
             let is_session = !session.is_empty() && !session.contains('/');
-            return Some(self.role_named(account, &RoleName::parse(role).ok()?)?.id).filter(|_| is_session);
+            return is_session.then_some(self.role_named(account, &RoleName::parse(role).ok()?)?.id);
         }
         let (account, tail) = split_iam_arn(arn)?;
         if let Some((path, name)) = path_and_name(tail, "user") {
             let user = self.user_named(account, &UserName::parse(name).ok()?)?;
-            return Some(user.id).filter(|_| user.path.as_str() == path);
+            return (user.path.as_str() == path).then_some(user.id);
         }
         self.role_of_arn(arn).map(|role| role.id)
     }

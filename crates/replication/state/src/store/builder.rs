@@ -133,7 +133,7 @@ impl StateBuilder {
         require(versions.len() == parts.len(), key, "lists a version that is missing")?;
         Arc::make_mut(&mut secret).versions = versions;
         self.state.check_secret_invariants(&secret)?;
-        self.wrapped.extend(Some(secret.uid).filter(|_| secret.has_region_wraps()));
+        self.wrapped.extend(secret.has_region_wraps().then_some(secret.uid));
         self.state.add_to_schedules(&secret);
         self.complete.push(secret);
         Ok(())

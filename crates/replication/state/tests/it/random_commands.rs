@@ -615,7 +615,7 @@ impl World {
             let left =
                 old.pending_rotation().filter(|_| old.rotation.as_deref().is_some_and(|rotation| !rotation.enabled));
             assert_eq!(old.pending_rotation(), left);
-            assert_eq!(new.pending_rotation(), left.or_else(|| Some(&command.token).filter(|_| command.immediately)));
+            assert_eq!(new.pending_rotation(), left.or_else(|| command.immediately.then_some(&command.token)));
             let created = new.version(&command.token).filter(|_| command.immediately);
             assert!(created.is_none_or(|entry| entry.version.value.is_none()));
             assert_eq!(new.version_with_label(&StagingLabel::Current), old.version_with_label(&StagingLabel::Current));

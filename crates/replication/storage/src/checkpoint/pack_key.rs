@@ -103,8 +103,8 @@ impl PackSetDigest {
 
     pub(super) fn to_bytes(self) -> [u8; 32] {
         let mut bytes = [0; 32];
-        for (target, limb) in bytes.chunks_exact_mut(8).zip(self.0) {
-            target.copy_from_slice(&limb.to_le_bytes());
+        for (target, limb) in bytes.as_chunks_mut::<8>().0.iter_mut().zip(self.0) {
+            *target = limb.to_le_bytes();
         }
         bytes
     }

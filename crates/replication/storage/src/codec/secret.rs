@@ -149,7 +149,7 @@ impl InSchema<Option<pb::AddReplicas>> for AddReplicas {
     fn to_schema(&self) -> Option<pb::AddReplicas> {
         let replaced = self.force.iter().flatten().map(SecretArn::to_schema).collect();
         let form = pb::AddReplicas { regions: self.regions.to_schema(), force: self.force.is_some(), replaced };
-        Some(form).filter(|_| *self != Self::default())
+        (*self != Self::default()).then_some(form)
     }
 
     fn from_schema(form: Option<pb::AddReplicas>, _: Field) -> Result<Self, DecodeError> {

@@ -164,7 +164,8 @@ impl SalvagedLog {
         let nearby = sectors_for(end) + 1;
         let is_cut_off = data.len() < nearby * DATA_BYTES && self.directory.load(number, 0).is_err();
         let stray = data[end..data.len().min(nearby * DATA_BYTES)].iter().filter(|byte| **byte != 0).count();
-        let has_later_data = sectors.chunks_exact(SECTOR_BYTES).skip(nearby).any(resembles_written);
+        let has_later_data =
+            sectors.as_chunks::<SECTOR_BYTES>().0.iter().skip(nearby).any(|sector| resembles_written(sector));
         self.has_clean_end = end > 0 && !is_cut_off && stray < STRAY_BYTES && !has_later_data;
         Ok(())
     }

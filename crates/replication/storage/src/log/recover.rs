@@ -120,7 +120,7 @@ pub(super) fn find_batch(sectors: &mut impl Sectors, start: SectorAddress) -> Re
     }
     let mut torn = seen > start.sector;
     // Reading from the first sector keeps the whole batch buffered for the caller.
-    for (at, bytes) in (seen..).zip(sectors.read(seen..end)?.chunks_exact(SECTOR_BYTES)).skip(1) {
+    for (at, bytes) in (seen..).zip(sectors.read(seen..end)?.as_chunks::<SECTOR_BYTES>().0).skip(1) {
         match inspect(bytes, at) {
             Sector::Blank => torn = true,
             Sector::Written { after } if at + 1 + after == end => {}

@@ -70,7 +70,7 @@ fn checksum(covered: &[u8], address: SectorAddress) -> u32 {
 /// Extracts the frame data from consecutive sectors by stripping their headers.
 pub(super) fn frame_data(sectors: &[u8]) -> Vec<u8> {
     let mut data = Vec::with_capacity(sectors.len() / SECTOR_BYTES * DATA_BYTES);
-    for sector in sectors.chunks_exact(SECTOR_BYTES) {
+    for sector in sectors.as_chunks::<SECTOR_BYTES>().0 {
         data.extend_from_slice(&sector[SECTOR_HEADER_BYTES..]);
     }
     data
@@ -112,7 +112,7 @@ impl Batch {
     pub(super) fn finalize(&mut self, first: SectorAddress) -> &[u8] {
         let count = self.sectors.len() / SECTOR_BYTES;
         debug_assert!(count <= MAX_FOLLOWING_SECTORS);
-        for (at, sector) in self.sectors.chunks_exact_mut(SECTOR_BYTES).enumerate() {
+        for (at, sector) in self.sectors.as_chunks_mut::<SECTOR_BYTES>().0.iter_mut().enumerate() {
             let after = u32::try_from(count - 1 - at).unwrap_or(u32::MAX);
             sector[4..SECTOR_HEADER_BYTES].copy_from_slice(&(after << 8 | MARKER).to_le_bytes());
             let crc = checksum(&sector[4..], SectorAddress { sector: first.sector + at, ..first });

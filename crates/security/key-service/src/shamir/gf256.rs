@@ -24,7 +24,7 @@ pub(super) fn split(
     let evaluate = move |x: u8| {
         new_locked_key(|share| {
             // Horner's method, from the highest coefficient down to the key.
-            for coefficient in coefficients.chunks_exact(KEY_BYTES).chain([key.expose_secret().as_slice()]) {
+            for coefficient in coefficients.as_chunks::<KEY_BYTES>().0.iter().chain([key.expose_secret()]) {
                 for (byte, coefficient) in share.iter_mut().zip(coefficient) {
                     *byte = mul(*byte, x) ^ coefficient;
                 }

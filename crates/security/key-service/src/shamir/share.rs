@@ -110,7 +110,7 @@ impl Share {
         // Preallocate, so that no reallocation leaves part of the share in freed memory.
         let mut text = Zeroizing::new(String::with_capacity(PREFIX.len() + CHARACTERS + CHARACTERS / GROUP));
         text.extend(PREFIX.iter().copied().map(char::from));
-        for five in bytes.chunks_exact(5) {
+        for five in bytes.as_chunks::<5>().0 {
             let bits = five.iter().fold(0u64, |bits, byte| bits << 8 | u64::from(*byte));
             for index in 0..8 {
                 if (text.len() - PREFIX.len()).is_multiple_of(GROUP + 1) {
@@ -139,7 +139,7 @@ impl Share {
             return Err(ShareFormatError::Length { found: digits.len() });
         }
         let mut bytes = Zeroizing::new([0; BYTES]);
-        for (five, eight) in bytes.chunks_exact_mut(5).zip(digits.chunks_exact(8)) {
+        for (five, eight) in bytes.as_chunks_mut::<5>().0.iter_mut().zip(digits.as_chunks::<8>().0) {
             let bits = eight.iter().fold(0u64, |bits, digit| bits << 5 | u64::from(*digit));
             five.copy_from_slice(&bits.to_be_bytes()[3..]);
         }

@@ -11,8 +11,6 @@ use rustix::process::geteuid;
 
 use super::MASTER_PASSWORD;
 
-/// The file that identifies Cargo's target directory.
-const TARGET_MARKER: &str = "CACHEDIR.TAG";
 /// The subdirectory of the target directory that holds the cache.
 const CACHE_DIR: &str = "databases";
 
@@ -34,8 +32,7 @@ pub(super) fn initialize(mut install: Command, dir: &Path) -> Result<()> {
 /// Returns the cache path for this command's result, independent of `dir`. Returns `None` if the tests run outside
 /// Cargo's target directory.
 fn cache_path(install: &Command, dir: &Path) -> Option<PathBuf> {
-    let tests = std::env::current_exe().ok()?;
-    let target = tests.ancestors().find(|parent| parent.join(TARGET_MARKER).is_file())?;
+    let target = crate::provision::target_dir()?;
     let command = format!("{install:?}").replace(dir.to_str()?, "");
     // The binary may have been replaced by another version.
     let program = fs::metadata(install.get_program()).ok()?.modified().ok()?;

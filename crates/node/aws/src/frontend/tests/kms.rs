@@ -21,11 +21,10 @@ pub(super) fn scripted(input: &dyn Any) -> Option<Box<dyn Output>> {
     } else if let Some(input) = input.downcast_ref::<DisableKeyInput>() {
         assert_eq!(input.key_id.as_deref(), Some(KEY_ARN));
         Box::new(())
-    } else if let Some(input) = input.downcast_ref::<GenerateRandomInput>() {
+    } else {
+        let input = input.downcast_ref::<GenerateRandomInput>()?;
         assert_eq!(input.number_of_bytes, Some(2));
         Box::new(GenerateRandomOutput { plaintext: Plaintext::copy_from(&[0, 255]) })
-    } else {
-        return None;
     })
 }
 

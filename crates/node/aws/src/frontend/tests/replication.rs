@@ -42,11 +42,10 @@ pub(super) fn scripted(input: &dyn Any) -> Option<Box<dyn Output>> {
         named(&input.secret_id);
         assert_eq!(input.remove_replica_regions.as_deref(), Some(&["eu-west-1".to_owned()][..]));
         Box::new(ReplicationOutput { arn: arn(), replication_status: Vec::new() })
-    } else if let Some(input) = input.downcast_ref::<StopReplicationToReplicaInput>() {
+    } else {
+        let input = input.downcast_ref::<StopReplicationToReplicaInput>()?;
         named(&input.secret_id);
         Box::new(StopReplicationToReplicaOutput { arn: arn() })
-    } else {
-        return None;
     })
 }
 

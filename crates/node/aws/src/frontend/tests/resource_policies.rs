@@ -29,11 +29,10 @@ pub(super) fn scripted(input: &dyn Any) -> Option<Box<dyn Output>> {
         policy(&input.resource_policy);
         let finding = PolicyFinding { check_name: "CHECK", error_message: "It is broad." };
         Box::new(ValidateResourcePolicyOutput { validation_errors: vec![finding] })
-    } else if let Some(input) = input.downcast_ref::<ListResourcePoliciesInput>() {
+    } else {
+        let input = input.downcast_ref::<ListResourcePoliciesInput>()?;
         named(&input.secret_id);
         Box::new(ListResourcePoliciesOutput { policy_names: vec!["default"] })
-    } else {
-        return None;
     })
 }
 

@@ -24,11 +24,10 @@ pub(super) fn scripted(input: &dyn Any) -> Option<Box<dyn Output>> {
         assert_eq!(input.external_secret_rotation_role_arn.as_deref(), Some("role"));
         let version_id = input.client_request_token.as_deref().map(|token| VersionId::parse(token).unwrap());
         Box::new(RotationOutput { arn: arn(), name: name(), version_id })
-    } else if let Some(input) = input.downcast_ref::<CancelRotateSecretInput>() {
+    } else {
+        let input = input.downcast_ref::<CancelRotateSecretInput>()?;
         named(&input.secret_id);
         Box::new(RotationOutput { arn: arn(), name: name(), version_id: None })
-    } else {
-        return None;
     })
 }
 

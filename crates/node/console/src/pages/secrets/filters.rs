@@ -119,7 +119,7 @@ impl Filters {
     /// tags. The current cursor is dropped.
     pub(super) fn with(&self, name: &str, value: &str) -> String {
         let is_replaced = |(known, old): &(&str, &str)| *known == name && (name != "tag" || *old == value);
-        let added = Some((name, value)).filter(|_| !value.is_empty());
+        let added = (!value.is_empty()).then_some((name, value));
         url(self.pairs().filter(|pair| !is_replaced(pair)).chain(added))
     }
 

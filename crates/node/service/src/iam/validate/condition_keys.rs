@@ -121,11 +121,11 @@ impl RequestConditionKeys for Vec<Arc<str>> {
 
 impl RequestConditionKeys for AttachmentParams {
     fn policy_arn(&self) -> Option<&str> {
-        Some(self.policy_arn.as_str()).filter(|_| self.usage == Usage::Permissions)
+        (self.usage == Usage::Permissions).then_some(self.policy_arn.as_str())
     }
 
     fn boundary(&self) -> Option<&str> {
-        Some(self.policy_arn.as_str()).filter(|_| self.usage == Usage::Boundary)
+        (self.usage == Usage::Boundary).then_some(self.policy_arn.as_str())
     }
 }
 

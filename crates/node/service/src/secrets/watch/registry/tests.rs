@@ -177,7 +177,7 @@ fn one_node_holds_a_fleet_without_a_warning() {
 #[test]
 fn one_account_cannot_take_all_slots() {
     let watchers = Arc::<Watchers>::default();
-    let registrations = [b'A', b'B'].map(|letter| fill(&watchers, &user(1, letter), 0));
+    let registrations = b"AB".map(|letter| fill(&watchers, &user(1, letter), 0));
     assert_eq!(registrations[0].len(), limits::WATCHES_PER_PRINCIPAL);
     assert_eq!(open(&watchers, &user(1, b'A'), 0).err(), Some(ErrorCode::Throttling));
     assert_eq!(open(&watchers, &user(1, b'C'), 0).err(), Some(ErrorCode::ServiceUnavailable));
@@ -193,7 +193,7 @@ fn one_account_cannot_take_all_slots() {
 fn one_principal_or_account_cannot_take_all_memory() {
     const BYTES: usize = 1 << 20;
     let watchers = Arc::<Watchers>::default();
-    let registrations = [b'A', b'B', b'C'].map(|letter| fill(&watchers, &user(1, letter), BYTES));
+    let registrations = b"ABC".map(|letter| fill(&watchers, &user(1, letter), BYTES));
     assert!(!registrations[1].is_empty() && registrations.iter().flatten().count() * BYTES < WATCH_BYTES);
     assert_eq!(open(&watchers, &user(1, b'D'), BYTES).err(), Some(ErrorCode::Throttling));
     assert!(open(&watchers, &principal(2), BYTES).is_ok());
@@ -216,7 +216,7 @@ fn memory_exhaustion_marks_everything() {
     let watchers = Arc::<Watchers>::default();
     let registration = join(&watchers, vec![Topic::Prefix(String::new())]);
     registration.take();
-    let _flood = [1 << 20, 1 << 10].map(|bytes| [b'A', b'B'].map(|letter| fill(&watchers, &user(1, letter), bytes)));
+    let _flood = [1 << 20, 1 << 10].map(|bytes| b"AB".map(|letter| fill(&watchers, &user(1, letter), bytes)));
     let changed: Vec<_> = (0..MARKS_PER_CHARGE as u64).map(|uid| secret(uid, "b")).collect();
     watchers.mark(at(2), Some(&changed));
     assert_eq!(marked(&registration), (vec![], true));
