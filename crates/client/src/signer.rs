@@ -149,7 +149,7 @@ mod tests {
             .identity(&identity)
             .region(region)
             .name(service)
-            .time(SystemTime::from(now))
+            .time(SystemTime::try_from(now).unwrap())
             .settings(SigningSettings::default())
             .build()
             .unwrap()

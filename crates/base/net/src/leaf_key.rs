@@ -6,7 +6,7 @@ use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1, UnparsedPublicKey};
 use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256, PublicKeyData, SignatureAlgorithm, SigningKey};
 use zeroize::Zeroizing;
 
-use crate::pki::{PkiError, PrivateKeyPem};
+use crate::pki::{PkiError, PrivateKeyPem, generate_key};
 
 /// Length of an uncompressed P-256 point.
 const POINT_BYTES: usize = 65;
@@ -18,7 +18,7 @@ pub struct LeafKey(Zeroizing<KeyPair>);
 
 impl LeafKey {
     pub fn generate() -> Result<Self, PkiError> {
-        Ok(Self(Zeroizing::new(KeyPair::generate().map_err(PkiError::Issue)?)))
+        generate_key().map(Self)
     }
 
     pub fn from_pem(pem: &str) -> Result<Self, PkiError> {
@@ -72,5 +72,17 @@ impl PublicKeyData for LeafPublicKey {
 
     fn algorithm(&self) -> &'static SignatureAlgorithm {
         &PKCS_ECDSA_P256_SHA256
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn public_key_verifies_a_new_keys_signature() {
+        let key = LeafKey::generate().unwrap();
+        let public = LeafPublicKey::parse(key.public_key()).unwrap();
+        assert!(public.verify_signature(b"message", &key.sign(b"message").unwrap()));
     }
 }

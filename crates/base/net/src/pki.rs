@@ -256,7 +256,7 @@ impl CertificateAuthority {
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(1));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
         params.extended_key_usages = usages;
-        let key = Zeroizing::new(KeyPair::generate().map_err(PkiError::Issue)?);
+        let key = generate_key()?;
         let certificate = params.self_signed(&*key).map_err(PkiError::Issue)?;
         Ok(Self {
             certificate_pem: certificate.pem(),
@@ -455,7 +455,7 @@ impl CertificateAuthority {
 
 /// Generates a key and pairs it with the certificate that `certify` issues for it.
 fn with_new_key(certify: impl FnOnce(&KeyPair) -> Result<String, PkiError>) -> Result<CertificateAndKey, PkiError> {
-    let key = Zeroizing::new(KeyPair::generate().map_err(PkiError::Issue)?);
+    let key = generate_key()?;
     Ok(CertificateAndKey { certificate: certify(&key)?, key: PrivateKeyPem::new(key.serialize_pem()) })
 }
 
@@ -521,6 +521,11 @@ fn host_name(host: &str) -> Option<SanType> {
 
 fn uri_name(uri: &str) -> Result<SanType, PkiError> {
     Ia5String::try_from(uri).map(SanType::URI).map_err(PkiError::Issue)
+}
+
+/// Names the algorithm, because peers accept only P-256 in a join, and the library's default can change.
+pub(crate) fn generate_key() -> Result<Zeroizing<KeyPair>, PkiError> {
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map(Zeroizing::new).map_err(PkiError::Issue)
 }
 
 #[cfg(test)]

@@ -115,7 +115,7 @@ pub(crate) fn local_zone() -> TimeZone {
 
 fn format_in(time: Timestamp, zone: &TimeZone) -> String {
     let instant = jiff::Timestamp::from_millisecond(time.as_millis().cast_signed()).unwrap_or(jiff::Timestamp::MAX);
-    let zoned = instant.to_zoned(zone.clone());
+    let zoned = instant.to_zoned_datetime(zone.clone());
     let format = if zoned.offset().is_zero() { "%Y-%m-%dT%H:%M:%SZ" } else { "%Y-%m-%dT%H:%M:%S%:z" };
     zoned.strftime(format).to_string()
 }

@@ -89,7 +89,7 @@ impl Proxies {
         let Some(Setting { variable, url }) = setting.as_ref().filter(|_| !self.bypasses(uri, origin.port)) else {
             return Ok(None);
         };
-        let intercept = Matcher::builder().all(url.trim()).build().intercept(uri);
+        let intercept = Matcher::builder().all(url.trim()).build_lossy().intercept(uri);
         let is_http = |proxy: &Intercept| [Some(&Scheme::HTTP), Some(&Scheme::HTTPS)].contains(&proxy.uri().scheme());
         let proxy = intercept.filter(is_http).and_then(|proxy| {
             Some(Proxy { origin: Origin::of(proxy.uri()).ok()?, authorization: proxy.basic_auth().cloned() })
@@ -107,7 +107,7 @@ impl Proxies {
         });
         let entries: Vec<_> = entries.collect();
         entries.contains(&"*")
-            || Matcher::builder().all("http://proxy").no(entries.join(",")).build().intercept(uri).is_none()
+            || Matcher::builder().all("http://proxy").no(entries.join(",")).build_lossy().intercept(uri).is_none()
     }
 }
 

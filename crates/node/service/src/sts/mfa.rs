@@ -2,7 +2,7 @@
 
 use key_service::{Barrier, SealedKind};
 use state::{ChangeIdentity, Command, IdentityChange, IdentityRefusal, MfaChange, MfaDevice, Parent};
-use totp_rs::{Algorithm, TOTP};
+use totp_rs::{Algorithm, Builder, Totp};
 use types::{ApiError, ErrorCode, Plaintext, Principal, Timestamp, UniqueId};
 use zeroize::Zeroizing;
 
@@ -11,7 +11,7 @@ use crate::pipeline::{Plan, RequestContext};
 
 /// The length of a new seed, which is 64 characters in Base32.
 const SEED_BYTES: usize = 40;
-const DIGITS: usize = 6;
+const DIGITS: u8 = 6;
 const STEP_SECS: u64 = 30;
 /// Allowed skew in time steps, relative to the device's known clock drift.
 const SKEW: i64 = 1;
@@ -55,7 +55,7 @@ pub(crate) fn seal_seed(barrier: &Barrier, serial: &str, seed: &Plaintext) -> st
 }
 
 /// Generates and verifies a device's codes.
-pub(crate) struct Codes(TOTP);
+pub(crate) struct Codes(Totp);
 
 impl Codes {
     /// Decrypts a device's seed. Fails with InternalService if decryption fails.
@@ -68,12 +68,12 @@ impl Codes {
     }
 
     fn new(seed: &[u8]) -> Result<Self, ApiError> {
-        let totp = TOTP::new(Algorithm::SHA1, DIGITS, 0, STEP_SECS, seed.to_vec());
-        totp.map(Self).map_err(|_| ErrorCode::InternalService.into())
+        let builder = Builder::new().with_algorithm(Algorithm::SHA1).with_digits(DIGITS).with_step_duration(STEP_SECS);
+        builder.with_secret(seed).build().map(Self).map_err(|_| ErrorCode::InternalService.into())
     }
 
     fn at(&self, step: u64) -> Option<u32> {
-        self.0.generate(step.saturating_mul(STEP_SECS)).parse().ok()
+        self.0.generate(step.saturating_mul(STEP_SECS)).to_string().parse().ok()
     }
 
     /// Returns the time step of `code`, if the code is currently valid.

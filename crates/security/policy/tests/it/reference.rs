@@ -436,7 +436,7 @@ fn nanoseconds(text: &str) -> Option<i128> {
         return Some(moment.as_nanosecond());
     }
     let civil = text.parse::<jiff::civil::DateTime>().ok()?;
-    Some(civil.to_zoned(jiff::tz::TimeZone::UTC).ok()?.timestamp().as_nanosecond())
+    Some(civil.to_zoned_datetime(jiff::tz::TimeZone::UTC).ok()?.timestamp().as_nanosecond())
 }
 
 fn in_network(network: &str, address: &str) -> bool {

@@ -83,7 +83,7 @@ impl Session {
     }
 
     pub(super) fn expires_at(&self) -> Option<SystemTime> {
-        self.expiration.parse::<jiff::Timestamp>().ok().map(SystemTime::from)
+        self.expiration.parse::<jiff::Timestamp>().ok()?.try_into().ok()
     }
 
     pub(super) fn is_expired(&self) -> bool {

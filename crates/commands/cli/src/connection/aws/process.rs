@@ -115,7 +115,7 @@ pub(super) fn run(command_line: &str, profile: &str, mode: Mode, target: &Target
 /// are renewed once they are rejected.
 fn parse_time(text: &str) -> Option<SystemTime> {
     let in_utc = || TimeZone::UTC.to_timestamp(text.parse::<DateTime>().ok()?).ok();
-    text.parse::<Timestamp>().ok().or_else(in_utc).map(SystemTime::from)
+    text.parse::<Timestamp>().ok().or_else(in_utc)?.try_into().ok()
 }
 
 /// The program's output, and its exit status unless `conclave run`, which reaps all children, has collected it.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use api::login_profiles::CreateLoginProfileInput;
 use api::sessions::{PollDeviceSignInInput, SignInInput, StartDeviceSignInInput};
 use serde_json::{Value, json};
-use totp_rs::{Algorithm, Secret, TOTP};
+use totp_rs::{Builder, Secret};
 use types::AccessKeyId;
 
 use super::api::{call, exposed, field, input, secret, to_json};
@@ -359,8 +359,8 @@ impl Site {
     fn next_code(&self, person: usize) -> String {
         let Some((_, seed)) = self.people[person].mfa_device.clone() else { return String::new() };
         self.world.pass_seconds(30);
-        let codes = TOTP::new(Algorithm::SHA1, 6, 0, 30, Secret::Encoded(seed).to_bytes().unwrap()).unwrap();
-        codes.generate(self.now().as_millis() / 1_000)
+        let codes = Builder::new().with_secret(Secret::try_from_base32(seed).unwrap()).build().unwrap();
+        codes.generate(self.now().as_millis() / 1_000).to_string()
     }
 
     fn claims(&mut self, person: usize) -> Value {

@@ -1,6 +1,6 @@
 //! Tests that a user's first factor cannot change their MFA devices.
 
-use totp_rs::{Algorithm, Secret, TOTP};
+use totp_rs::{Builder, Secret};
 use types::{ApiError, IdentityKind, Reason};
 
 use crate::iam::messages::{
@@ -21,13 +21,13 @@ async fn enrolment(people: &People, user: &str, name: &str) -> EnableMFADeviceIn
     let input = CreateVirtualMFADeviceInput { virtual_mfa_device_name: text(name), ..Default::default() };
     let device = people.write::<CreateVirtualMFADevice>(input).await.unwrap();
     let seed = String::from_utf8(device.base32_string_seed.expose_secret().to_vec()).unwrap();
-    let codes = TOTP::new(Algorithm::SHA1, 6, 0, 30, Secret::Encoded(seed).to_bytes().unwrap()).unwrap();
+    let codes = Builder::new().with_secret(Secret::try_from_base32(seed).unwrap()).build().unwrap();
     let now = START.as_millis() / 1_000;
     EnableMFADeviceInput {
         user_name: text(user),
         serial_number: Some(device.serial_number),
-        authentication_code1: bytes(&codes.generate(now - 30)),
-        authentication_code2: bytes(&codes.generate(now)),
+        authentication_code1: bytes(&codes.generate(now - 30).to_string()),
+        authentication_code2: bytes(&codes.generate(now).to_string()),
     }
 }
 

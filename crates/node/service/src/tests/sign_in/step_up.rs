@@ -1,6 +1,6 @@
 //! Tests of MFA step-up. The integration tests cover the revocations of the resulting session.
 
-use totp_rs::{Algorithm, Secret, TOTP};
+use totp_rs::{Builder, Secret};
 use types::{ApiError, ErrorCode, Plaintext};
 
 use super::session::{TIMES, access_key, code, is_served, people, sign_in};
@@ -19,16 +19,16 @@ pub(crate) async fn enable_mfa(people: &People) -> String {
     let input = CreateVirtualMFADeviceInput { virtual_mfa_device_name: text("phone"), ..Default::default() };
     let device = people.write::<CreateVirtualMFADevice>(input).await.unwrap();
     let seed = String::from_utf8(device.base32_string_seed.expose_secret().to_vec()).unwrap();
-    let codes = TOTP::new(Algorithm::SHA1, 6, 0, 30, Secret::Encoded(seed).to_bytes().unwrap()).unwrap();
+    let codes = Builder::new().with_secret(Secret::try_from_base32(seed).unwrap()).build().unwrap();
     let now = START.as_millis() / 1_000;
     let input = EnableMFADeviceInput {
         user_name: text("ann"),
         serial_number: Some(device.serial_number),
-        authentication_code1: Some(Plaintext::new(codes.generate(now - 30).into_bytes())),
-        authentication_code2: Some(Plaintext::new(codes.generate(now).into_bytes())),
+        authentication_code1: Some(Plaintext::new(codes.generate(now - 30).to_string().into_bytes())),
+        authentication_code2: Some(Plaintext::new(codes.generate(now).to_string().into_bytes())),
     };
     people.write::<EnableMFADevice>(input).await.unwrap();
-    codes.generate(now + 30)
+    codes.generate(now + 30).to_string()
 }
 
 async fn step_up(people: &People, browser: &Caller, proof: Proof<'_>) -> Result<Caller, ApiError> {

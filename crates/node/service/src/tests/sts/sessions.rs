@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use audit::ActorKind;
 use state::{Command, IdentityChange, Outcome, Owner, PolicyRef};
-use totp_rs::{Secret, TOTP};
+use totp_rs::{Builder, Secret, Totp};
 use types::{
     AccessKeyId, ApiError, ClusterId, ErrorCode, IamPath, IdentityKind, Plaintext, PolicyName, RoleName, Tag, UniqueId,
     UserName,
@@ -148,8 +148,7 @@ impl People {
         let input = CreateVirtualMFADeviceInput { virtual_mfa_device_name: text("phone"), ..Default::default() };
         let created = self.write::<CreateVirtualMFADevice>(&self.ann, input).await.unwrap();
         let seed = String::from_utf8(created.base32_string_seed.expose_secret().to_vec()).unwrap();
-        let seed = Secret::Encoded(seed).to_bytes().unwrap();
-        let codes = TOTP::new(totp_rs::Algorithm::SHA1, 6, 0, 30, seed).unwrap();
+        let codes = Builder::new().with_secret(Secret::try_from_base32(seed).unwrap()).build().unwrap();
         let device = Device { serial: created.serial_number, codes };
         let input = |first, second| EnableMFADeviceInput {
             user_name: text("ann"),
@@ -173,14 +172,14 @@ impl People {
 
 struct Device {
     serial: String,
-    codes: TOTP,
+    codes: Totp,
 }
 
 impl Device {
     /// Returns the code that the device shows `seconds` after the start.
     fn code(&self, seconds: i64) -> Option<Plaintext> {
         let at = (START.as_millis() / 1_000).checked_add_signed(seconds).unwrap();
-        Some(Plaintext::new(self.codes.generate(at).into_bytes()))
+        Some(Plaintext::new(self.codes.generate(at).to_string().into_bytes()))
     }
 
     fn session(&self, seconds: i64) -> GetSessionTokenInput {
