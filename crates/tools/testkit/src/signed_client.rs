@@ -249,7 +249,7 @@ impl SignedClient {
         *request.method_mut() = http::Method::POST;
         let headers = request.headers_mut();
         let mut set = |name: &'static str, value: &str| {
-            if let Ok(value) = http::HeaderValue::from_str(value) {
+            if let Ok(value) = http::HeaderValue::from_bytes(value.as_bytes()) {
                 headers.insert(name, value);
             }
         };

@@ -66,7 +66,10 @@ impl Vault {
         // Vault Agent and Vault Proxy can require this header.
         headers.insert("x-vault-request", HeaderValue::from_static("true"));
         if let Some(namespace) = namespace {
-            headers.insert("x-vault-namespace", HeaderValue::from_str(namespace).map_err(|_| invalid("namespace"))?);
+            headers.insert(
+                "x-vault-namespace",
+                HeaderValue::from_bytes(namespace.as_bytes()).map_err(|_| invalid("namespace"))?,
+            );
         }
         Ok(Self { connection: Connection::new(server)?, headers })
     }

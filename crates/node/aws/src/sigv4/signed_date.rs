@@ -108,7 +108,7 @@ mod tests {
     fn read(headers: &[(&'static str, &str)]) -> Result<SignedDate, ApiError> {
         let mut map = HeaderMap::new();
         for (name, value) in headers {
-            map.append(*name, HeaderValue::from_str(value).unwrap());
+            map.append(*name, HeaderValue::from_bytes(value.as_bytes()).unwrap());
         }
         SignedDate::from_headers(&map)
     }

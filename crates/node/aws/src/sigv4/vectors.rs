@@ -59,7 +59,7 @@ impl Parsed {
         }
         let mut headers = HeaderMap::new();
         for (name, value) in fields {
-            headers.append(name.parse::<HeaderName>().unwrap(), HeaderValue::from_str(&value).unwrap());
+            headers.append(name.parse::<HeaderName>().unwrap(), HeaderValue::from_bytes(value.as_bytes()).unwrap());
         }
         headers.insert(http::header::AUTHORIZATION, vector.authorization.parse().unwrap());
         Self { method: method.into(), path: path.into(), query: query.into(), headers, body: body.into() }

@@ -165,7 +165,7 @@ impl HttpsSink {
     fn authorization(&self) -> anyhow::Result<Option<HeaderValue>> {
         let Some(path) = &self.config.authorization_file else { return Ok(None) };
         let text = path.read_private().context("authorization_file")?;
-        let mut value = HeaderValue::from_str(text.trim())
+        let mut value = HeaderValue::from_bytes(text.trim().as_bytes())
             .map_err(|_| anyhow!("authorization_file {path} must hold a single line without control characters"))?;
         value.set_sensitive(true);
         Ok(Some(value))
