@@ -152,7 +152,7 @@ pub(super) fn choices(
         variables.insert(CLUSTER, name.clone());
     }
     // With an address, a nested command cannot reach a saved login instead.
-    let is_by_address = choice.source == Source::Shell || options.endpoints.as_ref().is_some_and(|it| !it.is_empty());
+    let is_by_address = choice.source == Source::Shell || options.endpoints.is_some();
     if is_by_address && let Ok((endpoints, ca)) = connection.endpoints_and_ca() {
         variables.insert(ENDPOINTS, endpoints.to_owned());
         variables.insert(CA, std::path::absolute(ca).as_deref().unwrap_or(ca).to_string_lossy().into_owned());

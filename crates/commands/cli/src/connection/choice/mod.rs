@@ -94,6 +94,12 @@ pub(crate) fn choose(
     environment: Option<&str>,
     facts: &Facts<'_>,
 ) -> Result<Choice, String> {
+    // An unset variable in a script, as in `--cluster "$TARGET"`, must not select the default cluster.
+    for (option, value) in [("--cluster", &options.cluster), ("--endpoints", &options.endpoints)] {
+        if value.as_ref().is_some_and(String::is_empty) {
+            return Err(format!("{option} is empty. Give it a value, or omit it"));
+        }
+    }
     let options = options.clone().without_empty();
     if options.project.is_some() {
         facts.project()?;

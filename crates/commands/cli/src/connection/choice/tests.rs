@@ -35,6 +35,8 @@ fn highest_source_chooses_the_cluster() {
 fn unusable_source_never_falls_through() {
     for (line, variables, file, logins, expected) in [
         ("--cluster prdo", "CONCLAVE_ENDPOINTS=x:1", "", "prod", "did you mean prod?"),
+        ("--cluster=", "CONCLAVE_ENDPOINTS=x:1", "", "a", "--cluster is empty"),
+        ("--endpoints=", "", "", "a", "--endpoints is empty"),
         ("--cluster a --project x", "", "unreadable", "a", "unreadable"),
         ("", "CONCLAVE_CLUSTER=a CONCLAVE_ENDPOINTS=b:1", "", "a b", "CONCLAVE_CLUSTER names the cluster a at a:1"),
         ("", "CONCLAVE_CLUSTER=gone CONCLAVE_ENDPOINTS=a:1", "", "a", "no cluster named gone"),
