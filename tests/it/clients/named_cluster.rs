@@ -134,6 +134,18 @@ fn write_reaches_only_the_named_cluster() {
         }
         cases.push(format!("{number}: {case:?}"));
     }
+
+    // The shell and the project name blue, so a program must not reach green through a second project.
+    let home = first_home.path();
+    fs::create_dir(home.join("other")).unwrap();
+    fs::write(home.join(".conclave.toml"), "cluster = 'blue'").unwrap();
+    fs::write(home.join("other/.conclave.toml"), "cluster = 'green'").unwrap();
+    let script = format!("cd other && '{}' secret create stray", clusters[0].provision().binary().display());
+    let run = clusters[0].conclave(["run", "--env", "A=marker", "--", "sh", "-c", &script]);
+    let output = run.envs([("HOME", home)]).in_directory(home).stdin("value").run().unwrap();
+    assert_eq!(output.code, Some(2), "{output:?}");
+    assert!(output.stderr.contains("names the cluster green"), "{output:?}");
+
     for (cluster, mut expected) in clusters.iter().zip(expected) {
         let listed = conclave(cluster, "secret list").run().unwrap().success().unwrap();
         let mut listed: Vec<_> = listed.lines().collect();

@@ -137,6 +137,7 @@ pub(super) fn choices(
     choice: &Choice,
     options: &ConnectionOptions,
     connection: &Connection,
+    inherited: &BTreeMap<String, String>,
 ) -> BTreeMap<&'static str, String> {
     let mut variables = BTreeMap::new();
     let names_project = options.project.is_some();
@@ -151,8 +152,16 @@ pub(super) fn choices(
     {
         variables.insert(CLUSTER, name.clone());
     }
-    // With an address, a nested command cannot reach a saved login instead.
-    let is_by_address = choice.source == Source::Shell || options.endpoints.is_some();
+    // With an address, a nested command cannot reach another saved login, such as that of a second project.
+    let is_by_address = options.endpoints.is_some()
+        || match &choice.source {
+            Source::Shell => true,
+            Source::Login { .. } => {
+                !variables.contains_key(CLUSTER)
+                    && inherited.contains_key(ENDPOINTS)
+                    && !shell_has_other_cluster(inherited, choice)
+            }
+        };
     if is_by_address && let Ok((endpoints, ca)) = connection.endpoints_and_ca() {
         variables.insert(ENDPOINTS, endpoints.to_owned());
         variables.insert(CA, std::path::absolute(ca).as_deref().unwrap_or(ca).to_string_lossy().into_owned());

@@ -195,8 +195,11 @@ fn start(args: &RunArgs, facts: &Facts<'_>, output: Output) -> anyhow::Result<Ex
     } else {
         isolation::outdated_choices()
     };
-    let mut choices =
-        if args.only { BTreeMap::new() } else { isolation::choices(&choice, &args.connection, &connection) };
+    let mut choices = if args.only {
+        BTreeMap::new()
+    } else {
+        isolation::choices(&choice, &args.connection, &connection, &variables)
+    };
     if args.mask == Some(mask::Mode::Off) && !args.only {
         choices.insert(mask::VARIABLE, mask::OFF.to_owned());
     }
