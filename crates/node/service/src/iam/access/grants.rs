@@ -243,9 +243,9 @@ impl Procedure for Revoke {
     }
 
     async fn finish(self, ctx: Option<&RequestContext<'_>>) -> ChangedAccess {
-        // A path without a grant may be a folder whose slash was omitted.
-        let folders = self.edit.paths.difference(&self.edit.written).filter_map(SecretPath::as_folder);
-        let paths = self.edit.paths.iter().cloned().chain(folders).collect();
+        // A path without a grant may be one with a grant whose slashes were mistyped.
+        let lookalikes = self.edit.paths.difference(&self.edit.written).flat_map(SecretPath::lookalikes);
+        let paths = self.edit.paths.iter().cloned().chain(lookalikes).collect();
         // Whoever ends only a write grant expects reading to go on.
         let levels = match self.selection.level {
             Some(level) => vec![level],

@@ -13,6 +13,7 @@ use super::identity::{GRANT_POLICIES, Identity, authorize_on};
 use super::path::SecretPath;
 use super::principals::{ConditionBudget, foreign_principals, may_simulate, own_account};
 use super::reach::{Reach, STEPS_PER_ANALYSIS, Scope, actions, existing};
+use super::review::ensure_not_mistyped;
 use super::survey::{Question, Way, survey};
 use crate::iam::pagination::{Listing, page_from};
 use crate::iam::validate::{Entity, IdentityRequest, Page, take_page};
@@ -88,6 +89,7 @@ impl Read for ListPathAccess {
     async fn act(query: Authorized<'_, PathQuery>, ctx: &RequestContext<'_>) -> Result<PathAccess, ApiError> {
         let PathQuery(path) = &*query;
         let mut scopes = Scope::in_all_regions(path, ctx);
+        ensure_not_mistyped(ctx, path, &scopes)?;
         let foreign = other_accounts(path, &scopes, ctx).await?;
         let (arns, identities): (Vec<_>, Vec<_>) = own_account(ctx).into_iter().unzip();
         let mut levels = Vec::new();

@@ -52,9 +52,11 @@ impl SecretPath {
         self.as_str().ends_with('/')
     }
 
-    /// Returns the folder of the same name, if this is not a folder already.
-    pub(super) fn as_folder(&self) -> Option<Self> {
-        Self::parse(&format!("{self}/")).ok().filter(|_| !self.is_folder())
+    /// Returns the paths that a user may have meant: those with a final slash added, or a first one added or removed.
+    pub(super) fn lookalikes(&self) -> impl Iterator<Item = Self> {
+        let other_start = self.as_str().strip_prefix('/').map_or_else(|| format!("/{self}"), str::to_owned);
+        let folders = [format!("{self}/"), format!("{other_start}/")].map(|text| (!self.is_folder()).then_some(text));
+        folders.into_iter().flatten().chain([other_start]).filter_map(|text| Self::parse(&text).ok())
     }
 
     /// Returns whether some secret could be at both paths.

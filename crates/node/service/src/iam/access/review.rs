@@ -21,7 +21,7 @@ use crate::pipeline::authorize::{Action, KeyObject, Object, must_be_allowed};
 /// The number of keys that the warnings about one path name.
 const KEYS_PER_PATH: usize = 10;
 
-/// Fails if a path is a folder without its slash, or if, even with the policy `documents`, a key would keep the identity
+/// Fails if a path is mistyped, or if, even with the policy `documents`, a key would keep the identity
 /// from using each secret at one of the paths.
 pub(super) async fn before_grant(
     ctx: &RequestContext<'_>,
@@ -37,18 +37,28 @@ pub(super) async fn before_grant(
     }
     for path in paths {
         let scopes = Scope::in_all_regions(path, ctx);
-        let is_empty = |scopes: &[Scope<'_>]| scopes.iter().all(|scope| scope.secrets.is_empty());
-        if let Some(folder) = path.as_folder().filter(|_| is_empty(&scopes) && may_list(ctx))
-            && !is_empty(&Scope::in_all_regions(&folder, ctx))
-        {
-            let message = format!("No secret is named {path}. For the folder, grant {folder}. Nothing was granted.");
-            return Err(ApiError::new(ErrorCode::InvalidInput, message));
-        }
+        ensure_not_mistyped(ctx, path, &scopes)?;
         let obstacles = Obstacles::find(ctx, &holder, &scopes, level, |found| found.has_unblocked_secret).await?;
         if !obstacles.has_unblocked_secret && !obstacles.keys.is_empty() {
             let message = format!("{} Nothing was granted.", obstacles.describe(identity, path).join(" "));
             return Err(ApiError::new(ErrorCode::InvalidInput, message));
         }
+    }
+    Ok(())
+}
+
+/// Fails if `scopes`, which are those of `path`, have no secrets, but a path that differs only in its slashes has.
+pub(super) fn ensure_not_mistyped(
+    ctx: &RequestContext<'_>,
+    path: &SecretPath,
+    scopes: &[Scope<'_>],
+) -> Result<(), ApiError> {
+    let is_empty = |scopes: &[Scope<'_>]| scopes.iter().all(|scope| scope.secrets.is_empty());
+    if is_empty(scopes)
+        && may_list(ctx)
+        && let Some(meant) = path.lookalikes().find(|other| !is_empty(&Scope::in_all_regions(other, ctx)))
+    {
+        return Err(ApiError::new(ErrorCode::InvalidInput, format!("No secret is at {path}. Did you mean {meant}?")));
     }
     Ok(())
 }

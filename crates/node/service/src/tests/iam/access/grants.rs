@@ -267,6 +267,21 @@ async fn revocation_reports_remaining_access() {
 }
 
 #[tokio::test]
+async fn mistyped_slashes_are_never_taken_for_an_empty_path() {
+    let people = with_secrets(&["dev/db"]).await;
+    grant(&people, "dev/", "ann", false).await.unwrap();
+    for (path, meant) in [("dev", "dev/"), ("/dev", "dev/"), ("/dev/", "dev/"), ("/dev/db", "dev/db")] {
+        let expected = format!("No secret is at {path}. Did you mean {meant}?");
+        assert_eq!(grant(&people, path, "app", false).await.unwrap_err().message, expected);
+        let listed = people.world.read::<ListPathAccess>(ListPathAccessInput { secret_path: text(path) }).await;
+        assert_eq!(listed.err().unwrap().message, expected);
+        let remaining = revoke(&people, path, "ann").await.unwrap();
+        assert!(remaining.contains(meant), "{path}: {remaining}");
+    }
+    assert_eq!(granted(&people).await, ["dev/"]);
+}
+
+#[tokio::test]
 async fn path_listing_covers_groups_members_and_parts_of_folders() {
     let people = with_secrets(&["dev/db"]).await;
     create_group(&people, "team");
