@@ -111,8 +111,9 @@ fn errors_have_suggestions_and_distinct_codes() {
     assert_eq!(run(&["secret", "rm", "prod/typo"]).code, NOT_FOUND);
     for format in ["text", "table"] {
         let nothing = run(&["secret", "rm", "prod/typo", "--force", "--yes", "-o", format]);
-        assert!(nothing.code == OK && format!("{nothing:?}").contains("no such secret"), "{nothing:?}");
+        assert!(nothing.success().unwrap().contains("no such secret"), "{format}");
     }
+    assert_fails(&run(&["secret", "rm", "prod/", "--force", "--yes"]), USAGE, "delete each of its secrets");
     run(&["secret", "create", "old", "--no-value"]).success().unwrap();
     for existed in [true, false] {
         assert_eq!(run(&["secret", "rm", "old", "--force", "--yes", "-o", "json"]).json().unwrap()["Existed"], existed);

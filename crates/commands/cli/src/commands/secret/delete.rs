@@ -2,6 +2,7 @@
 
 use client::{Client, DeleteSecret, DeletedSecret, ErrorCode};
 use serde_json::{Value, json};
+use types::report::Usage;
 
 use crate::output::format::{date, format_seconds};
 use crate::output::{Output, stdio, warn};
@@ -35,12 +36,17 @@ pub(super) async fn schedule(
 
 /// Deletes a secret permanently.
 ///
-/// As in AWS, that request succeeds even if the secret does not exist, so the secret is looked up first. The exit code
-/// and the output for scripts do not depend on the result.
+/// As in AWS, that request succeeds even if the secret does not exist, so the secret is looked up first.
 pub(super) async fn force(client: &Client, secret_id: String, yes: bool, output: Output) -> anyhow::Result<()> {
     let (existed, dependents) = match client.describe_secret(secret_id.as_str()).await {
         Ok(secret) => (Some(true), secret.dependents),
-        Err(error) if error.code() == Some(ErrorCode::ResourceNotFound) => (Some(false), Vec::new()),
+        Err(error) if error.code() == Some(ErrorCode::ResourceNotFound) => {
+            if secret_id.ends_with('/') {
+                let problem = format!("no secret is named {secret_id}. To empty a folder, delete each of its secrets");
+                return Err(Usage(problem).into());
+            }
+            (Some(false), Vec::new())
+        }
         // The caller may be allowed only to delete.
         Err(error) if error.code() == Some(ErrorCode::AccessDenied) => (None, Vec::new()),
         Err(error) => return Err(error.into()),
@@ -57,14 +63,12 @@ pub(super) async fn force(client: &Client, secret_id: String, yes: bool, output:
         None => "permanently deleted, if it existed",
     };
     let sentence = format!("{}: {outcome}", deleted.name);
-    if existed == Some(false) && output != Output::Json && !output.is_human_readable() {
-        warn(&stdio::escape(&sentence));
-    }
     let mut json = to_json(&deleted);
     if let Some(existed) = existed {
         json["Existed"] = json!(existed);
     }
-    output.print_done(&json, &sentence, &line(&deleted))
+    let line = if existed == Some(false) { sentence.clone() } else { line(&deleted) };
+    output.print_done(&json, &sentence, &line)
 }
 
 /// Returns what depends on a secret, or nothing if the secret does not exist or the caller may not describe it.
