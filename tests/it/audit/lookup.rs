@@ -73,6 +73,9 @@ fn unmodified_clients_find_secret_readers() {
 
     let readers = run_json(cluster.conclave(["secret", "access", "prod/db", "--output", "json"]));
     assert_eq!((&readers["readers"][0]["reads"], &readers["readers"][0]["is_current"]), (&json!(3), &json!(true)));
+    let folder = cluster.conclave(["audit", "lookup", "--resource", "prod"]).run().unwrap();
+    assert_eq!(folder.code, Some(2), "{folder:?}");
+    assert!(folder.stderr.contains("--resource prod/"), "{folder:?}");
     let found = run_json(cluster.conclave(["audit", "lookup", "--event", "StopLogging", "--output", "json"]));
     assert_eq!(found["events"][0]["errorCode"], "UnsupportedOperationException");
     let second = found["events"][0]["eventTime"].as_str().unwrap().trim_end_matches('Z');

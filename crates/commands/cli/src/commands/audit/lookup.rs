@@ -6,6 +6,8 @@ use client::Client;
 use client::audit::{Event, SearchEventsRequest};
 use proto::to_wire_time;
 use serde_json::{Value, json};
+use types::SecretName;
+use types::report::Usage;
 
 use super::args::EventArgs;
 use super::coverage::{Coverage, ensure_complete};
@@ -46,6 +48,9 @@ pub(super) async fn run(
     }
 
     let truncated = pages.has_more;
+    if !truncated && pages.count == 0 {
+        ensure_not_a_folder(client, args).await?;
+    }
     if !truncated && pages.count == 0 && output != Output::Json {
         let scope = if args.all_accounts { "any account" } else { "this account" };
         warn(&format!("no matching events in {scope}. Names are case-sensitive"));
@@ -57,6 +62,22 @@ pub(super) async fn run(
     let printed =
         printer.finish(&json!({ "truncated": truncated, "complete": complete, "gaps": coverage.gaps_json() }));
     ensure_complete(has_no_gaps).and(printed.map_err(Into::into))
+}
+
+/// Fails if the search, which has found nothing, has matches once a slash makes its resource a folder.
+async fn ensure_not_a_folder(client: &Client, args: &EventArgs) -> anyhow::Result<()> {
+    let Some(name) = args.resource.as_ref().filter(|name| !name.ends_with('/')) else { return Ok(()) };
+    let folder = format!("{name}/");
+    if SecretName::parse(&folder).is_err() {
+        return Ok(());
+    }
+    let args = EventArgs { resource: Some(folder), ..args.clone() };
+    let mut pages = Pages::new(client, search_request(&args, period::now()), 1);
+    while pages.next(&mut Coverage::default()).await?.is_some() {}
+    if pages.count > 0 {
+        return Err(Usage(format!("no event names {name}. For the folder, pass --resource {name}/")).into());
+    }
+    Ok(())
 }
 
 /// Buffers one page of output. If the search fails later, the JSON stays unterminated, and cannot pass for a result.
