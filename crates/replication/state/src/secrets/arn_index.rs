@@ -6,7 +6,6 @@ use imbl::OrdSet;
 use types::SecretArn;
 
 use crate::secrets::secret::SecretUid;
-use crate::store::packed::packing_order;
 
 /// Finds secrets by a hash of their ARN, so that an entry takes two words and a search follows no pointer to a string.
 ///
@@ -43,7 +42,7 @@ impl ArnIndex {
                 }
             }
         }
-        Ok(Self(packing_order(entries).collect()))
+        Ok(Self(entries.into_iter().collect()))
     }
 
     /// Returns the secrets that may have this ARN. The caller must compare it.

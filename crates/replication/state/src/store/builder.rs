@@ -16,7 +16,6 @@ use crate::secrets::secret::{Secret, SecretUid, Version, VersionEntry};
 use crate::secrets::versions::Versions;
 use crate::state::State;
 use crate::store::index_builder::IndexBuilder;
-use crate::store::packed::packing_order;
 use crate::store::record::{Counters, Record, RecordKey, RecordKind, SecretRecord, VersionPart};
 
 /// A record that is inconsistent with the records before it.
@@ -97,7 +96,7 @@ impl StateBuilder {
         while let Some(record) = self.waiting.pop_front() {
             self.complete(record)?;
         }
-        self.state.secrets = packing_order(self.complete).map(|secret| (secret.uid, secret)).collect();
+        self.state.secrets = self.complete.into_iter().map(|secret| (secret.uid, secret)).collect();
         self.indexes.finish(&mut self.state)?;
         self.state.build_table_indexes()?;
         for secret in self.wrapped.iter().filter_map(|uid| self.state.secrets.get(uid)) {

@@ -13,7 +13,6 @@ use crate::invariants::BrokenInvariant;
 use crate::secrets::arn_index::{self, ArnIndex};
 use crate::secrets::secret::{Secret, SecretUid};
 use crate::state::{NamespaceIndex, State};
-use crate::store::packed::packing_order;
 use crate::store::record::{RecordKey, RecordKind};
 
 /// Collects the names and ARNs of secrets, which must arrive in UID order.
@@ -62,7 +61,7 @@ fn broken(uid: SecretUid, why: &'static str) -> BrokenInvariant {
 
 /// Builds the index of a namespace. If two secrets have the same name, returns the later one's UID as the error.
 fn index(names: Vec<(SecretName, SecretUid)>) -> Result<NamespaceIndex, SecretUid> {
-    let by_creation = packing_order(&names).map(|(_, uid)| *uid).collect();
+    let by_creation = names.iter().map(|(_, uid)| *uid).collect();
     let shared = shared_prefix(&names);
     // Store the first bytes after the common prefix inline, so that almost no comparison has to dereference the name.
     let mut sorted: Vec<_> = names.into_iter().map(|(name, uid)| (sort_key(&name, shared), name, uid)).collect();
@@ -71,7 +70,7 @@ fn index(names: Vec<(SecretName, SecretUid)>) -> Result<NamespaceIndex, SecretUi
     if let Some([_, (_, _, uid)]) = twice {
         return Err(*uid);
     }
-    let by_name = packing_order(sorted).map(|(_, name, uid)| (name, uid)).collect();
+    let by_name = sorted.into_iter().map(|(_, name, uid)| (name, uid)).collect();
     Ok(NamespaceIndex { by_name, by_creation })
 }
 

@@ -5,7 +5,6 @@ pub(crate) mod builder;
 pub(crate) mod diff;
 pub(crate) mod index_builder;
 pub(crate) mod multimap;
-pub(crate) mod packed;
 pub(crate) mod record;
 pub(crate) mod stored_bytes;
 pub(crate) mod table;
