@@ -1,6 +1,6 @@
 //! Limits on a request body: its size, how long it takes to arrive, and the node's total memory for bodies.
 //!
-//! tonic limits only the size of one message. It keeps reading after the message until the body ends, with no timeout.
+//! tonic limits only the size of one message. It also reads the next one, and has no timeout.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};

@@ -204,6 +204,13 @@ fn unread() -> Body {
     Body::from_stream(stream::poll_fn(|_| -> std::task::Poll<Option<io::Result<Bytes>>> { panic!("it was read") }))
 }
 
+/// Returns `start`, the prefix of a message of `length` bytes, and then zeros without end.
+fn endless_body(start: &[u8], length: usize) -> Body {
+    let start = [start, &[0], &u32::try_from(length).unwrap().to_be_bytes()].concat();
+    let zeros = stream::repeat(Bytes::from_static(&[0; 1 << 10]));
+    Body::from_stream(stream::iter([Bytes::from(start)]).chain(zeros).map(Ok::<_, io::Error>))
+}
+
 #[tokio::test]
 async fn unbound_certificate_is_rejected_before_body() {
     let fake = Fake { knows_nobody: true, ..Fake::new() };
@@ -216,9 +223,11 @@ async fn unbound_certificate_is_rejected_before_body() {
     assert_eq!(send(DESCRIBE, unread()).await, Some(ErrorCode::UnrecognizedClient));
     // Some methods are open to anyone, but only for small messages.
     for method in ["AssumeRoleWithWebIdentity", "SignIn", "StartDeviceSignIn", "PollDeviceSignIn"] {
-        let endless = stream::repeat_with(|| Ok::<_, io::Error>(Bytes::from_static(&[0; 1 << 10])));
         let path = format!("/conclave.identity.v1.Sessions/{method}");
-        assert_eq!(send(&path, Body::from_stream(endless)).await, Some(ErrorCode::RequestTooLarge));
+        assert_eq!(
+            send(&path, endless_body(&[], 2 * limits::UNSIGNED_BODY_BYTES)).await,
+            Some(ErrorCode::RequestTooLarge)
+        );
     }
     assert_eq!((fake.seen.lock().unwrap().len(), fake.intake.held()), (0, 0));
 }
@@ -695,8 +704,7 @@ async fn tonic_statuses_get_error_details() {
 
 #[tokio::test]
 async fn endless_body_is_cut_off() {
-    let endless = stream::repeat_with(|| Ok::<_, io::Error>(Bytes::from_static(&EMPTY_MESSAGE)));
-    let status = raw(DESCRIBE, Body::from_stream(endless)).await;
+    let status = raw(DESCRIBE, endless_body(&EMPTY_MESSAGE, limits::REQUEST_BODY_BYTES)).await;
     assert_eq!(wire_error(&status).code, Some(ErrorCode::RequestTooLarge));
 }
 
