@@ -123,7 +123,7 @@ fn with_config(options: ConnectionOptions, config: &Config) -> ConnectionOptions
         return options;
     }
     ConnectionOptions {
-        endpoints: options.endpoints.or_else(|| Some(config.endpoints.join(","))),
+        endpoints: options.endpoints.or_else(|| (!config.endpoints.is_empty()).then(|| config.endpoints.join(","))),
         ca: options.ca.or_else(|| config.ca.clone()),
         cert: options.cert.or_else(|| config.certificate.clone()),
         key: options.key.or_else(|| config.key.clone()),
