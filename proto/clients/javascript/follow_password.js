@@ -5,8 +5,10 @@
 'use strict';
 
 const fs = require('node:fs');
+const net = require('node:net');
 const path = require('node:path');
 const { setTimeout: sleep } = require('node:timers/promises');
+const tls = require('node:tls');
 const grpc = require('@grpc/grpc-js');
 const protoLoader = require('@grpc/proto-loader');
 const { Pool } = require('pg');
@@ -34,10 +36,19 @@ async function follow(name, use) {
   }
 }
 
-async function watch(node, request, use) {
+function connect(node) {
   // Reload the TLS files to pick up renewals. A node closes the connection when the client certificate expires.
   const [ca, key, cert] = ['CA', 'KEY', 'CERT'].map((name) => fs.readFileSync(process.env[`CONCLAVE_${name}`]));
-  const client = new Secrets(node, grpc.credentials.createSsl(ca, key, cert), KEEPALIVE);
+  const host = node.replace(/:\d+$/, '').replace(/^\[|\]$/g, '');
+  // grpc-js sends the host as the TLS server name, which Node.js refuses for an IP address. Send a placeholder instead,
+  // and still check the certificate against the host.
+  const options = { ...KEEPALIVE, 'grpc.ssl_target_name_override': net.isIP(host) ? 'conclave' : host };
+  const checkServerIdentity = (_, certificate) => tls.checkServerIdentity(host, certificate);
+  return new Secrets(node, grpc.credentials.createSsl(ca, key, cert, { checkServerIdentity }), options);
+}
+
+async function watch(node, request, use) {
+  const client = connect(node);
   const metadata = new grpc.Metadata();
   if (process.env.AWS_REGION) metadata.set('conclave-region', process.env.AWS_REGION);
   const stream = client.WatchSecrets(request, metadata);
