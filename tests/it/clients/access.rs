@@ -29,7 +29,7 @@ fn identities_work_until_they_are_removed() {
     write(&cluster, "iam attach-user-policy admin IAMFullAccess", "");
     admin.json("access grant prod/ --to oncall");
 
-    let secret_key = deleted_user_loses_role_session(&cluster, &admin);
+    let secret_key = deleted_key_ends_role_session(&cluster, &admin);
     let password = departure_lists_unchanged_secrets(&cluster, &admin);
     group_removal_names_role_sessions(&cluster, &admin);
     certificate_does_not_pass_to_namesake(&cluster, &admin);
@@ -44,7 +44,7 @@ fn identities_work_until_they_are_removed() {
 }
 
 /// Returns the service's secret access key.
-fn deleted_user_loses_role_session(cluster: &Cluster, admin: &Shell) -> String {
+fn deleted_key_ends_role_session(cluster: &Cluster, admin: &Shell) -> String {
     let service = Shell::of_service(cluster, admin, "batch", "");
     service.json(ASSUME_ROLE);
     assert!(service.can_read("prod/other"));
@@ -52,9 +52,8 @@ fn deleted_user_loses_role_session(cluster: &Cluster, admin: &Shell) -> String {
     let variable = |name| env.lines().find_map(|line| line.strip_prefix(name)).unwrap().to_owned();
     assert!(admin.fails("iam delete-user batch").contains("DeleteConflict"));
     admin.json(&format!("iam delete-access-key {} --user-name batch", variable("AWS_ACCESS_KEY_ID=")));
-    assert!(service.can_read("prod/other"));
-    admin.json("iam delete-user batch");
     assert!(!service.can_read("prod/other"));
+    admin.json("iam delete-user batch");
     variable("AWS_SECRET_ACCESS_KEY=")
 }
 
