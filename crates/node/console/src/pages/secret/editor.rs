@@ -21,9 +21,12 @@ use crate::layout::render_page;
 use crate::request::{Visit, call, call_optional, form_error, new_token, redirect_to};
 use crate::response_tree::Doc;
 
+/// Stands for the current version if the user may neither read nor describe the secret. It is too short to be an ID.
+const UNKNOWN_VERSION: &str = "unknown";
+
 /// The state that the editor's forms carry from one request to the next.
 struct Draft {
-    /// The version that the edit started from. Empty if the secret has no value or its version is unknown.
+    /// The version that the edit started from. Empty if the secret has no value.
     base: String,
     text: Part,
     /// Whether lines end with CRLF. Browsers submit every line ending as CRLF, so the text cannot tell.
@@ -97,7 +100,8 @@ impl Current {
             return Ok(empty);
         }
         if !head.denial("GetSecretValue").is_empty() {
-            return Ok(Self { version: head.current_version().to_owned(), text: None, is_binary: false });
+            let version = if head.is_described() { head.current_version() } else { UNKNOWN_VERSION };
+            return Ok(Self { version: version.to_owned(), text: None, is_binary: false });
         }
         match Value::read(visit, None).await {
             Ok(Value { version, text, is_binary }) => {
@@ -311,7 +315,7 @@ pub(super) async fn save(visit: &Visit<'_>) -> Result<Response, ApiError> {
             secret_id: visit.name(),
             client_request_token: visit.form.get("token"),
             secret_string: Plaintext::copy_from(draft.text.as_bytes()),
-            expected_current_version_id: visit.form.get("base"),
+            expected_current_version_id: expected_version(&visit.form),
             refuse_if_rotating: !visit.form.has("force"),
         }
     );
@@ -323,6 +327,12 @@ pub(super) async fn save(visit: &Visit<'_>) -> Result<Response, ApiError> {
         }
         saved => saved.map(|_| redirect_to(&visit.secret_url(visit.name()), "version")),
     }
+}
+
+/// Returns the version that must still be current when the submitted draft is saved, if it is known.
+pub(super) fn expected_version(form: &Fields) -> Option<String> {
+    let base = form.get("base");
+    (base != UNKNOWN_VERSION).then(|| base.to_owned())
 }
 
 /// Shows the draft next to the value that was stored in the meantime, and rebases the draft on that value.

@@ -6,7 +6,7 @@ use axum::response::Response;
 use types::{ApiError, ErrorCode, Plaintext, value_text};
 use zeroize::Zeroizing;
 
-use super::editor::{Current, Review, check_size};
+use super::editor::{Current, Review, check_size, expected_version};
 use super::import;
 use super::tabs::Head;
 use crate::request::{Visit, call, form_error, redirect_to};
@@ -73,7 +73,7 @@ pub(super) async fn save(visit: &Visit<'_>) -> Result<Response, ApiError> {
             client_request_token: form.get("token"),
             secret_string: is_text.then(value),
             secret_binary: (!is_text).then(value),
-            expected_current_version_id: form.get("base"),
+            expected_current_version_id: expected_version(form),
             refuse_if_rotating: !form.has("force"),
         }
     );
