@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result, bail, ensure};
 use bytes::{BufMut, Bytes};
+use h2::RecvStream;
 use h2::client::{ResponseFuture, SendRequest};
-use h2::{PingPong, RecvStream};
 use http::header::{CONTENT_TYPE, TE};
 use http::uri::{Authority, PathAndQuery, Scheme};
 use http::{HeaderMap, HeaderValue, Request, Uri};
@@ -48,28 +48,12 @@ pub(crate) struct GrpcConnection {
 
 impl GrpcConnection {
     pub(crate) async fn open(address: &str, tls: Arc<ClientConfig>) -> Result<Self> {
-        Self::open_with_pings(address, tls, |_| std::future::pending()).await
-    }
-
-    /// Opens a connection that is closed when the future of `keep_alive` ends.
-    pub(crate) async fn open_with_pings<F: Future<Output = ()> + Send + 'static>(
-        address: &str,
-        tls: Arc<ClientConfig>,
-        keep_alive: impl FnOnce(PingPong) -> F,
-    ) -> Result<Self> {
         let stream = super::connect_tls(address, tls).await?;
         let mut builder = h2::client::Builder::new();
         builder.initial_window_size(WINDOW_BYTES).initial_connection_window_size(WINDOW_BYTES).enable_push(false);
-        let (sender, mut connection) = builder.handshake(stream).await?;
-        let keep_alive = keep_alive(connection.ping_pong().context("the connection cannot send pings")?);
-        tokio::spawn(async move {
-            tokio::select! {
-                biased;
-                // A connection error also fails the calls, which report it.
-                _closed = connection => {}
-                () = keep_alive => {}
-            }
-        });
+        let (sender, connection) = builder.handshake(stream).await?;
+        // A connection error also fails the calls, which report it.
+        tokio::spawn(connection);
         Ok(Self { sender, authority: address.parse()? })
     }
 

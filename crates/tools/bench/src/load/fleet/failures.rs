@@ -1,4 +1,4 @@
-//! Classifies and counts failed attempts.
+//! Classifies and counts failures.
 
 use std::collections::BTreeMap;
 
@@ -6,6 +6,7 @@ use anyhow::{Error, Result};
 use parking_lot::Mutex;
 use tokio::time::error::Elapsed;
 use tonic::{Code, Status};
+use types::ErrorCode;
 
 use super::row;
 use crate::load::clients::HttpError;
@@ -22,6 +23,12 @@ pub(super) enum Failure {
 
 impl Failure {
     pub(super) fn of(error: &Error) -> Self {
+        match error.downcast_ref::<client::Error>() {
+            Some(error) if error.code() == Some(ErrorCode::Throttling) => return Self::Throttled,
+            Some(client::Error::Unavailable(_)) => return Self::Unavailable,
+            Some(client::Error::DeadlineExceeded(_)) => return Self::Timeout,
+            _ => {}
+        }
         match error.downcast_ref::<HttpError>() {
             Some(error) if error.body.contains("ThrottlingException") => return Self::Throttled,
             Some(error) if error.status.is_server_error() => return Self::Unavailable,
@@ -39,7 +46,7 @@ impl Failure {
     }
 }
 
-/// The number of failed attempts of each class, and the first error message.
+/// The number of failures of each class, and the first error message.
 #[derive(Default)]
 pub(super) struct Failures(Mutex<BTreeMap<Failure, (u64, String)>>);
 
@@ -57,7 +64,7 @@ impl Failures {
     pub(super) fn print_and_reset(&self) -> Result<()> {
         let counts = std::mem::take(&mut *self.0.lock());
         for (failure, (count, message)) in counts {
-            row("failed attempts", format!("{count} {failure:?}, first: {message}"))?;
+            row("failures", format!("{count} {failure:?}, first: {message}"))?;
         }
         Ok(())
     }

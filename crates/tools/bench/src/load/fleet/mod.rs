@@ -1,12 +1,12 @@
 //! Benchmarks thousands of watching clients: `cargo xtask bench fleet`. `tests/benchmarks.md` describes the method.
 
 mod affinity;
+mod etcd_client;
 mod failures;
 mod overload;
 mod phases;
 mod pod;
 mod revocation;
-mod rules;
 mod sdk;
 mod site;
 mod steady;
@@ -26,7 +26,6 @@ use super::systems::{self, Conclave, Etcd, System};
 use crate::output::{print_line, verdict};
 use affinity::Cpus;
 use phases::Fleet;
-use rules::Rules;
 
 /// The descriptors that the generator needs in addition to those of the clients.
 const SPARE_DESCRIPTORS: u64 = 256;
@@ -51,12 +50,9 @@ pub(crate) struct FleetArgs {
     /// Number of secrets that a client reads at once in the overload. Smaller bursts cost the generator more.
     #[arg(long, default_value_t = FAMILY_SIZE, value_parser = count(1, FAMILY_SIZE as u64))]
     burst: usize,
-    /// How the clients ping and retry.
-    #[arg(long, value_enum, default_value_t = Rules::Current)]
-    rules: Rules,
-    /// Abandon a gRPC attempt after 2 seconds, then 4 and so on, as the Go and Python libraries do.
+    /// Read as boto3 does, over HTTPS, instead of with the Rust library. The watches still use the library.
     #[arg(long)]
-    attempt_timeouts: bool,
+    boto3: bool,
     /// Number of spinning threads that compete with the nodes for their CPU.
     #[arg(long, default_value_t = 0, value_parser = count(0, 64))]
     busy_threads: usize,
@@ -95,7 +91,7 @@ enum Product {
 
 pub(crate) async fn run(args: &FleetArgs) -> Result<()> {
     let maximum = getrlimit(Resource::Nofile).maximum;
-    let per_client = if args.rules == Rules::Boto3 { 1 + sdk::THREADS } else { 1 };
+    let per_client = systems::NODES + if args.boto3 { sdk::THREADS } else { 0 };
     let needed = (args.clients.iter().copied().max().unwrap_or_default() * per_client) as u64 + SPARE_DESCRIPTORS;
     ensure!(maximum.is_none_or(|limit| limit >= needed), "raise the hard limit on open files to {needed}");
     setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })?;
@@ -104,7 +100,7 @@ pub(crate) async fn run(args: &FleetArgs) -> Result<()> {
     for binary in &args.against {
         binaries.push((Product::Conclave, systems::locate(binary)?));
     }
-    if !args.without_etcd && args.rules != Rules::Boto3 {
+    if !args.without_etcd && !args.boto3 {
         binaries.push((Product::Etcd, systems::locate(&args.etcd)?));
     }
     let cpus = Cpus::split()?;

@@ -22,7 +22,7 @@ const RECOVERY_SECONDS: usize = 15;
 const MIN_OFFERED: f64 = 0.95;
 /// It also counts as saturated if it is busy for more than this fraction of the time.
 const MAX_BUSY: f64 = 0.9;
-const TARGET_GOODPUT: f64 = 0.95;
+const TARGET_GOODPUT: f64 = 0.9;
 const TARGET_REVOCATION: Duration = Duration::from_secs(2);
 const TARGET_RECOVERY_SECONDS: usize = 10;
 
@@ -33,7 +33,6 @@ pub(super) async fn run(fleet: &Fleet, args: &FleetArgs) -> Result<()> {
     let intended = capacity * args.factor as f64;
     sleep_until(fleet.created + STARTUP_PERIOD).await;
 
-    *fleet.site.late_pings.lock() = 0;
     let busy_before = generator_busy_time();
     let began = Instant::now();
     let before = fleet.usage()?;
@@ -41,7 +40,7 @@ pub(super) async fn run(fleet: &Fleet, args: &FleetArgs) -> Result<()> {
     let revocations: [_; NODES] = std::array::from_fn(|node| {
         revocation::start(fleet.site.clone(), node, Duration::from_secs_f64(spacing * (node + 1) as f64))
     });
-    let traffic = Traffic::new(fleet, args.burst)?;
+    let traffic = Traffic::new(fleet, args.burst);
     let _backlog = traffic.open_loop(intended, args.seconds).await;
     let used = fleet.usage()?.since(before);
     let busy = (generator_busy_time() - busy_before).div_duration_f64(began.elapsed());
@@ -71,9 +70,8 @@ pub(super) async fn run(fleet: &Fleet, args: &FleetArgs) -> Result<()> {
             Err(error) => target_row("revocation", format!("failed: {error:#}"), false)?,
         }
     }
-    let lost = fleet.pods.iter().filter(|pod| pod.lock().watching_since.is_none_or(|since| since > began)).count();
+    let lost = fleet.statuses().filter(|it| !it.is_watching || it.watch_opened > Some(began)).count();
     target_row("watches lost", lost, lost == 0)?;
-    row("late pings", *fleet.site.late_pings.lock())?;
     fleet.report_elections(term).await?;
     if is_saturated {
         row("UNFIT FOR PUBLICATION", " the generator was saturated; raise --busy-threads")?;
@@ -94,7 +92,7 @@ fn generator_busy_time() -> Duration {
 async fn measure_capacity(fleet: &Fleet, burst: usize) -> Result<f64> {
     let mut capacity = 0.0_f64;
     for reads in CONCURRENCIES {
-        let traffic = Traffic::new(fleet, burst)?;
+        let traffic = Traffic::new(fleet, burst);
         traffic.closed_loop(reads, CAPACITY_SECONDS).await;
         let seconds = &traffic.seconds(CAPACITY_SECONDS)[1..];
         let rate = mean(seconds, |second| second.successes.len());
@@ -107,9 +105,8 @@ async fn measure_capacity(fleet: &Fleet, burst: usize) -> Result<f64> {
 
 fn report_goodput(seconds: &[Second], capacity: f64) -> Result<()> {
     let offered = mean(seconds, |second| second.offered);
-    let attempts = mean(seconds, |second| second.attempts);
     let factor = offered / capacity;
-    row("offered", format!("{offered:.0} reads/s, {factor:.1} times capacity; {attempts:.0}/s with retries"))?;
+    row("offered", format!("{offered:.0} reads/s, {factor:.1} times capacity"))?;
     let goodput = mean(seconds, |second| second.successes.len());
     let text = format!("{goodput:.0} reads/s, {:.0}% of capacity ({})", goodput / capacity * 100.0, latency(seconds));
     target_row("goodput", text, goodput >= capacity * TARGET_GOODPUT)

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
-use parking_lot::Mutex;
+use parking_lot::MutexGuard;
 use testkit::load_balancer::LoadBalancer;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -15,7 +15,7 @@ use super::pod::{DEADLINE, Pod, PodStatus, within};
 use super::site::Site;
 use super::{FleetArgs, row, target_row};
 use crate::load::resource_usage::{self, Usage};
-use crate::load::systems::{NODES, System};
+use crate::load::systems::System;
 use crate::statistics::upper_median;
 
 /// How long to wait for all clients to watch.
@@ -33,8 +33,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// A cluster and its clients.
 pub(super) struct Fleet {
     pub(super) site: Arc<Site>,
-    pub(super) pods: Arc<[Arc<Mutex<PodStatus>>]>,
-    unstarted: Vec<Pod>,
+    pub(super) pods: Vec<Arc<Pod>>,
     running: JoinSet<()>,
     pub(super) system: System,
     cpus: Cpus,
@@ -72,24 +71,23 @@ impl Fleet {
             site.clients.addresses.fill(proxy.address.clone());
         }
         let site = Arc::new(site);
-        let unstarted = (0..clients).map(|number| Pod::new(&site, number)).collect::<Result<Vec<_>>>()?;
-        let pods = unstarted.iter().map(|pod| pod.status.clone()).collect();
+        let pods = (0..clients).map(|number| Pod::new(&site, number).map(Arc::new)).collect::<Result<_>>()?;
         let created = Instant::now();
         sleep(SETTLE_TIME).await;
         let baseline_cpu = cpu_share(&system, BASELINE_TIME).await?;
         let baseline = Footprint::of(&system)?;
-        Ok(Self { site, pods, unstarted, running: JoinSet::new(), system, cpus, created, baseline, baseline_cpu })
+        Ok(Self { site, pods, running: JoinSet::new(), system, cpus, created, baseline, baseline_cpu })
     }
 
     pub(super) async fn start(&mut self) -> Result<()> {
         let term = self.term().await?;
         let before = self.usage()?;
         let began = Instant::now();
-        for pod in self.unstarted.drain(..) {
-            self.running.spawn(pod.run());
+        for pod in &self.pods {
+            self.running.spawn(pod.clone().run());
         }
         self.report_watching(began).await?;
-        let slowest = self.pods.iter().map(|pod| pod.lock().slowest_call).max().unwrap_or_default();
+        let slowest = self.statuses().map(|status| status.slowest_call).max().unwrap_or_default();
         row("slowest call", format!("{slowest:.1?}"))?;
         let used = self.usage()?.since(before);
         let [nodes, generator] = [used.servers, used.generator].map(|seconds| seconds * 1e3 / self.pods.len() as f64);
@@ -118,11 +116,8 @@ impl Fleet {
         let began = Instant::now();
         self.system.kill(nodes.clone())?;
         // These clients may not have noticed yet.
-        for pod in self.pods.iter() {
-            let mut pod = pod.lock();
-            if pod.link.as_ref().is_some_and(|link| nodes.contains(&link.node)) {
-                pod.watching_since.take_if(|since| *since < began);
-            }
+        for pod in &self.pods {
+            pod.notice_kill(&nodes);
         }
         self.system.respawn(nodes)?.join_all().await.into_iter().collect::<Result<()>>()?;
         self.cpus.pin_nodes(&self.system.pids()?)?;
@@ -131,9 +126,7 @@ impl Fleet {
 
     pub(super) async fn disconnect(&mut self) -> Result<()> {
         self.running.shutdown().await;
-        for pod in self.pods.iter() {
-            pod.lock().link = None;
-        }
+        self.pods.clear();
         let began = Instant::now();
         loop {
             sleep(Duration::from_secs(1)).await;
@@ -150,6 +143,10 @@ impl Fleet {
                 return rows.into_iter().try_for_each(|(name, text, is_met)| target_row(name, text, is_met));
             }
         }
+    }
+
+    pub(super) fn statuses(&self) -> impl Iterator<Item = MutexGuard<'_, PodStatus>> {
+        self.pods.iter().map(|pod| pod.status.lock())
     }
 
     pub(super) fn usage(&self) -> Result<Usage> {
@@ -171,7 +168,7 @@ impl Fleet {
 
     pub(super) async fn wait_for_watches(&self) {
         let began = Instant::now();
-        while began.elapsed() < WATCHING_TIMEOUT && self.pods.iter().any(|pod| pod.lock().watching_since.is_none()) {
+        while began.elapsed() < WATCHING_TIMEOUT && self.statuses().any(|status| !status.is_watching) {
             sleep(POLL_INTERVAL).await;
         }
     }
@@ -179,7 +176,8 @@ impl Fleet {
     /// Waits until every client watches, and the nodes have finished the work that this caused.
     pub(super) async fn settle(&self) {
         self.wait_for_watches().await;
-        if let Some(last) = self.pods.iter().filter_map(|pod| pod.lock().watching_since).max() {
+        let last = self.statuses().filter_map(|status| status.watch_opened).max();
+        if let Some(last) = last {
             sleep_until(last + SETTLE_TIME).await;
         }
     }
@@ -188,22 +186,16 @@ impl Fleet {
     async fn report_watching(&self, began: Instant) -> Result<()> {
         self.wait_for_watches().await;
         let mut seconds = Vec::new();
-        let mut per_node = [0; NODES];
         let mut failed = 0;
-        for pod in self.pods.iter() {
-            let mut pod = pod.lock();
-            failed += usize::from(std::mem::take(&mut pod.has_failed) || pod.watching_since.is_none());
-            if let (Some(since), Some(link)) = (pod.watching_since, &pod.link) {
-                per_node[link.node] += 1;
-                if since >= began {
-                    seconds.push((since - began).as_secs_f64());
-                }
+        for mut status in self.statuses() {
+            failed += usize::from(std::mem::take(&mut status.has_failed) || !status.is_watching);
+            if let Some(opened) = status.watch_opened.filter(|opened| *opened >= began) {
+                seconds.push((opened - began).as_secs_f64());
             }
         }
         let count = seconds.len();
         let last = seconds.iter().copied().fold(0.0, f64::max);
         row("watches opened", format!("{count} in {last:.1} s (median: {:.1} s)", upper_median(seconds)))?;
-        row("watches per node", format!("{per_node:?}"))?;
         target_row("failed clients", failed, failed == 0)
     }
 }

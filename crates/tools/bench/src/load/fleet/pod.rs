@@ -1,96 +1,67 @@
-//! One client: it gets a session, reads its secrets and watches them, with the client libraries' retry rules.
+//! One client: it reads its secrets, and then watches them. For Conclave, it is the Rust library with a web identity.
 
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
-use client::retry_budget::RetryBudget;
+use anyhow::{Result, bail};
+use client::{Client, WatchEvent, WatchSecrets};
 use parking_lot::Mutex;
-use proto::identity::v1::AssumeRoleWithWebIdentityResponse;
-use proto::secrets::v1::watch_secrets_response::Event;
-use proto::secrets::v1::{WatchSecretsRequest, WatchSecretsResponse};
-use testkit::requests;
 use tokio::time::{Instant, sleep, timeout};
 use types::backoff::{Backoff, jitter};
 
+use super::etcd_client::EtcdClient;
 use super::failures::Failure;
-use super::rules::keep_alive;
 use super::sdk::Sdk;
 use super::site::Site;
-use crate::load::clients::conclave::GET;
-use crate::load::clients::grpc::{Call, GrpcConnection, MessageStream, decode};
-use crate::load::clients::{Credentials, Signer, Target, etcd};
+use crate::load::clients::verify_value;
 use crate::load::dataset::{FAMILY_SIZE, name};
-use crate::load::systems::NODES;
 
 pub(super) const DEADLINE: Duration = Duration::from_secs(15);
 pub(super) const BACKOFF: Backoff = Backoff { initial: Duration::from_millis(50), max: Duration::from_secs(1) };
 const WATCH_BACKOFF: Backoff = Backoff { max: Duration::from_secs(5), ..BACKOFF };
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-const WATCH_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
-const WATCH: &str = "/conclave.secrets.v1.Secrets/WatchSecrets";
-/// The region in the credential scope of every gRPC call.
-const SIGNING_REGION: &str = "us-east-1";
 
 /// What the phases observe of a client.
 #[derive(Default)]
 pub(super) struct PodStatus {
-    /// The most recent connection, which may have been lost since.
-    pub(super) link: Option<Arc<Link>>,
-    pub(super) watching_since: Option<Instant>,
-    /// Whether a library would have returned an error. The client continues anyway, as a restarted program would.
+    /// When the latest watch stream was opened.
+    pub(super) watch_opened: Option<Instant>,
+    pub(super) is_watching: bool,
+    /// Whether a call has failed. The client continues anyway, as a restarted program would.
     pub(super) has_failed: bool,
     pub(super) slowest_call: Duration,
-    pub(super) budget: Arc<RetryBudget>,
-    pub(super) sdk: Arc<Sdk>,
-}
-
-/// A connection, and reads that are already encoded and signed for it.
-pub(super) struct Link {
-    pub(super) node: usize,
-    pub(super) connection: GrpcConnection,
-    pub(super) last_response: Arc<Mutex<Instant>>,
-    pub(super) session: Option<Credentials>,
-    /// Each secret's number and request.
-    pub(super) reads: Vec<(usize, Call)>,
 }
 
 pub(super) struct Pod {
-    pub(super) status: Arc<Mutex<PodStatus>>,
+    pub(super) status: Mutex<PodStatus>,
+    pub(super) secrets: Range<usize>,
+    pub(super) sdk: Sdk,
     site: Arc<Site>,
-    secrets: Range<usize>,
-    /// `None` once the client has a session, and for etcd.
-    session_call: Option<Call>,
-    session: Option<Credentials>,
-    link: Option<Arc<Link>>,
-    last_response: Arc<Mutex<Instant>>,
-    watch: WatchSecretsRequest,
+    backend: Backend,
+}
+
+enum Backend {
+    Conclave(Client),
+    Etcd(EtcdClient),
 }
 
 impl Pod {
     pub(super) fn new(site: &Arc<Site>, number: usize) -> Result<Self> {
         let first = number * FAMILY_SIZE % site.dataset.secrets;
+        let backend = match &site.provider {
+            Some(provider) => Backend::Conclave(provider.client(&site.clients.addresses, number)?),
+            None => Backend::Etcd(EtcdClient::new(site.clients.clone())),
+        };
         let secrets = first..first + FAMILY_SIZE;
-        let secret_ids = secrets.clone().map(name).collect();
-        Ok(Self {
-            status: Arc::default(),
-            site: site.clone(),
-            secrets,
-            session_call: site.provider.as_ref().map(|provider| provider.session_call(number)).transpose()?,
-            session: None,
-            link: None,
-            last_response: Arc::new(Mutex::new(Instant::now())),
-            watch: WatchSecretsRequest { secret_ids, ..WatchSecretsRequest::default() },
-        })
+        Ok(Self { status: Mutex::default(), secrets, sdk: Sdk::new(number), site: site.clone(), backend })
     }
 
     /// Runs until it is cancelled.
-    pub(super) async fn run(mut self) {
-        for position in 0..FAMILY_SIZE {
+    pub(super) async fn run(self: Arc<Self>) {
+        for secret in self.secrets.clone() {
             let began = Instant::now();
             let mut retries = 0;
-            while let Err(error) = within(DEADLINE, self.read(position)).await {
+            while let Err(error) = Box::pin(self.read(secret)).await {
                 self.back_off(&error, BACKOFF.delay(retries)).await;
                 retries += 1;
             }
@@ -99,8 +70,8 @@ impl Pod {
             status.has_failed |= began.elapsed() > DEADLINE;
         }
         let mut retries = 0;
-        while let Err(error) = self.follow().await {
-            if self.status.lock().watching_since.take().is_some() {
+        while let Err(error) = Box::pin(self.watch()).await {
+            if std::mem::take(&mut self.status.lock().is_watching) {
                 retries = 0;
             }
             self.back_off(&error, WATCH_BACKOFF.delay(retries)).await;
@@ -108,128 +79,55 @@ impl Pod {
         }
     }
 
-    async fn back_off(&mut self, error: &anyhow::Error, longest: Duration) {
-        match self.site.failures.record(error) {
-            Failure::Connection => self.link = None,
-            Failure::Fatal => self.status.lock().has_failed = true,
-            Failure::Throttled | Failure::Unavailable | Failure::Timeout => {}
+    /// Reads a secret, and verifies its value.
+    pub(super) async fn read(&self, secret: usize) -> Result<()> {
+        match &self.backend {
+            Backend::Conclave(client) => {
+                let found = client.get_secret_value(name(secret)).await?;
+                verify_value(Some(found.value.expose_bytes()), secret, &self.site.dataset)
+            }
+            Backend::Etcd(client) => verify_value(client.read(secret).await?.as_deref(), secret, &self.site.dataset),
         }
+    }
+
+    /// Doubts the watch, unless it is known to be on another node than those that were killed. A library's watch is
+    /// confirmed by its next progress event.
+    pub(super) fn notice_kill(&self, nodes: &Range<usize>) {
+        let is_spared = matches!(&self.backend, Backend::Etcd(client) if !client.is_connected_to(nodes));
+        self.status.lock().is_watching &= is_spared;
+    }
+
+    /// Returns when the watch fails. The library resumes it by itself after most failures.
+    async fn watch(&self) -> Result<()> {
+        let client = match &self.backend {
+            Backend::Conclave(client) => client,
+            Backend::Etcd(client) => return client.watch(self.secrets.clone(), || self.record_watch()).await,
+        };
+        let mut watch =
+            client.watch(self.secrets.clone().map(name).fold(WatchSecrets::default(), WatchSecrets::secret));
+        while let Some(event) = watch.next().await {
+            match event? {
+                WatchEvent::Synced => self.record_watch(),
+                WatchEvent::Progress => self.status.lock().is_watching = true,
+                WatchEvent::Interrupted(_) => self.status.lock().is_watching = false,
+                _ => {}
+            }
+        }
+        bail!("the watch ended")
+    }
+
+    fn record_watch(&self) {
+        let mut status = self.status.lock();
+        status.watch_opened = Some(Instant::now());
+        status.is_watching = true;
+    }
+
+    async fn back_off(&self, error: &anyhow::Error, longest: Duration) {
+        let failure = self.site.failures.record(error);
+        // The library has already retried, whereas the client for etcd relies on this loop.
+        self.status.lock().has_failed |= failure == Failure::Fatal || matches!(self.backend, Backend::Conclave(_));
         sleep_up_to(longest).await;
     }
-
-    /// As in the libraries, the first read's deadline also covers the connection and the session.
-    async fn read(&mut self, position: usize) -> Result<()> {
-        let mut link = self.connect().await?;
-        if let Some(call) = self.session_call.clone() {
-            self.session = Some(session(&link.connection.send(call)?.unary().await?)?);
-            self.session_call = None;
-            link = self.prepare_reads(link.node, link.connection.clone())?;
-        }
-        let (secret, call) = &link.reads[position];
-        let response = link.connection.send(call.clone())?.unary().await?;
-        self.site.verify_read(&response, *secret)
-    }
-
-    /// Opens or resumes the watch, and reads it until it fails.
-    async fn follow(&mut self) -> Result<()> {
-        let mut stream = within(DEADLINE, self.open_watch()).await?;
-        self.status.lock().watching_since = Some(Instant::now());
-        // No secret changes, so the messages only report progress, which etcd does not do.
-        let idle_timeout = if self.site.provider.is_some() { WATCH_IDLE_TIMEOUT } else { Duration::MAX };
-        loop {
-            *self.last_response.lock() = Instant::now();
-            within(idle_timeout, stream.message::<()>()).await?;
-        }
-    }
-
-    async fn open_watch(&mut self) -> Result<MessageStream> {
-        let link = self.connect().await?;
-        let Some(session) = &self.session else { return self.open_etcd_watch(&link).await };
-        let mut call = Call::new(WATCH, &self.watch)?;
-        call.headers.extend(Signer::grpc(WATCH, &self.site.clients.addresses[link.node], session)?.sign(&call.body)?);
-        let mut stream = link.connection.send(call)?.streaming().await?;
-        let mut message: WatchSecretsResponse = stream.message().await?;
-        let history = message.history.clone();
-        while !matches!(message.event, Some(Event::Synced(_) | Event::Progress(_))) {
-            message = stream.message().await?;
-        }
-        self.watch.history = history;
-        self.watch.after_index = Some(message.index);
-        Ok(stream)
-    }
-
-    async fn open_etcd_watch(&self, link: &Link) -> Result<MessageStream> {
-        let call = etcd::watch(self.secrets.clone().map(name))?;
-        let mut stream = link.connection.send(call)?.streaming().await?;
-        for _ in self.secrets.clone() {
-            let response: etcd::WatchResponse = stream.message().await?;
-            ensure!(response.created && !response.canceled, "etcd rejected the watch");
-        }
-        Ok(stream)
-    }
-
-    /// Returns the current connection, or opens one to a random node, as a load balancer would.
-    async fn connect(&mut self) -> Result<Arc<Link>> {
-        if let Some(link) = &self.link {
-            return Ok(link.clone());
-        }
-        let node = fastrand::usize(..NODES);
-        let Target { addresses, tls, .. } = &self.site.clients;
-        let connection = if self.site.provider.is_some() {
-            let open = GrpcConnection::open_with_pings(&addresses[node], tls.clone(), |pings| {
-                *self.last_response.lock() = Instant::now();
-                keep_alive(pings, self.last_response.clone(), self.site.clone())
-            });
-            within(CONNECT_TIMEOUT, Box::pin(open)).await?
-        } else {
-            // etcd disconnects clients that ping this often.
-            within(CONNECT_TIMEOUT, Box::pin(GrpcConnection::open(&addresses[node], tls.clone()))).await?
-        };
-        self.prepare_reads(node, connection)
-    }
-
-    fn prepare_reads(&mut self, node: usize, connection: GrpcConnection) -> Result<Arc<Link>> {
-        let mut reads = Vec::new();
-        if let Some(session) = &self.session {
-            let signer = Signer::grpc(GET, &self.site.clients.addresses[node], session)?;
-            for secret in self.secrets.clone() {
-                reads.push((secret, signed_read(&signer, secret)?));
-            }
-        } else if self.site.provider.is_none() {
-            for secret in self.secrets.clone() {
-                reads.push((secret, etcd::range(name(secret))?));
-            }
-        }
-        let link = Arc::new(Link {
-            node,
-            connection,
-            last_response: self.last_response.clone(),
-            session: self.session.clone(),
-            reads,
-        });
-        if !link.reads.is_empty() {
-            self.status.lock().link = Some(link.clone());
-        }
-        Ok(self.link.insert(link).clone())
-    }
-}
-
-/// Decodes the response to a session call.
-pub(super) fn session(frame: &[u8]) -> Result<Credentials> {
-    let response: AssumeRoleWithWebIdentityResponse = decode(frame)?;
-    let issued = response.credentials.as_ref().context("the response has no credentials")?;
-    Ok(Credentials {
-        access_key_id: issued.access_key_id.clone(),
-        secret_access_key: issued.secret_access_key.clone(),
-        session_token: Some(issued.session_token.clone()),
-        region: SIGNING_REGION.to_owned(),
-    })
-}
-
-pub(super) fn signed_read(signer: &Signer, secret: usize) -> Result<Call> {
-    let mut call = Call::new(GET, &requests::secret_value(&name(secret), None))?;
-    call.headers.extend(signer.sign(&call.body)?);
-    Ok(call)
 }
 
 pub(super) async fn within<T>(limit: Duration, attempt: impl Future<Output = Result<T>>) -> Result<T> {

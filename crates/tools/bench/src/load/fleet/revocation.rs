@@ -4,16 +4,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use testkit::requests;
 use tokio::runtime::Builder;
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::Instant;
 use tonic::{Code, Status};
 
 use super::failures::Failure;
-use super::pod::{BACKOFF, DEADLINE, session, signed_read, sleep_up_to, within};
-use super::site::Site;
+use super::pod::{BACKOFF, DEADLINE, sleep_up_to, within};
+use super::site::{Site, session};
 use crate::load::clients::grpc::{Call, GrpcConnection};
 use crate::load::clients::{Signer, Target, conclave};
+use crate::load::dataset::name;
 
 /// Revokes a role's sessions on `node` after `delay`. It has its own thread, so that the generator's queues do not count.
 pub(super) fn start(site: Arc<Site>, node: usize, delay: Duration) -> JoinHandle<Result<Duration>> {
@@ -28,7 +30,8 @@ async fn revoke(site: &Site, node: usize) -> Result<Duration> {
     if let Some(provider) = &site.provider {
         let session = session(&call(&site.clients, node, provider.revocable_session_call(node)?).await?)?;
         let signer = Signer::grpc(conclave::GET, &site.clients.addresses[node], &session)?;
-        let signed = read.insert(signed_read(&signer, 0)?);
+        let signed = read.insert(Call::new(conclave::GET, &requests::secret_value(&name(0), None))?);
+        signed.headers.extend(signer.sign(&signed.body)?);
         call(&site.clients, node, signed.clone()).await.context("the session did not work before its revocation")?;
     }
 

@@ -1,26 +1,28 @@
 //! The secrets, roles and identity provider that the clients share.
 
+use std::convert::Infallible;
+use std::fs;
+use std::future::ready;
 use std::sync::Arc;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use client::Client;
 use jiff::Timestamp;
-use parking_lot::Mutex;
 use proto::Method;
 use proto::identity::v1::{
-    AssumeRoleWithWebIdentityRequest, CreateOidcProviderRequest, CreateOidcProviderResponse, RevokeRoleSessionsRequest,
+    AssumeRoleWithWebIdentityRequest, AssumeRoleWithWebIdentityResponse, CreateOidcProviderRequest,
+    CreateOidcProviderResponse, RevokeRoleSessionsRequest,
 };
-use proto::secrets::v1::GetSecretValueResponse;
 use serde_json::json;
 use tokio_rustls::rustls::client::Resumption;
 
 use super::FleetArgs;
 use super::failures::Failures;
-use super::rules::Rules;
 use crate::load::clients::grpc::{Call, GrpcConnection, decode};
-use crate::load::clients::{Operation, Target, etcd, verify_value};
+use crate::load::clients::{Credentials, Operation, Target, etcd};
 use crate::load::dataset::{Dataset, FAMILY_SIZE, Sequence};
 use crate::load::driver::Driver;
 use crate::load::systems::{Api, Conclave, NODES, System};
@@ -32,6 +34,8 @@ const ROLES: usize = 200;
 const ISSUER: &str = "kubernetes.invalid";
 const AUDIENCE: &str = "conclave";
 const TOKEN_SECONDS: i64 = 3_600;
+/// The region in the credential scope of every gRPC call.
+const SIGNING_REGION: &str = "us-east-1";
 
 pub(super) struct Site {
     /// The nodes, with the clients' TLS settings.
@@ -40,9 +44,7 @@ pub(super) struct Site {
     pub(super) operator: Target,
     pub(super) dataset: Dataset,
     pub(super) failures: Failures,
-    pub(super) rules: Rules,
-    pub(super) has_attempt_timeouts: bool,
-    pub(super) late_pings: Mutex<usize>,
+    pub(super) uses_boto3: bool,
     /// `None` for etcd.
     pub(super) provider: Option<Provider>,
 }
@@ -61,9 +63,7 @@ impl Site {
             operator,
             dataset,
             failures: Failures::default(),
-            rules: args.rules,
-            has_attempt_timeouts: args.attempt_timeouts,
-            late_pings: Mutex::new(0),
+            uses_boto3: args.boto3,
             provider: None,
         };
         if let Some(conclave) = system.conclave() {
@@ -71,14 +71,6 @@ impl Site {
             site.provider = Some(Box::pin(Provider::create(conclave, ROLES.min(clients))).await?);
         }
         Ok(site)
-    }
-
-    pub(super) fn verify_read(&self, frame: &[u8], secret: usize) -> Result<()> {
-        let value = match self.provider {
-            Some(_) => decode::<GetSecretValueResponse>(frame)?.secret_string.take().map(String::into_bytes),
-            None => etcd::range_value(frame)?,
-        };
-        verify_value(value.as_deref(), secret, &self.dataset)
     }
 
     pub(super) fn revocation(&self, node: usize) -> Result<Call> {
@@ -93,6 +85,8 @@ impl Site {
 /// An identity provider and the roles that trust it.
 pub(super) struct Provider {
     key: Ed25519KeyPair,
+    /// The cluster's CA certificate.
+    ca: Vec<u8>,
     role_arns: Vec<String>,
     revoked_role_arns: Vec<String>,
 }
@@ -120,7 +114,19 @@ impl Provider {
         for role in 0..roles {
             role_arns.push(create_role(conclave, &service_name(role), &arn).await?);
         }
-        Ok(Self { key, role_arns, revoked_role_arns })
+        let ca = fs::read(conclave.cluster.variable("CONCLAVE_CA")?)?;
+        Ok(Self { key, ca, role_arns, revoked_role_arns })
+    }
+
+    /// Returns the library's client for a pod. Behind a load balancer, all `addresses` are the same.
+    pub(super) fn client(&self, addresses: &[String], client: usize) -> Result<Client> {
+        let mut endpoints = addresses.to_vec();
+        endpoints.dedup();
+        let role = client % self.role_arns.len();
+        let token = self.token(&service_name(role), client);
+        let source = move || ready(Ok::<_, Infallible>(token.clone()));
+        let builder = Client::builder().endpoints(endpoints).ca_pem(&self.ca);
+        Ok(builder.web_identity_from(&self.role_arns[role], format!("pod-{client}"), source).connect()?)
     }
 
     /// Returns the call with which a client gets its session.
@@ -134,7 +140,7 @@ impl Provider {
         self.assume_role_call(&revoked_role(node), &self.revoked_role_arns[node], node)
     }
 
-    fn assume_role_call(&self, subject: &str, role_arn: &str, client: usize) -> Result<Call> {
+    fn token(&self, subject: &str, client: usize) -> String {
         let claims = json!({
             "iss": format!("https://{ISSUER}"),
             "sub": subject,
@@ -144,16 +150,32 @@ impl Provider {
         });
         let parts = [json!({ "alg": "EdDSA", "kid": "one" }), claims];
         let signed = parts.map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
+        format!("{signed}.{}", URL_SAFE_NO_PAD.encode(self.key.sign(signed.as_bytes())))
+    }
+
+    fn assume_role_call(&self, subject: &str, role_arn: &str, client: usize) -> Result<Call> {
         let request = AssumeRoleWithWebIdentityRequest {
             role_arn: role_arn.to_owned(),
             role_session_name: format!("pod-{client}"),
-            web_identity_token: format!("{signed}.{}", URL_SAFE_NO_PAD.encode(self.key.sign(signed.as_bytes()))),
+            web_identity_token: self.token(subject, client),
             policy_arns: Vec::new(),
             policy: None,
             duration_seconds: None,
         };
         Call::new(AssumeRoleWithWebIdentityRequest::PATH, &request)
     }
+}
+
+/// Decodes the response to a session call.
+pub(super) fn session(frame: &[u8]) -> Result<Credentials> {
+    let response: AssumeRoleWithWebIdentityResponse = decode(frame)?;
+    let issued = response.credentials.as_ref().context("the response has no credentials")?;
+    Ok(Credentials {
+        access_key_id: issued.access_key_id.clone(),
+        secret_access_key: issued.secret_access_key.clone(),
+        session_token: Some(issued.session_token.clone()),
+        region: SIGNING_REGION.to_owned(),
+    })
 }
 
 /// Returns a role that no client uses. Each node has one, because their revocations can overlap.

@@ -18,7 +18,7 @@ pub(super) async fn run(fleet: &Fleet, args: &FleetArgs) -> Result<()> {
     rustix::fs::sync();
     let before = fleet.usage()?;
     let began = Instant::now();
-    let traffic = Traffic::new(fleet, 1)?;
+    let traffic = Traffic::new(fleet, 1);
     traffic.open_loop(args.rate as f64, args.seconds).await.join_all().await;
     let used = fleet.usage()?.since(before);
     let node_seconds = began.elapsed().as_secs_f64() * NODES as f64;

@@ -3,51 +3,41 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
-use client::retry_budget::Turn;
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep_until};
 
-use super::failures::Failure;
 use super::phases::Fleet;
-use super::pod::{BACKOFF, DEADLINE, Link, PodStatus, sleep_up_to};
-use super::rules::Rules;
+use super::pod::Pod;
 use super::site::Site;
 
 /// The latency up to which service counts as normal.
 pub(super) const PROMPT: Duration = Duration::from_secs(1);
-/// The Rust library's limit on attempts that fail for other reasons than throttling.
-const MAX_ATTEMPTS: u32 = 10;
-/// The first attempt timeout of the Go and Python libraries.
-const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 /// A read that the generator cannot send within this time is skipped, which lowers the offered rate.
 const MAX_LAG: Duration = Duration::from_millis(250);
 
 #[derive(Clone, Default)]
 pub(super) struct Second {
-    /// The reads that were sent for the first time.
+    /// The reads that were started.
     pub(super) offered: usize,
-    /// Those of `offered` that succeeded at the first attempt, within [`PROMPT`].
+    /// Those of `offered` that succeeded within [`PROMPT`].
     pub(super) prompt: usize,
-    pub(super) attempts: usize,
     /// The latency of each read that succeeded in this second.
     pub(super) successes: Vec<Duration>,
 }
 
 pub(super) struct Traffic {
     site: Arc<Site>,
-    pods: Vec<Arc<Mutex<PodStatus>>>,
+    pods: Vec<Arc<Pod>>,
     burst: usize,
     began: Instant,
     seconds: Mutex<Vec<Second>>,
 }
 
 impl Traffic {
-    pub(super) fn new(fleet: &Fleet, burst: usize) -> Result<Arc<Self>> {
-        let pods: Vec<_> = fleet.pods.iter().filter(|pod| pod.lock().link.is_some()).cloned().collect();
-        ensure!(!pods.is_empty(), "no client has started");
-        Ok(Arc::new(Self { site: fleet.site.clone(), pods, burst, began: Instant::now(), seconds: Mutex::default() }))
+    pub(super) fn new(fleet: &Fleet, burst: usize) -> Arc<Self> {
+        let pods = fleet.pods.clone();
+        Arc::new(Self { site: fleet.site.clone(), pods, burst, began: Instant::now(), seconds: Mutex::default() })
     }
 
     /// Keeps about `reads` reads in flight until second `end`, and waits for the last ones.
@@ -94,75 +84,40 @@ impl Traffic {
             return;
         }
         self.second_at(due).offered += self.burst;
-        let pod = fastrand::usize(..self.pods.len());
-        if self.site.rules == Rules::Boto3 {
+        let pod = &self.pods[fastrand::usize(..self.pods.len())];
+        if self.site.uses_boto3 {
             return Box::pin(self.read_with_sdk(pod, due)).await;
         }
-        let reads: JoinSet<_> = (0..self.burst).map(|position| self.clone().call(pod, position, due)).collect();
+        let secrets = pod.secrets.clone().take(self.burst);
+        let reads: JoinSet<_> = secrets.map(|secret| self.clone().call(pod.clone(), secret, due)).collect();
         reads.join_all().await;
     }
 
     /// Reads the secrets one after another on a free thread. The burst is lost if the client has none.
-    async fn read_with_sdk(&self, pod: usize, due: Instant) {
-        let sdk = self.pods[pod].lock().sdk.clone();
-        let (Ok(_thread), Some(link)) = (sdk.threads.try_acquire(), self.link(pod)) else { return };
-        for (secret, _) in &link.reads[..self.burst] {
+    async fn read_with_sdk(&self, pod: &Pod, due: Instant) {
+        let Ok(_thread) = pod.sdk.threads.try_acquire() else { return };
+        for secret in pod.secrets.clone().take(self.burst) {
             let began = Instant::now();
-            let (attempts, is_success) = sdk.read(&self.site, &link, *secret).await;
-            self.second_at(began).attempts += attempts as usize;
-            if is_success {
-                self.record_success(due, began, attempts);
+            if pod.sdk.read(&self.site, secret).await {
+                self.record_success(due, began);
             }
         }
     }
 
-    /// Makes one read over gRPC, as a library with a single endpoint does.
-    async fn call(self: Arc<Self>, pod: usize, position: usize, due: Instant) {
-        let budget = self.pods[pod].lock().budget.clone();
+    async fn call(self: Arc<Self>, pod: Arc<Pod>, secret: usize, due: Instant) {
         let began = Instant::now();
-        let deadline = began + DEADLINE;
-        let mut turn = Turn::default();
-        let mut other_failures = 0;
-        for attempt in 1.. {
-            let now = Instant::now();
-            let Some(link) = self.link(pod).filter(|_| now < deadline && other_failures < MAX_ATTEMPTS) else { return };
-            self.second_at(now).attempts += 1;
-            let limit = if self.site.has_attempt_timeouts { ATTEMPT_TIMEOUT * attempt } else { DEADLINE };
-            let Err(error) = self.attempt(&link, position, deadline.min(now + limit)).await else {
-                budget.record_success();
-                return self.record_success(due, began, attempt);
-            };
-            match self.site.failures.record(&error) {
-                Failure::Fatal => return,
-                Failure::Unavailable | Failure::Connection => other_failures += 1,
-                Failure::Throttled | Failure::Timeout if self.site.rules == Rules::Released => {}
-                failure @ (Failure::Throttled | Failure::Timeout) => {
-                    budget.record_overload();
-                    let is_failover = failure == Failure::Timeout && attempt == 1;
-                    if !is_failover && timeout_at(deadline, budget.allows_retry(&mut turn, true)).await != Ok(true) {
-                        return;
-                    }
-                }
+        match pod.read(secret).await {
+            Ok(()) => self.record_success(due, began),
+            Err(error) => {
+                self.site.failures.record(&error);
             }
-            sleep_up_to(BACKOFF.delay(attempt - 1)).await;
         }
     }
 
-    async fn attempt(&self, link: &Link, position: usize, deadline: Instant) -> Result<()> {
-        let (secret, call) = &link.reads[position];
-        let response = timeout_at(deadline, link.connection.send(call.clone())?.unary()).await?;
-        *link.last_response.lock() = Instant::now();
-        self.site.verify_read(&response?, *secret)
-    }
-
-    fn link(&self, pod: usize) -> Option<Arc<Link>> {
-        self.pods[pod].lock().link.clone()
-    }
-
-    fn record_success(&self, due: Instant, began: Instant, attempts: u32) {
+    fn record_success(&self, due: Instant, began: Instant) {
         let now = Instant::now();
         self.second_at(now).successes.push(now - began);
-        self.second_at(due).prompt += usize::from(attempts == 1 && now - due <= PROMPT);
+        self.second_at(due).prompt += usize::from(now - due <= PROMPT);
     }
 
     fn time_of(&self, second: usize) -> Instant {
