@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use futures_util::StreamExt;
+use futures_util::{StreamExt, TryStreamExt};
 use proto::cluster::v1 as pb;
 use proto::prost::Message;
 use proto::prost::bytes::Bytes;
@@ -124,9 +124,10 @@ impl Client {
 
 /// Starts the download and waits for the first chunk, so that the caller can fail over if it does not arrive.
 async fn start_download(link: Transport, request: Request<Bytes>, endpoint: &str) -> Result<Backup, Status> {
-    let mut messages = streaming(link, PATH, request).await?;
-    let first = messages.next().await.ok_or_else(|| Status::unavailable("the backup is empty"))?;
-    let pb::CreateBackupResponse { secrets, piece } = first.and_then(decode_chunk)?;
+    let (mut messages, liveness) = streaming(link, PATH, request).await?;
+    let first = liveness.unless_silent(messages.try_next()).await?;
+    let first = first.ok_or_else(|| Status::unavailable("the backup is empty"))?;
+    let pb::CreateBackupResponse { secrets, piece } = decode_chunk(first)?;
     Ok(Backup { secrets, next: Some(piece), messages, endpoint: endpoint.to_owned() })
 }
 

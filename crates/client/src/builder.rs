@@ -15,7 +15,8 @@ use crate::caller::{Caller, Credential};
 use crate::client::Client;
 use crate::connect::NodeChannel;
 use crate::credential_source::{Source, TokenSource, WebIdentity};
-use crate::failover::{Cluster, DEFAULT_DEADLINE, Endpoint};
+use crate::endpoints::Endpoint;
+use crate::failover::{Cluster, DEFAULT_DEADLINE};
 use crate::link::Transport;
 use crate::provider::CredentialProvider;
 use crate::renewal::Renewer;
@@ -415,7 +416,7 @@ impl Builder {
         let tls = Tls::new(TlsMaterial { ca, identity: key_pair })?;
         let endpoint = |address: String| {
             let link = Transport::Channel(NodeChannel::new(&address, &tls)?.into());
-            Ok(Endpoint { address: address.into(), link })
+            Ok(Endpoint::new(address, link))
         };
         let endpoints = self.endpoints.into_iter().map(endpoint).collect::<Result<Vec<_>, ConfigError>>()?;
         let region = match self.region {

@@ -23,13 +23,15 @@
 //! | Writes of a value: CreateSecret, PutSecretValue, UpdateSecret | retried | retried | returned |
 //! | Other writes | retried | [`Error::OutcomeUnknown`] | returned |
 //!
-//! A write of a value is retried with the same ClientRequestToken, so it is applied only once. Every operation also
-//! retries ThrottlingException, always after a backoff, until the call's deadline. Other retries are also limited in
-//! number. A write that may have been applied returns [`Error::OutcomeUnknown`], never a definite failure.
+//! A write of a value is retried with the same ClientRequestToken, so it is applied only once. Retries continue until
+//! the call's deadline, except that a client that has never been served stops after ten. A write that may have been applied
+//! returns [`Error::OutcomeUnknown`], never a definite failure.
 //!
-//! Throttling and timeouts use up a retry budget, which successes refill. While it is exhausted, one call at a time
-//! retries after throttling. The others wait for their turn, except that GetSecretValue fails at once if the client is
-//! older than 30 seconds. Failover does not depend on the budget.
+//! A slow attempt stays open until the deadline. After two seconds, a read or a write with a ClientRequestToken is also
+//! sent to the next node, within a budget, and the first response wins.
+//!
+//! Every operation retries ThrottlingException after a backoff, and the client then limits its concurrent calls. The others
+//! wait for a slot. GetSecretValue waits for at most three seconds, unless the client is less than 30 seconds old.
 //!
 //! Administrative calls wait on the server for a leader and a quorum, and may take up to a minute. They stop retrying
 //! once every endpoint has reported an outcome.
@@ -58,6 +60,7 @@
 pub mod access;
 pub mod accounts;
 pub mod alarms;
+mod attempts;
 pub mod audit;
 pub mod backups;
 mod batch;
@@ -65,6 +68,8 @@ mod builder;
 mod cache;
 mod cache_entry;
 mod cache_refresh;
+#[doc(hidden)]
+pub mod call_limit;
 mod caller;
 mod certificate_diagnosis;
 mod certificates;
@@ -73,10 +78,12 @@ mod cluster;
 mod connect;
 pub mod console;
 mod credential_source;
+mod endpoints;
 mod error;
 mod failover;
 mod handshake;
 pub mod health;
+mod hedge_budget;
 pub mod identity;
 pub mod join_tokens;
 pub mod keys;
@@ -96,8 +103,6 @@ mod replication;
 mod resource_policies;
 mod resume;
 mod retry;
-#[doc(hidden)]
-pub mod retry_budget;
 mod rotation;
 mod rotators;
 mod secrets;

@@ -3,10 +3,8 @@
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures_util::Stream;
-use futures_util::stream::try_unfold;
 use http::uri::PathAndQuery;
 use proto::prost::bytes::{Buf, BufMut, Bytes};
 use tokio::task::yield_now;
@@ -14,9 +12,9 @@ use tonic::client::Grpc;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
-use types::limits::WATCH_PROGRESS;
 
 use crate::connect::NodeChannel;
+use crate::liveness::Liveness;
 use crate::testing::TestCluster;
 
 /// Maximum response size. It fits a page of 1,000 roles with their trust policies.
@@ -34,49 +32,51 @@ pub(crate) enum Transport {
     Test(TestCluster),
 }
 
+/// A request that is being sent.
+pub(crate) struct PendingResponse {
+    pub(crate) response: ResponseFuture,
+    /// The state of the connection that carries the request.
+    pub(crate) liveness: Liveness,
+}
+
 /// Calls the unary method at `path`.
-pub(crate) fn unary(link: Transport, path: &'static str, request: Request<Bytes>) -> ResponseFuture {
-    Box::pin(async move {
-        match link {
-            Transport::Channel(node) => {
-                let (channel, liveness) = node.current();
-                let mut grpc = ready(channel).await?;
-                liveness
-                    .unless_silent(
-                        Duration::ZERO,
-                        grpc.unary(request, PathAndQuery::from_static(path), PassthroughCodec),
-                    )
-                    .await
-            }
-            Transport::Test(cluster) => {
+pub(crate) fn unary(link: &Transport, path: &'static str, request: Request<Bytes>) -> PendingResponse {
+    match link {
+        Transport::Channel(node) => {
+            let (channel, liveness) = node.current();
+            let response = async move {
+                ready(channel).await?.unary(request, PathAndQuery::from_static(path), PassthroughCodec).await
+            };
+            PendingResponse { response: Box::pin(response), liveness }
+        }
+        Transport::Test(cluster) => {
+            let cluster = cluster.clone();
+            let response = async move {
                 // Let other tasks run, as a network round trip would.
                 yield_now().await;
                 cluster.respond(path, request).map(Response::new)
-            }
+            };
+            PendingResponse { response: Box::pin(response), liveness: Liveness::default() }
         }
-    })
+    }
 }
 
-/// Calls the server-streaming method at `path`.
+/// Calls the server-streaming method at `path`. Fails if the node goes silent before the stream opens. Returns the
+/// messages, and the state of their connection.
 pub(crate) async fn streaming(
     link: Transport,
     path: &'static str,
     request: Request<Bytes>,
-) -> Result<MessageStream, Status> {
+) -> Result<(MessageStream, Liveness), Status> {
     match link {
         Transport::Channel(node) => {
             let (channel, liveness) = node.current();
             let mut grpc = ready(channel).await?;
             let call = grpc.server_streaming(request, PathAndQuery::from_static(path), PassthroughCodec);
-            let messages = liveness.unless_silent(Duration::ZERO, call).await?.into_inner();
-            // Even a node that is too busy to acknowledge pings reports a watch's progress.
-            let grace = if path == crate::watch::PATH { WATCH_PROGRESS } else { Duration::ZERO };
-            Ok(Box::pin(try_unfold((messages, liveness), move |(mut messages, liveness)| async move {
-                let message = liveness.unless_silent(grace, messages.message()).await?;
-                Ok(message.map(|message| (message, (messages, liveness))))
-            })))
+            let messages = liveness.unless_silent(call).await?.into_inner();
+            Ok((Box::pin(messages), liveness))
         }
-        Transport::Test(cluster) if path == crate::watch::PATH => cluster.watch(request),
+        Transport::Test(cluster) if path == crate::watch::PATH => Ok((cluster.watch(request)?, Liveness::default())),
         Transport::Test(_) => Err(Status::unimplemented("the test cluster does not support this method")),
     }
 }

@@ -1,8 +1,8 @@
 //! Detects a node that does not respond, without closing the connection to it.
 //!
 //! A busy node acknowledges pings ahead of waiting requests, so a late acknowledgement means that the node is probably
-//! paused or unreachable. Calls then fail over, and later calls dial again. A watch stays longer, because a node that was
-//! only slow would otherwise face a handshake from every idle client.
+//! paused or unreachable. Its calls then also try another node, and later calls dial again. A watch moves once another
+//! node responds, because a stall of all nodes would otherwise end every watch.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -31,25 +31,22 @@ impl Liveness {
         self.0.borrow().is_some_and(|deadline| deadline <= Instant::now())
     }
 
-    /// Fails `call` once the node has been silent for `grace`. Its request may have been received.
-    pub(crate) async fn unless_silent<T>(
-        &self,
-        grace: Duration,
-        call: impl Future<Output = Result<T, Status>>,
-    ) -> Result<T, Status> {
+    /// Fails `call` once the node is silent. Its request may have been received.
+    pub(crate) async fn unless_silent<T>(&self, call: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
         tokio::select! {
             biased;
             result = call => result,
-            () = self.silence(grace) => Err(no_response()),
+            () = self.silence() => Err(no_response()),
         }
     }
 
-    async fn silence(&self, grace: Duration) {
+    /// Waits until the node is silent.
+    pub(crate) async fn silence(&self) {
         let mut changes = self.0.subscribe();
         loop {
             let deadline = *changes.borrow_and_update();
             if let Some(deadline) = deadline {
-                if timeout_at(deadline + grace, changes.changed()).await.is_err() {
+                if timeout_at(deadline, changes.changed()).await.is_err() {
                     return;
                 }
             } else {
@@ -61,7 +58,7 @@ impl Liveness {
 }
 
 /// Returns the status of an attempt that the client has abandoned.
-pub(crate) fn no_response() -> Status {
+fn no_response() -> Status {
     let mut status = Status::unavailable("");
     status.set_source(Arc::new(io::Error::new(io::ErrorKind::TimedOut, "the node does not respond")));
     status
@@ -189,9 +186,9 @@ mod tests {
         let (near, mut node) = duplex(1 << 10);
         let mut stream = MonitoredStream::new(near, liveness.clone());
         stream.write_all(&[PREFACE, DATA_FRAME].concat()).await.unwrap();
-        timeout(10 * SILENCE_TIMEOUT, liveness.silence(Duration::ZERO)).await.unwrap_err();
+        timeout(10 * SILENCE_TIMEOUT, liveness.silence()).await.unwrap_err();
 
-        let (written, ()) = tokio::join!(stream.write_all(PING_FRAME), liveness.silence(Duration::ZERO));
+        let (written, ()) = tokio::join!(stream.write_all(PING_FRAME), liveness.silence());
         written.unwrap();
 
         for (frame, is_silent_later) in [(DATA_FRAME, true), (ACK_FRAME, false)] {

@@ -126,7 +126,7 @@ async fn send(client: &Client, path: &'static str, message: Bytes, deadline: Ins
     let endpoint = client.cluster.endpoints.at(0);
     let held = cluster.credential(None, deadline).await?;
     let request = cluster.request(endpoint, path, message, RetryPolicy::Never, &held);
-    let sent = timeout_at(deadline, unary(endpoint.link.clone(), path, request)).await;
+    let sent = timeout_at(deadline, unary(&endpoint.link, path, request).response).await;
     let response = sent.map_err(|_| Error::OutcomeUnknown(endpoint.error(Why::NoAnswer)))?.map_err(|status| {
         let outcome = AttemptOutcome::from_status(&status);
         final_error(endpoint.status_error(&status), matches!(outcome, AttemptOutcome::Indeterminate { .. }), outcome)

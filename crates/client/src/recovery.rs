@@ -57,7 +57,7 @@ impl Client {
         let secret_id = secret_id.into();
         let client_request_token = new_token();
         let request = pb::RecoverSecretRequest { secret_id, at_ms, new_name, client_request_token };
-        let response = self.cluster.call_backup_search(RetryPolicy::Idempotent, request).await?;
+        let response = self.cluster.call_backup_search(RetryPolicy::WithToken, request).await?;
         let difference = |pb::RecoveryDifference { part, description }| RecoveryDifference { part, description };
         Ok(RecoveredSecret {
             arn: response.arn,

@@ -14,10 +14,19 @@ use crate::error::{AttemptError, Error, MFA_REQUIRED, Refusal, Why};
 pub(crate) enum RetryPolicy {
     /// The call has no side effects.
     Read,
-    /// A write that has a ClientRequestToken or is inherently idempotent.
+    /// A write that has a ClientRequestToken, so that it is applied once however late an attempt arrives.
+    WithToken,
+    /// A write that is inherently idempotent.
     Idempotent,
     /// A write that a retry would apply twice.
     Never,
+}
+
+impl RetryPolicy {
+    /// Returns whether a slow call may be sent to a second node.
+    pub(crate) const fn allows_hedging(self) -> bool {
+        matches!(self, Self::Read | Self::WithToken)
+    }
 }
 
 /// The outcome of a failed attempt.
@@ -66,7 +75,7 @@ impl AttemptOutcome {
     pub(crate) const fn allows_retry(self, repeat: RetryPolicy) -> bool {
         match self {
             Self::NotApplied | Self::Throttled => true,
-            Self::Indeterminate { passing } => passing && matches!(repeat, RetryPolicy::Read | RetryPolicy::Idempotent),
+            Self::Indeterminate { passing } => passing && !matches!(repeat, RetryPolicy::Never),
             Self::Refused => false,
         }
     }
@@ -98,6 +107,10 @@ impl BestFailure {
     pub(crate) fn record(&mut self, error: AttemptError, outcome: AttemptOutcome) -> (AttemptError, AttemptOutcome) {
         let earlier = self.0.take().filter(|(best, _)| best.why.rank() > error.why.rank());
         self.0.insert(earlier.unwrap_or((error, outcome))).clone()
+    }
+
+    pub(crate) fn current(&self) -> Option<(AttemptError, AttemptOutcome)> {
+        self.0.clone()
     }
 }
 

@@ -110,7 +110,7 @@ impl Client {
     /// # Errors
     /// Returns an [`Error`] if the request fails.
     pub async fn rotate_secret(&self, request: RotateSecret) -> Result<RotatedSecret, Error> {
-        let response = self.cluster.call(RetryPolicy::Idempotent, request.0).await?;
+        let response = self.cluster.call(RetryPolicy::WithToken, request.0).await?;
         let pb::RotateSecretResponse { arn, name, version_id, applied_index } = response;
         Ok(RotatedSecret { arn, name, version_id, applied_index })
     }

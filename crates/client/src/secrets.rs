@@ -401,7 +401,7 @@ impl UpdateSecret {
     /// includes a value is idempotent.
     const fn retry_policy(&self) -> RetryPolicy {
         let has_value = self.message.secret_string.is_some() || self.message.secret_binary.is_some();
-        if has_value { RetryPolicy::Idempotent } else { RetryPolicy::Never }
+        if has_value { RetryPolicy::WithToken } else { RetryPolicy::Never }
     }
 
     /// Applies the write only if this version is AWSCURRENT. Otherwise, the request fails with PreconditionNotMet and
@@ -607,7 +607,7 @@ impl Client {
     /// # Errors
     /// Returns an [`Error`] if the request fails.
     pub async fn create_secret(&self, request: CreateSecret) -> Result<CreatedSecret, Error> {
-        let response = self.cluster.call(RetryPolicy::Idempotent, request.message).await?;
+        let response = self.cluster.call(RetryPolicy::WithToken, request.message).await?;
         let pb::CreateSecretResponse { arn, name, version_id, replication_status, applied_index } = response;
         let replication_status = statuses(replication_status);
         Ok(CreatedSecret { arn, name, version_id, replication_status, applied_index })
@@ -618,7 +618,7 @@ impl Client {
     /// # Errors
     /// Returns an [`Error`] if the request fails.
     pub async fn put_secret_value(&self, request: PutSecretValue) -> Result<SecretVersion, Error> {
-        let response = self.cluster.call(RetryPolicy::Idempotent, request.message).await?;
+        let response = self.cluster.call(RetryPolicy::WithToken, request.message).await?;
         let pb::PutSecretValueResponse { arn, name, version_id, version_stages, applied_index } = response;
         Ok(SecretVersion { arn, name, version_id, version_stages, applied_index })
     }

@@ -41,7 +41,8 @@ use uuid::Uuid;
 
 use crate::cache::Cache;
 use crate::client::Client;
-use crate::failover::{Cluster, DEFAULT_DEADLINE, Endpoint};
+use crate::endpoints::Endpoint;
+use crate::failover::{Cluster, DEFAULT_DEADLINE};
 use crate::link::{MessageStream, Transport};
 use crate::value::SecretValue;
 
@@ -85,7 +86,7 @@ struct StoredSecret {
 impl TestCluster {
     /// Returns a client that is connected to this cluster.
     pub fn client(&self) -> Client {
-        let endpoint = Endpoint { address: "test:7400".into(), link: Transport::Test(self.clone()) };
+        let endpoint = Endpoint::new("test:7400", Transport::Test(self.clone()));
         let cluster = Cluster::new(vec![endpoint], true, None, Consistency::Linearizable, DEFAULT_DEADLINE);
         Client::new(cluster, Cache::default())
     }

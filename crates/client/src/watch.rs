@@ -11,16 +11,19 @@ use proto::prost::Message;
 use proto::prost::bytes::Bytes;
 use proto::secrets::v1 as pb;
 use proto::secrets::v1::watch_secrets_response::Event;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, sleep_until};
 use tonic::Status;
 use types::ErrorCode;
 use types::backoff::Backoff;
+use types::limits::WATCH_PROGRESS;
 
 use crate::caller::{CallCredential, unresolved_rejection};
 use crate::client::Client;
 use crate::error::{AttemptError, Error, Why};
 use crate::failover::{BACKOFF, Cluster, jittered_backoff};
 use crate::link::{MessageStream, streaming};
+use crate::liveness::Liveness;
 use crate::retry::{AttemptOutcome, BestFailure, RetryPolicy, final_error};
 use crate::secrets::{Secret, SecretDescription, description, secret};
 
@@ -170,7 +173,7 @@ impl Watch {
             request: request.0,
             node: 0,
             held: None,
-            messages: None,
+            stream: None,
             has_reported: false,
             failures: 0,
             rejection: None,
@@ -236,6 +239,38 @@ enum StreamEnd {
     Session(Error),
 }
 
+/// The messages from one node.
+struct NodeStream {
+    messages: MessageStream,
+    liveness: Liveness,
+    abandonment: watch::Receiver<()>,
+}
+
+impl NodeStream {
+    /// Returns the next message, unless the node stops responding while another one does respond.
+    async fn next(&mut self, cluster: &Cluster) -> Result<Bytes, StreamEnd> {
+        tokio::select! {
+            biased;
+            message = self.messages.next() => message.ok_or(StreamEnd::Closed)?.map_err(StreamEnd::Status),
+            _ = self.abandonment.changed() => Err(StreamEnd::TimedOut),
+            () = lasting_silence(&self.liveness, cluster) => Err(StreamEnd::TimedOut),
+            () = sleep(STREAM_IDLE_TIMEOUT) => Err(StreamEnd::TimedOut),
+        }
+    }
+}
+
+/// Waits until a connection is silent although another node responds, or has also missed a progress event. Even a node
+/// that is too busy to acknowledge pings sends those.
+async fn lasting_silence(liveness: &Liveness, cluster: &Cluster) {
+    loop {
+        liveness.silence().await;
+        cluster.probe(WATCH_PROGRESS).await;
+        if liveness.is_silent() {
+            return;
+        }
+    }
+}
+
 /// Drives one watch across successive streams from different nodes.
 struct WatchDriver {
     cluster: Cluster,
@@ -245,7 +280,7 @@ struct WatchDriver {
     node: usize,
     /// The credential that opened the stream.
     held: Option<CallCredential>,
-    messages: Option<MessageStream>,
+    stream: Option<NodeStream>,
     /// True if the current stream has delivered a message.
     has_reported: bool,
     /// Number of failed streams since the last progress event.
@@ -277,19 +312,16 @@ impl WatchDriver {
 
     /// Receives the next message, opening a stream if necessary.
     async fn receive(&mut self) -> Result<pb::WatchSecretsResponse, StreamEnd> {
-        if self.messages.is_none() {
-            self.messages = Some(self.open().await?);
-        }
-        let Some(messages) = &mut self.messages else { return Err(StreamEnd::Closed) };
-        let message = timeout(STREAM_IDLE_TIMEOUT, messages.next())
-            .await
-            .map_err(|_| StreamEnd::TimedOut)?
-            .ok_or(StreamEnd::Closed)?;
-        pb::WatchSecretsResponse::decode(message.map_err(StreamEnd::Status)?)
+        let stream = match self.stream.take() {
+            Some(stream) => stream,
+            None => self.open().await?,
+        };
+        let message = self.stream.insert(stream).next(&self.cluster).await?;
+        pb::WatchSecretsResponse::decode(message)
             .map_err(|error| StreamEnd::Status(Status::data_loss(format!("Cannot decode the message: {error}"))))
     }
 
-    async fn open(&mut self) -> Result<MessageStream, StreamEnd> {
+    async fn open(&mut self) -> Result<NodeStream, StreamEnd> {
         self.has_reported = false;
         sleep(jittered_backoff(self.failures, self.cluster.endpoints.count(), WATCH_BACKOFF)).await;
         let deadline = Instant::now() + OPEN_TIMEOUT;
@@ -300,8 +332,14 @@ impl WatchDriver {
         let message = Bytes::from(self.request.encode_to_vec());
         let request = self.cluster.request(endpoint, PATH, message, RetryPolicy::Read, &held);
         self.held = Some(held);
-        let started = timeout_at(deadline, streaming(endpoint.link.clone(), PATH, request)).await;
-        started.map_err(|_| StreamEnd::TimedOut)?.map_err(StreamEnd::Status)
+        let mut abandonment = endpoint.abandonment();
+        let (messages, liveness) = tokio::select! {
+            biased;
+            opened = streaming(endpoint.link.clone(), PATH, request) => opened.map_err(StreamEnd::Status)?,
+            _ = abandonment.changed() => return Err(StreamEnd::TimedOut),
+            () = sleep_until(deadline) => return Err(StreamEnd::TimedOut),
+        };
+        Ok(NodeStream { messages, liveness, abandonment })
     }
 
     fn handle_message(&mut self, message: pb::WatchSecretsResponse) -> Option<Result<WatchEvent, Error>> {
@@ -315,7 +353,7 @@ impl WatchDriver {
             self.is_rejected = false;
             // A stream ends when its session expires, which is the same time for clients that started together.
             if self.held.take_if(|held| self.cluster.has_replaced(held)).is_some() {
-                self.messages = None;
+                self.stream = None;
             }
         }
         self.request.after_index = Some(message.index);
@@ -330,7 +368,7 @@ impl WatchDriver {
 
     /// Handles the end of a stream, usually by failing over to another node.
     fn handle_stream_end(&mut self, lost: StreamEnd) -> Option<Result<WatchEvent, Error>> {
-        self.messages = None;
+        self.stream = None;
         if let StreamEnd::Session(renewal) = &lost
             && let Some(rejection) = self.rejection.take().and_then(|error| unresolved_rejection(error, renewal))
         {

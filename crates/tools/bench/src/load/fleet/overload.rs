@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use client::retry_budget::STARTUP_PERIOD;
+use client::call_limit::STARTUP_PERIOD;
 use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep, sleep_until};
 
