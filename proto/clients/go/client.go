@@ -33,7 +33,9 @@ type Client struct {
 	region    string
 	keys      keySource
 	timing    timing
-	budget    *retryBudget
+	created   time.Time
+	hedges    hedgeBudget
+	limit     callLimit
 	watches   watchGroups
 
 	// lifetime ends when the client is closed.
@@ -60,8 +62,8 @@ func newClient(getenv func(string) string, timing timing) (*Client, error) {
 	if err != nil {
 		return nil, fmt.Errorf("conclave: %w", err)
 	}
-	c := &Client{region: config.region, keys: fixedKey{config.accessKey}, timing: timing}
-	c.budget = newRetryBudget(time.Now().Add(timing.startup))
+	c := &Client{region: config.region, keys: fixedKey{config.accessKey}, timing: timing, created: time.Now()}
+	c.hedges = newHedgeBudget()
 	c.lifetime, c.cancel = context.WithCancel(context.Background())
 	c.watches.all = map[*watchGroup]bool{}
 	if config.webIdentity != nil {
@@ -80,7 +82,7 @@ func newClient(getenv func(string) string, timing timing) (*Client, error) {
 }
 
 // Get reads the current version of the secret with this name or ARN. It tries other nodes for up to 15 seconds, or
-// until ctx ends. While the cluster is overloaded, a retry budget can end it earlier.
+// until ctx ends. It can fail earlier while nodes throttle the client.
 func (c *Client) Get(ctx context.Context, name string) (*Secret, error) {
 	request, err := proto.Marshal(&secretsv1.GetSecretValueRequest{SecretId: name})
 	if err != nil {

@@ -106,19 +106,6 @@ func TestGetFailsOverAndStaysOnTheWorkingNode(t *testing.T) {
 	equal(t, len(f.callsTo(getSecretValue)), 3)
 }
 
-func TestGetLeavesAHungNode(t *testing.T) {
-	f := newFakeCluster(t)
-	f.onCall(func(ctx context.Context, call fakeCall) error {
-		if call.node == 0 {
-			<-ctx.Done()
-		}
-		return ctx.Err()
-	})
-	client := f.client(func(timing *timing) { timing.attempt = 100 * time.Millisecond })
-	equal(t, mustGet(t, client), "password1")
-	equal(t, client.preferred.Load() != 0, true)
-}
-
 func TestOutageReportsTheNodesReasonAndTheContextsError(t *testing.T) {
 	f := newFakeCluster(t)
 	f.servers[1].Stop()

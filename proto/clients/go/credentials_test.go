@@ -71,9 +71,8 @@ func TestExpiredCertificateStopsCurrentUntilItIsRenewed(t *testing.T) {
 	f := newFakeCluster(t)
 	cached, watch := follow(f, f.client(fastRetries))
 	watch.send(1, changed("1", false), synced())
-	f.renewCertificate("old", -time.Hour)
+	f.reconnectWith("old", -time.Hour)
 	until(t, "a rejection", func() bool {
-		f.dropConnections()
 		_, err := cached.Current()
 		return errors.Is(err, ErrUnauthenticated) && strings.Contains(err.Error(), "client.pem expired on")
 	})
@@ -85,9 +84,8 @@ func TestUntrustedCertificateStopsCurrentUntilANodeAcceptsIt(t *testing.T) {
 	f := newFakeCluster(t)
 	cached, watch := follow(f, f.client(fastRetries))
 	watch.send(1, changed("1", false), synced())
-	f.renewCertificate("!0 !1 !2", time.Hour)
+	f.reconnectWith("!0 !1 !2", time.Hour)
 	until(t, "a rejection", func() bool {
-		f.dropConnections()
 		_, err := cached.Current()
 		return errors.Is(err, ErrUnauthenticated)
 	})

@@ -26,7 +26,10 @@ var (
 	ErrClosed = errors.New("conclave: closed")
 )
 
-const codeUnavailable = "ServiceUnavailable"
+const (
+	codeUnavailable = "ServiceUnavailable"
+	codeThrottling  = "ThrottlingException"
+)
 
 // Error is a failed request. If the request failed because its context ended, it wraps the context's error.
 type Error struct {
@@ -104,6 +107,16 @@ func unavailable(best *Error, cause error) *Error {
 	return e
 }
 
+// heldBack reports a call that was never sent, because nodes throttle the client.
+func heldBack(cause error) *Error {
+	message := "the request was not sent, because the cluster is throttling this client"
+	return &Error{Code: codeThrottling, Message: message, status: codes.Unavailable, cause: cause}
+}
+
+func undecodable(cause error) *Error {
+	return &Error{Code: codes.Internal.String(), Message: "cannot decode the response", status: codes.Internal, cause: cause}
+}
+
 // isTransient reports whether another node or a later attempt may succeed.
 func (e *Error) isTransient() bool {
 	switch e.status {
@@ -121,7 +134,7 @@ func (e *Error) isTransient() bool {
 // isThrottled reports whether a node or a proxy has asked the client to slow down.
 func isThrottled(err error) bool {
 	var e *Error
-	return errors.As(err, &e) && (e.Code == "ThrottlingException" || e.status == codes.ResourceExhausted && !e.fromNode)
+	return errors.As(err, &e) && (e.Code == codeThrottling || e.status == codes.ResourceExhausted && !e.fromNode)
 }
 
 // isRefusal reports whether the cluster has decided that the caller cannot have the value. Any other failure is treated

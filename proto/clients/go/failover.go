@@ -2,14 +2,12 @@ package conclave
 
 import (
 	"context"
-	"errors"
 	"time"
 
-	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 )
 
-// read makes a call that is safe to repeat. It moves from node to node until one gives a definite response.
+// read makes a call that is safe to repeat. It tries the nodes until one gives a definite response.
 func (c *Client) read(ctx context.Context, keys keySource, method string, request []byte, response any) error {
 	// The caller's metadata is meant for other services.
 	ctx, cancel := context.WithTimeout(metadata.NewOutgoingContext(ctx, nil), c.timing.deadline)
@@ -30,65 +28,6 @@ func (c *Client) read(ctx context.Context, keys keySource, method string, reques
 		return c.unlessClosed(rejection)
 	}
 	return err
-}
-
-func (c *Client) tryNodes(ctx context.Context, key *accessKey, method string, request []byte, response any) error {
-	var best, untrusted *Error
-	throttled, hasTurn, timeouts := false, false, 0
-	defer func() {
-		if hasTurn {
-			c.budget.turn.release()
-		}
-	}()
-	first := int(c.preferred.Load())
-	for attempt := 0; ; attempt++ {
-		index, round := (first+attempt)%len(c.nodes), attempt/len(c.nodes)
-		if round > 0 || throttled {
-			sleep(ctx, exponentialBackoff(round-1, initialBackoff, maxReadBackoff))
-		}
-		if ctx.Err() != nil || c.lifetime.Err() != nil {
-			return c.unlessClosed(unavailable(best, ctx.Err()))
-		}
-		node := c.nodes[index]
-		attemptCtx, cancel := context.WithTimeout(ctx, c.timing.attempt*time.Duration(round+1))
-		err := node.conn.Invoke(c.withMetadata(attemptCtx, node, key, method, request), method, request, response)
-		cancel()
-		if err == nil {
-			c.budget.recordSuccess()
-			c.preferred.Store(int32(index))
-			return nil
-		}
-		failure := fromStatus(node, err)
-		if errors.Is(failure, errUntrusted) {
-			untrusted = failure
-		} else if !failure.isTransient() {
-			return failure
-		}
-		// Each node has its own list of CAs, so every node gets a chance to accept the certificate.
-		if untrusted != nil && attempt >= len(c.nodes)-1 {
-			return untrusted
-		}
-		throttled = isThrottled(failure)
-		if ctx.Err() != context.Canceled {
-			c.avoid(index)
-		}
-		// The last attempt often reaches a node that is down, while an earlier response explains the outage.
-		if best == nil || failure.fromNode || !best.fromNode && ctx.Err() == nil {
-			best = failure
-		}
-		timedOut := failure.status == codes.DeadlineExceeded
-		if timedOut {
-			timeouts++
-		}
-		isExhausted := (throttled || timedOut) && c.budget.recordOverload()
-		// A hung node also times out, so a call may always leave as many nodes as the cluster can lose.
-		isFailover := timedOut && (timeouts == 1 || timeouts <= len(c.nodes)/2)
-		if isExhausted && !isFailover && !hasTurn {
-			if hasTurn = c.budget.takeTurn(ctx, method == getSecretValue); !hasTurn {
-				return c.unlessClosed(unavailable(best, ctx.Err()))
-			}
-		}
-	}
 }
 
 // avoid prefers the next node to the one at index, unless another call has already moved on.

@@ -37,7 +37,7 @@ const waitTimeout = time.Minute
 
 // slowTiming has no timeout or interval that elapses during a test. Each test shortens the ones that it exercises.
 var slowTiming = timing{
-	attempt: time.Hour, deadline: time.Hour, streamIdle: time.Hour, poll: time.Hour, retry: time.Hour,
+	hedge: time.Hour, deadline: time.Hour, streamIdle: time.Hour, poll: time.Hour, retry: time.Hour,
 }
 
 var background = context.Background()
@@ -139,6 +139,17 @@ func (f *fakeCluster) dropConnections() {
 	for _, conn := range f.conns {
 		conn.Close()
 	}
+}
+
+// reconnectWith replaces the client certificate, and closes every connection that may use the previous one.
+func (f *fakeCluster) reconnectWith(name string, validity time.Duration) {
+	until(f.t, "a connection to each node", func() bool {
+		f.mutex.Lock()
+		defer f.mutex.Unlock()
+		return len(f.conns) >= len(f.servers)
+	})
+	f.renewCertificate(name, validity)
+	f.dropConnections()
 }
 
 func (f *fakeCluster) handle(node int, stream grpc.ServerStream) error {

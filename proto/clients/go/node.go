@@ -1,6 +1,7 @@
 package conclave
 
 import (
+	"context"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -20,6 +21,10 @@ type node struct {
 	conn    *grpc.ClientConn
 	tls     reloadingTLS
 	closing sync.Once
+	// served counts the calls that have succeeded here.
+	served atomic.Uint64
+	// watches holds a *context.CancelFunc for each watch stream.
+	watches sync.Map
 }
 
 func dial(address string, files tlsFiles) (*node, error) {
@@ -44,6 +49,18 @@ func dial(address string, files tlsFiles) (*node, error) {
 		return nil, err
 	}
 	return &node{address: address, conn: conn, tls: tls}, nil
+}
+
+// recordOvertaken records that another node has answered a call that was sent here first, when this node had served
+// that many calls. Unless it has served others since, its watches follow.
+func (n *node) recordOvertaken(served uint64) {
+	if n.served.Load() != served {
+		return
+	}
+	n.watches.Range(func(cancel, _ any) bool {
+		(*cancel.(*context.CancelFunc))()
+		return true
+	})
 }
 
 func (n *node) close() (err error) {

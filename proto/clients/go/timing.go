@@ -9,8 +9,8 @@ import (
 
 // timing holds a client's timeouts and intervals, so that tests can change them.
 type timing struct {
-	// attempt is how long a node has to respond in the first round over the nodes. Each round adds as much again.
-	attempt time.Duration
+	// hedge is how long an attempt may stay unanswered before its call is hedged. A faster response is prompt.
+	hedge time.Duration
 	// deadline limits a read, including all attempts.
 	deadline time.Duration
 	// streamIdle is the silence after which a watch moves to another node. Nodes report progress every ten seconds.
@@ -21,17 +21,22 @@ type timing struct {
 	retry time.Duration
 	// refresh is the minimum interval between the reads that Cached.Refresh makes.
 	refresh time.Duration
-	// startup is the time for which a new client's reads wait for their turn to retry, instead of failing.
+	// slotWait is how long a read of a value waits for the callLimit. Such reads make up an overload, and their backlog
+	// would prolong it.
+	slotWait time.Duration
+	// startup is the time for which a new client's reads wait until their deadline instead, because a program cannot
+	// start without its secrets.
 	startup time.Duration
 }
 
 var defaultTiming = timing{
-	attempt:    2 * time.Second,
+	hedge:      2 * time.Second,
 	deadline:   15 * time.Second,
 	streamIdle: 30 * time.Second,
 	poll:       time.Minute,
 	retry:      time.Second,
 	refresh:    time.Second,
+	slotWait:   3 * time.Second,
 	startup:    30 * time.Second,
 }
 

@@ -77,8 +77,10 @@ func (w *watch) stream(ctx context.Context) (opened bool, err error) {
 	if err != nil {
 		return false, err
 	}
+	call.node.watches.Store(&cancel, nil)
+	defer call.node.watches.Delete(&cancel)
 	// Opening a stream waits only for the connection, which a paused node never completes.
-	timeout := time.AfterFunc(client.timing.attempt, cancel)
+	timeout := time.AfterFunc(client.timing.hedge, cancel)
 	defer timeout.Stop()
 	stream, err := call.node.conn.NewStream(call.ctx, &grpc.StreamDesc{ServerStreams: true}, watchSecrets)
 	if err == nil {
