@@ -65,7 +65,7 @@ class Client:
         version_stage: str | None = None,
         timeout: float = DEFAULT_TIMEOUT,
     ) -> Secret:
-        """Reads a secret by name or ARN, trying one node after another for up to `timeout` seconds."""
+        """Reads a secret by name or ARN, trying the nodes for up to `timeout` seconds."""
         request = GetSecretValueRequest(secret_id=secret_id, version_id=version_id, version_stage=version_stage)
         return self._cluster.get(request, timeout)
 

@@ -7,18 +7,20 @@ import random
 import re
 import socket
 import threading
+import time
 import weakref
 from collections.abc import Callable, Generator, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from typing import NamedTuple, TypeVar
 
 import grpc
 from google.protobuf.message import DecodeError, Message
 
 from . import _errors, _fork, _redact
+from ._call_limit import CallLimit
 from ._credentials import AccessKey
 from ._errors import ConfigError, Error, UnauthenticatedError, UnavailableError
-from ._retry_budget import RetryBudget
+from ._hedge_budget import HedgeBudget
 from ._signer import sign
 from ._tls import TlsFiles
 
@@ -27,6 +29,8 @@ M = TypeVar("M", bound=Message)
 _MAX_ENDPOINTS = 64
 # How long a fork waits for calls in flight, in seconds, before it cancels them.
 _FORK_TIMEOUT = 2.0
+# Seconds between checks whether a node trusts the client certificate. Each costs the node a handshake.
+_TRUST_CHECK_INTERVAL = 1.0
 _CHANNEL_OPTIONS = {
     # Detect a hung node. A busy one acknowledges pings ahead of the requests that wait for it.
     # Depending on its version, gRPC applies one timeout or the other.
@@ -63,6 +67,15 @@ class Stream(NamedTuple):
     cancel: Callable[[], object]
 
 
+class Attempt(NamedTuple):
+    """A unary call in flight. `close` cancels it if necessary, and must be called."""
+
+    node: int
+    # Waits for the serialized response.
+    result: Callable[[], bytes]
+    close: Callable[[], object]
+
+
 def decode(kind: type[M], data: bytes) -> M:
     try:
         return kind.FromString(data)
@@ -91,11 +104,16 @@ class Nodes(_fork.Participant):
 
     def _reset(self) -> None:
         self.preferred = random.randrange(len(self.addresses))
-        self.budget = RetryBudget()
+        self.hedge_budget, self.call_limit = HedgeBudget(), CallLimit()
+        # The number of calls that have succeeded on each node.
+        self.served = [0] * len(self.addresses)
+        # For each watch stream, a function that ends it, and its node.
+        self.watches: dict[Callable[[], object], int] = {}
         self._changed = threading.Condition()
         self._channels: dict[int, tuple[grpc.ChannelCredentials, grpc.Channel]] = {}
         # Includes replaced channels, which close when their last call ends.
         self._open: weakref.WeakSet[grpc.Channel] = weakref.WeakSet()
+        self._next_trust_check: dict[str, float] = {}
         self._in_flight = 0
         self._forks = 0
 
@@ -107,6 +125,29 @@ class Nodes(_fork.Participant):
             except (grpc.RpcError, ValueError) as status:
                 error = self._failure(position, channel, status)
         raise error
+
+    def start(
+        self, node: int, path: str, body: bytes, key: AccessKey | None, timeout: float, on_done: Callable[[], None]
+    ) -> Attempt:
+        """Starts a unary call. Calls `on_done` from any thread when its result is ready."""
+        with ExitStack() as stack:
+            _, channel = stack.enter_context(self._channel(node))
+            method: grpc.UnaryUnaryMultiCallable[bytes, bytes] = channel.unary_unary(path)
+            try:
+                call = method.future(body, timeout=timeout, metadata=self._call_metadata(node, path, body, key))
+            except (grpc.RpcError, ValueError) as status:
+                raise self._failure(node, channel, status) from None
+            stack.callback(call.cancel)
+            call.add_done_callback(lambda _: on_done())
+
+            def result() -> bytes:
+                try:
+                    return call.result()
+                except grpc.RpcError as status:
+                    error = self._failure(node, channel, status)
+                raise error
+
+            return Attempt(node, result, stack.pop_all().close)
 
     def stream(self, path: str, body: bytes, key: AccessKey | None) -> Stream:
         with self._channel() as (position, channel):
@@ -132,6 +173,16 @@ class Nodes(_fork.Participant):
         with self._changed:
             if self.preferred == position:
                 self.preferred = (position + 1) % len(self.addresses)
+
+    def record_overtaken(self, position: int, served: int) -> None:
+        """Records that another node has answered a call that was first sent to the node at `position`.
+
+        That node had then served `served` calls. Unless it has served others since, its watches follow.
+        """
+        if self.served[position] == served:
+            for end, node in self.watches.copy().items():
+                if node == position:
+                    end()
 
     def close(self) -> None:
         with self._changed:
@@ -159,17 +210,18 @@ class Nodes(_fork.Participant):
         with self._changed:
             self._channels.clear()
         # Waiting for a native lock would block all greenlets.
-        self.budget = RetryBudget()
+        self.hedge_budget, self.call_limit = HedgeBudget(), CallLimit()
 
     @contextmanager
-    def _channel(self) -> Iterator[tuple[int, grpc.Channel]]:
-        """Yields the preferred node's position and a channel that uses the current TLS files."""
+    def _channel(self, node: int | None = None) -> Iterator[tuple[int, grpc.Channel]]:
+        """Yields the position of `node`, or of the preferred one, and a channel that uses the current TLS files."""
         _fork.restart_if_forked()
         with self._changed:
             self._changed.wait_for(lambda: not self._forks)
             if self._is_closed:
                 raise _errors.closed()
-            position, credentials = self.preferred, self._tls.credentials()
+            position = self.preferred if node is None else node
+            credentials = self._tls.credentials()
             if position not in self._channels or self._channels[position][0] is not credentials:
                 address = self.addresses[position]
                 options = [*_CHANNEL_OPTIONS.items(), ("grpc.default_authority", address)]
@@ -219,9 +271,16 @@ class Nodes(_fork.Participant):
 
     def _is_untrusted(self, address: str) -> bool:
         """Each node has its own list of CAs, so a rejection counts only if no other node accepts the certificate."""
+        if time.monotonic() < self._next_trust_check.get(address, 0):
+            return False
+        self._next_trust_check[address] = time.monotonic() + _TRUST_CHECK_INTERVAL
         if self._tls.is_trusted_by(address) is not False:
             return False
-        return not any(self._tls.is_trusted_by(other) for other in self.addresses if other != address)
+        if any(self._tls.is_trusted_by(other) for other in self.addresses if other != address):
+            return False
+        # Every later failure must report the rejection too.
+        self._next_trust_check[address] = 0
+        return True
 
 
 def _is_listening(address: str) -> bool:

@@ -71,6 +71,12 @@ class Watch:
         # gRPC has no timeout for a single message, so another thread receives them.
         inbox: queue.SimpleQueue[WatchSecretsResponse | Error] = queue.SimpleQueue()
         threading.Thread(target=self._receive, args=(stream, inbox), name="conclave-stream", daemon=True).start()
+
+        def follow_calls() -> None:
+            inbox.put(UnavailableError("the node does not respond"))
+
+        watches = self._cluster.nodes.watches
+        watches[follow_calls] = stream.node
         try:
             while not self._stopped.is_set():
                 message = inbox.get(timeout=IDLE_TIMEOUT)
@@ -84,6 +90,7 @@ class Watch:
             self._cluster.nodes.avoid(stream.node)
             raise UnavailableError(f"the node sent no message for {IDLE_TIMEOUT:.0f} seconds") from None
         finally:
+            del watches[follow_calls]
             stream.cancel()
 
     def _receive(self, stream: Stream, inbox: queue.SimpleQueue[WatchSecretsResponse | Error]) -> None:

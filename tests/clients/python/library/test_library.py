@@ -26,9 +26,11 @@ from unittest import mock
 import conclave_secrets as conclave
 import fake_node
 from conclave_secrets import AccessKey, Certificate, Client, WebIdentity, messages
+from conclave_secrets._hedge_budget import MAX_HEDGES
 from fake_node import ARN, DENIED, EXPIRED, MISSING, THROTTLED, TIMEOUT, UNAVAILABLE, FakeNode, issue, until
 
 KEY = AccessKey("AKIA1", "key-secret", "key-token")
+CONCURRENT_READS = 2 * MAX_HEDGES + 2
 ROOT = Path(__file__).parents[4]
 SAMPLES = json.loads((ROOT / "proto/clients/go/testdata/input_samples.json").read_text())
 
@@ -49,7 +51,7 @@ class Fixture(unittest.TestCase):
         # Without polling, every read has a cause that the test controls.
         self.set("_entry.POLL_INTERVAL", 3600)
         self.set("_watch.IDLE_TIMEOUT", 3600)
-        self.set("_failover._ATTEMPT_TIMEOUT", 3600)
+        self.set("_failover._HEDGE_DELAY", 3600)
         self.set("_cached._MIN_REFRESH_INTERVAL", 0)
         self.logs = []
         handler = logging.Handler()
@@ -135,52 +137,97 @@ class Reads(Fixture):
         self.assertEqual([client.get("db").string for _ in range(3)], ["value-1"] * 3)
         self.assertEqual([len(node.reads) for node in (self.node, throttling, healthy)], [1, 1, 3])
 
-    def test_read_leaves_a_hung_node(self):
-        self.set("_failover._ATTEMPT_TIMEOUT", 0.3)
+    def read_concurrently(self, client):
+        """Starts more reads than the budget has hedges. Returns a function that waits until they have succeeded."""
+        pool = self.enterContext(ThreadPoolExecutor(CONCURRENT_READS))
+        reads = [pool.submit(client.get, "db", timeout=TIMEOUT) for _ in range(CONCURRENT_READS)]
+        return lambda: [read.result(TIMEOUT) for read in reads]
+
+    def test_all_reads_and_the_watch_leave_a_hung_node(self):
         healthy = self.start_node()
-        healthy.version = "2"
+        client = self.client(self.node, healthy)
+        self.follow(client)
+        self.set("_failover._HEDGE_DELAY", 2)
         self.hold_reads()
-        self.assertEqual(self.client(self.node, healthy).get("db", timeout=TIMEOUT).version_id, "2")
+        self.read_concurrently(client)()
+        self.assertEqual(len(healthy.reads), CONCURRENT_READS)
+        self.assertEqual(healthy.next_watch().request.secret_ids, ["db"])
 
-    def exhaust_budget(self, client):
-        """Empties the budget and takes the turn, as a call that keeps being throttled does."""
-        budget = client._cluster.nodes.budget
-        self.assertEqual([budget.record_overload() for _ in range(10)], [False] * 4 + [True] * 6)
-        self.assertTrue(budget.take_turn(True, 0))
-        return budget
+    def test_stall_fails_no_read_and_costs_one_budget(self):
+        self.set("_failover._HEDGE_DELAY", 0.2)
+        other = self.start_node()
+        next_read = self.hold_reads()
+        other.on_read = self.node.on_read
+        client = self.client(self.node, other)
+        wait = self.read_concurrently(client)
+        releases = [next_read() for _ in range(CONCURRENT_READS + MAX_HEDGES)]
+        until(lambda: len(client._cluster.nodes.hedge_budget._requests) == CONCURRENT_READS - MAX_HEDGES)
+        self.assertEqual(len(self.node.reads + other.reads), CONCURRENT_READS + MAX_HEDGES)
+        self.node.reject(None)
+        other.reject(None)
+        for release in releases:
+            release()
+        wait()
 
-    def test_exhausted_budget_lets_one_read_retry(self):
-        healthy = self.start_node()
-        self.node.reject(THROTTLED)
-        refused, retrying = self.client(self.node, healthy), self.client(self.node, healthy)
-        self.advance_clock("_retry_budget", 30)
-        self.exhaust_budget(refused)
-        with self.assertRaises(conclave.UnavailableError) as raised:
-            refused.get("db")
-        self.assertEqual((raised.exception.code, len(healthy.reads)), ("ThrottlingException", 0))
+    def test_slow_attempt_stays_open_beside_its_hedge(self):
+        self.set("_failover._HEDGE_DELAY", 0.2)
+        other = self.start_node()
+        other.version = "2"
+        next_hedge = self.hold_reads()
+        other.on_read = self.node.on_read
+        next_read = self.hold_reads()
+        read = self.enterContext(ThreadPoolExecutor()).submit(self.client(self.node, other).get, "db", timeout=TIMEOUT)
+        release = next_read()
+        next_hedge()
+        release()
+        self.assertEqual(read.result(TIMEOUT).version_id, "1")
 
-        self.exhaust_budget(retrying).release_turn()
-        self.assertEqual(retrying.get("db").string, "value-1")
+    def test_outage_does_not_cost_a_handshake_for_each_attempt(self):
+        self.set("_nodes._TRUST_CHECK_INTERVAL", 3600)
+        client = self.client()
+        self.node.stop()
+        with mock.patch.object(client._cluster.nodes._tls, "is_trusted_by", return_value=None) as check:
+            for _ in range(3):
+                self.assertRaises(conclave.UnavailableError, client.secrets.ListSecrets, messages.ListSecretsRequest())
+        self.assertEqual(check.call_count, 1)
 
-    def test_starting_client_waits_for_its_turn(self):
-        self.set("_retry_budget._STARTUP_PERIOD", 3600)
-        self.node.reject(THROTTLED)
-        client = self.client(self.node, self.start_node())
-        budget = self.exhaust_budget(client)
-        read = self.enterContext(ThreadPoolExecutor()).submit(client.get, "db")
-        until(lambda: client._cluster.nodes.preferred == 1)
-        budget.release_turn()
-        self.assertEqual(read.result(TIMEOUT).string, "value-1")
+    def test_failover_needs_no_budget(self):
+        self.set("_hedge_budget.MAX_HEDGES", 0)
+        self.node.reject(UNAVAILABLE)
+        self.assertEqual(self.client(self.node, self.start_node()).get("db").string, "value-1")
 
-    def test_exhausted_budget_does_not_prevent_failover(self):
-        self.set("_failover._ATTEMPT_TIMEOUT", 1)
-        unavailable = self.start_node()
-        unavailable.reject(UNAVAILABLE)
-        self.hold_reads()
-        client = self.client(self.node, unavailable, self.start_node())
-        self.advance_clock("_retry_budget", 30)
-        self.exhaust_budget(client)
-        self.assertEqual(client.get("db", timeout=TIMEOUT).string, "value-1")
+    def test_only_a_new_client_keeps_waiting_for_a_slot(self):
+        self.set("_call_limit._READ_WAIT", 0)
+        self.set("_call_limit._LIFETIME", 3600)
+        client = self.client()
+        limit = client._cluster.nodes.call_limit
+        limit.enter(False, 0)
+        limit.record_throttling()
+        too_old = mock.patch("conclave_secrets._call_limit._STARTUP_PERIOD", 0)
+        with too_old, self.assertRaises(conclave.UnavailableError) as raised:
+            client.get("db")
+        self.assertEqual((raised.exception.code, self.node.reads), ("ThrottlingException", []))
+
+        wait = self.read_concurrently(client)
+        limit.leave()
+        wait()
+
+    def test_limit_follows_throttling_and_successes_until_it_expires(self):
+        limit = self.client()._cluster.nodes.call_limit
+
+        def slots(while_full=lambda: None):
+            count = sum(limit.enter(False, 0) for _ in range(100))
+            while_full()
+            for _ in range(count):
+                limit.leave()
+            return count
+
+        self.assertEqual(slots(limit.record_throttling), 100)
+        self.assertEqual(slots(lambda: [limit.record_throttling() for _ in range(200)]), 99)
+        self.assertEqual(slots(lambda: [limit.record_success() for _ in range(20)]), 1)
+        self.assertEqual(slots(), 3)
+        self.advance_clock("_call_limit", 30)
+        self.assertEqual(slots(), 100)
 
     def test_stub_does_not_retry(self):
         other = self.start_node()
