@@ -39,8 +39,10 @@ const MAX_REQUESTS: usize = 32;
 const STATS_LIFETIME_PER_ENTRY: Duration = Duration::from_micros(20);
 /// The part of [`MAX_REQUESTS`] that background refreshes may use.
 const MAX_REFRESHES: usize = 8;
-/// Timeout for a fetch, including the time that it is queued.
-const FETCH_TIMEOUT: Duration = Duration::from_secs(20);
+/// A fetch is refused unless it can start within this time. Once it has started, it is never cancelled, because the
+/// cluster would have worked for nothing.
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(10);
+const BUSY: &str = "too many reads are in progress";
 /// Maximum number of requests in one fetch, if watch events keep superseding their responses.
 const MAX_ATTEMPTS: usize = 3;
 /// How long a fetch may take before its waiters are served a stale item.
@@ -202,7 +204,7 @@ impl Cache {
             return Ok(flight.clone());
         }
         if flights.len() >= MAX_FLIGHTS {
-            return Err(Failure::unavailable("too many reads are in progress"));
+            return Err(Failure::unavailable(BUSY));
         }
         let (sender, result) = channel::channel(None);
         let flight = Flight { started: Instant::now(), result };
@@ -210,8 +212,7 @@ impl Cache {
         let cache = self.clone();
         let key = key.clone();
         tasks::spawn(async move {
-            let result = timeout(FETCH_TIMEOUT, cache.fetch(&key)).await;
-            let result = result.unwrap_or_else(|_| Err(Failure::unavailable("the read timed out")));
+            let result = cache.fetch(&key).await;
             match &result {
                 Ok(_) => cache.set_access(Access::Accepted, ""),
                 Err(failure) => {
@@ -227,7 +228,7 @@ impl Cache {
     }
 
     async fn fetch(&self, key: &Key) -> Result<Reading, Failure> {
-        let _permit = self.requests.acquire().await;
+        let _permit = timeout(QUEUE_TIMEOUT, self.requests.acquire()).await.map_err(|_| Failure::unavailable(BUSY))?;
         for attempt in 1..=MAX_ATTEMPTS {
             let ticket = self.update(|store, now| store.ticket(now));
             self.request_count.fetch_add(1, Ordering::Relaxed);

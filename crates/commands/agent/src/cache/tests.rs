@@ -88,6 +88,26 @@ async fn outage_serves_stale_values_for_a_bounded_time() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn fetch_that_cannot_start_in_time_is_refused() {
+    let (cluster, cache) = warm(LIMITS).await;
+    let requests = cache.requests.acquire_many(MAX_REQUESTS.try_into().unwrap()).await.unwrap();
+    cluster.put("db", "two");
+    cluster.put("cold", "value");
+    sleep(SECOND).await;
+
+    let reading = cache.read(key("db")).await.unwrap();
+    assert!(reading.is_stale);
+    assert_eq!(text(&reading), "one");
+    let refusal = cache.read(key("cold")).await.err().unwrap();
+    assert!(refusal.error.message.ends_with(BUSY), "{refusal:?}");
+
+    drop(requests);
+    sleep(5 * SECOND).await;
+    assert_eq!(read(&cache, "db").await.unwrap(), "two");
+    assert_eq!(cluster.reads(), 2, "the refused fetch was sent");
+}
+
+#[tokio::test(start_paused = true)]
 async fn denial_is_immediate_and_outlasts_an_outage() {
     for code in [ErrorCode::AccessDenied, ErrorCode::DecryptionFailure] {
         let (cluster, cache) = warm(LIMITS).await;
@@ -131,7 +151,8 @@ async fn revoked_credential_drops_everything() {
     cluster.fail(None);
     read(&cache, "db").await.unwrap();
     cluster.put("db", "two");
-    sleep(SECOND).await;
+    // The watch has backed off during the outage.
+    sleep(6 * SECOND).await;
     assert_eq!(read(&cache, "db").await.unwrap(), "two");
 }
 
