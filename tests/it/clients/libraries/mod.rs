@@ -7,3 +7,4 @@ mod access;
 mod driver;
 mod faults;
 mod python;
+mod scenarios;

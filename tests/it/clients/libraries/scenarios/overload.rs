@@ -1,0 +1,115 @@
+//! The scenario in which one library at a time offers more reads than the nodes can serve.
+
+use std::thread;
+use std::time::{Duration, Instant};
+
+use client::call_limit::STARTUP_PERIOD;
+use futures_util::future::join_all;
+use rustix::process::Signal;
+use serde::Deserialize;
+use testkit::Cluster;
+use testkit::process::signal;
+use tokio::runtime::Runtime;
+use tokio_util::sync::CancellationToken;
+
+use super::reader::{Read, Reader};
+use super::{secret_name, start_cluster};
+use crate::support::languages::Languages;
+
+/// The nodes run once in each period.
+const CPU_PERIOD: Duration = Duration::from_millis(50);
+const CAPACITY_TIME: Duration = Duration::from_secs(10);
+/// The number of reads that each node has in flight while the capacity is measured.
+const CAPACITY_CONCURRENCY: usize = 64;
+/// Service is normal once every read succeeds within this time.
+const PROMPT: Duration = Duration::from_secs(1);
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Scenario {
+    clients: usize,
+    cpu_percent: u32,
+    factor: f64,
+    seconds: u64,
+    recovery_factor: f64,
+    recovery_seconds: u64,
+}
+
+impl Scenario {
+    pub(super) fn run(&self) {
+        let runtime = Runtime::new().unwrap();
+        let cluster = start_cluster(&runtime);
+        let languages = Languages::install(&cluster).unwrap();
+        let readers = Reader::start_all(&cluster, &languages, self.clients);
+        thread::sleep(STARTUP_PERIOD);
+
+        let end = CancellationToken::new();
+        thread::scope(|scope| {
+            let _frees_nodes = end.drop_guard_ref();
+            scope.spawn(|| self.confine_nodes(&cluster, &end));
+            let capacity = runtime.block_on(measure_capacity(&cluster));
+            println!("| overload, {capacity:.0} reads/s | Goodput | Succeeded afterwards | Normal after (s) |");
+            println!("|---|--:|--:|--:|");
+            for reader in &readers {
+                self.overload(reader, capacity);
+            }
+        });
+        for reader in readers.iter().filter(|reader| !reader.is_baseline) {
+            reader.assert_every_client_reads();
+        }
+    }
+
+    fn confine_nodes(&self, cluster: &Cluster, end: &CancellationToken) {
+        let nodes = cluster.nodes().unwrap();
+        let running = CPU_PERIOD * self.cpu_percent / 100;
+        while !end.is_cancelled() {
+            for (state, time) in [(Signal::STOP, CPU_PERIOD.saturating_sub(running)), (Signal::CONT, running)] {
+                for node in &nodes {
+                    signal(node.pid, state);
+                }
+                thread::sleep(time);
+            }
+        }
+    }
+
+    fn overload(&self, reader: &Reader, capacity: f64) {
+        let start = Instant::now();
+        let duration = Duration::from_secs(self.seconds);
+        let relief = start + duration;
+        reader.read_at(capacity * self.factor, || Instant::now() < relief);
+        reader.read_at(capacity * self.recovery_factor, || relief.elapsed().as_secs() < self.recovery_seconds);
+        let reads = reader.finish_reads(start);
+
+        let measured = start + duration / 3..relief;
+        let ends = reads.iter().filter_map(|read| Some(read.started + success_latency(read)?));
+        let goodput = ends.filter(|end| measured.contains(end)).count() as f64 / (duration * 2 / 3).as_secs_f64();
+        let later: Vec<_> = reads.iter().filter(|read| read.started >= relief).collect();
+        let successes = later.iter().filter_map(|read| success_latency(read)).count();
+        let last_degraded = later.iter().rfind(|read| success_latency(read).is_none_or(|latency| latency > PROMPT));
+        println!(
+            "| {} | {:.0}% | {}% | {:.0} |",
+            reader.name,
+            goodput * 100.0 / capacity,
+            successes * 100 / later.len(),
+            last_degraded.map_or(0.0, |read| (read.started - relief).as_secs_f64()),
+        );
+    }
+}
+
+fn success_latency(read: &Read) -> Option<Duration> {
+    read.latency.filter(|_| read.failure.is_none())
+}
+
+/// Returns the reads per second of clients that wait for their responses.
+async fn measure_capacity(cluster: &Cluster) -> f64 {
+    let clients: Vec<_> = cluster.ids().unwrap().into_iter().map(|node| cluster.client_at(node).unwrap()).collect();
+    let start = Instant::now();
+    let workers = clients.iter().cycle().take(clients.len() * CAPACITY_CONCURRENCY).map(async |client| {
+        let mut reads = 0;
+        while start.elapsed() < CAPACITY_TIME {
+            reads += usize::from(client.get_secret_value(secret_name(reads)).await.is_ok());
+        }
+        reads
+    });
+    join_all(workers).await.into_iter().sum::<usize>() as f64 / start.elapsed().as_secs_f64()
+}
