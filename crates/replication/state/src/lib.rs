@@ -172,6 +172,7 @@ pub use rotation::rotator::{
 pub use secrets::change_history::{BeginHistory, GoneSecret, History};
 pub use secrets::ciphertexts::Ciphertexts;
 pub use secrets::date_order::{DateOrder, DateOrdering, DatePosition, SecretDate};
+pub use secrets::grantee_index::GranteeIndex;
 pub use secrets::label_history::{LabelEvent, LabelHistory};
 pub use secrets::labels::Labels;
 pub use secrets::provenance::PastRotations;

@@ -5,6 +5,7 @@ pub(crate) mod change_history;
 pub(crate) mod ciphertexts;
 pub(crate) mod condition_keys;
 pub(crate) mod date_order;
+pub(crate) mod grantee_index;
 pub(crate) mod label_history;
 pub(crate) mod labels;
 pub(crate) mod last_accessed;

@@ -79,6 +79,11 @@ impl CompiledPrincipals {
         })
     }
 
+    /// Returns whether an Allow applies to principals that it does not name.
+    pub(crate) fn covers_unnamed(&self) -> bool {
+        self.is_not || self.patterns.contains(&CompiledPrincipal::Anyone)
+    }
+
     /// Resolves each ARN to its unique ID.
     pub(crate) fn resolve(&mut self, id_of: &impl Fn(&str) -> Option<Box<str>>) {
         for pattern in &mut self.patterns {
