@@ -20,6 +20,7 @@ use crate::iam::passwords::Hashing;
 use crate::kms::Signer;
 use crate::pipeline::Pipeline;
 use crate::pipeline::audit::Recorder;
+use crate::pipeline::authorize::shared_secrets::SharedSecrets;
 use crate::pipeline::consistency::RelaxedReads;
 use crate::pipeline::intake::Intake;
 use crate::pipeline::replicated::Replicated;
@@ -104,5 +105,6 @@ pub(crate) fn new_pipeline<R: Replicated + Clone + 'static>(
     extensions.insert(Hashing::default());
     extensions.insert(Load::default());
     extensions.insert(Searches::default());
+    extensions.insert(SharedSecrets::default());
     pipeline
 }

@@ -38,6 +38,11 @@ impl RequestBudget {
         Self { steps, deadline, decisions: Mutex::default(), questions: Mutex::default() }
     }
 
+    /// Creates a budget that yields and has the same deadline, but never runs out of steps.
+    pub(crate) fn unmetered(&self) -> Arc<Self> {
+        Arc::new(Self::new(Steps::new(u64::MAX), self.deadline))
+    }
+
     /// Stores the decision for one secret of a batch.
     pub(crate) fn store_decision(&self, secret: &str, decision: Decision) {
         self.decisions.lock().push((secret.to_owned(), decision));

@@ -6,10 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api::console::SearchSecretsInput;
 use api::{Operation, Output, responses};
-use types::ApiError;
+use types::{ApiError, ErrorCode, SecretName, limits};
 
-use super::search::{run_scan, visible_names};
+use super::search::scan_slot;
+use super::walk::{Section, Walk};
 use crate::pipeline::audit::{OpenRecord, RecordableInput};
+use crate::pipeline::authorize::visible::Visible;
 use crate::pipeline::authorize::{Authorized, Object, Target};
 use crate::pipeline::caller::Caller;
 use crate::pipeline::macros::use_case;
@@ -83,11 +85,15 @@ use_case! {
 impl Read for ListEnvironments {
     async fn act(query: Authorized<'_, EnvironmentQuery>, ctx: &RequestContext<'_>) -> Result<Environments, ApiError> {
         let query = EnvironmentQuery::clone(&query);
-        let home = ctx.namespace.clone();
-        run_scan(ctx, query.accessible_only, move |state, accessible| {
-            query.line_up(visible_names(state, &home, accessible, "").into_iter().map(|(name, _)| name.as_str()))
-        })
-        .await
+        let slot = scan_slot(ctx).await?;
+        let mut names = query.relevant_names(&Visible::new(ctx, "", query.accessible_only).await?).await?;
+        let line_up = move || {
+            let _slot = slot;
+            names.sort_unstable();
+            names.dedup();
+            query.line_up(names.iter().map(SecretName::as_str))
+        };
+        Ok(tasks::blocking(line_up).await.map_err(|_| ErrorCode::InternalService)?)
     }
 }
 
@@ -98,13 +104,35 @@ impl EnvironmentQuery {
     /// The number of environments that can be compared at once.
     pub const MAX_ENVIRONMENTS: usize = 8;
 
+    /// Returns the names that match the path, and enough others to show which top-level folders exist.
+    async fn relevant_names(&self, visible: &Visible<'_>) -> Result<Vec<SecretName>, ApiError> {
+        let mut folders = Walk::new(visible, "", &[Section::Folders]).first(usize::MAX).await?.entries;
+        folders.retain(|folder| folder.name != "/");
+        folders.extend(Walk::new(visible, "/", &[Section::Folders]).first(usize::MAX).await?.entries);
+        let path = &self.path[..self.path.floor_char_boundary(limits::SECRET_NAME_CHARS)];
+        // A secret comes before all others that start with its name.
+        let matches = if self.is_folder() { usize::MAX } else { 1 };
+        let mut names = Vec::new();
+        for folder in folders {
+            // A folder's first secret may have the folder's own name, which does not count.
+            for (prefix, limit) in [(folder.name.to_owned(), 2), (format!("{}{path}", folder.name), matches)] {
+                let found = Walk::new(visible, &prefix, &[Section::Descendants]).first(limit).await?;
+                names.extend(found.entries.iter().filter_map(|entry| Some(entry.secret?.name.clone())));
+            }
+        }
+        Ok(names)
+    }
+
+    fn is_folder(&self) -> bool {
+        self.path.is_empty() || self.path.ends_with('/')
+    }
+
     fn line_up<'a>(&'a self, names: impl Iterator<Item = &'a str>) -> Environments {
         let mut folders: BTreeSet<&str> = self.environments.iter().map(String::as_str).collect();
         let mut holders = Holders::new();
-        let is_folder = self.path.is_empty() || self.path.ends_with('/');
         for (folder, name) in names.filter_map(Self::split).filter(|(_, name)| !name.is_empty()) {
             folders.insert(folder);
-            if name == self.path || is_folder && name.starts_with(&self.path) {
+            if name == self.path || self.is_folder() && name.starts_with(&self.path) {
                 holders.entry(name).or_default().push(folder);
             }
         }

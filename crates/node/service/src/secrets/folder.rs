@@ -2,26 +2,22 @@
 //!
 //! It is authorized and audited as SearchSecrets, and reveals nothing more.
 
-use std::collections::BTreeMap;
-
 use api::console::SearchSecretsInput;
 use api::{Output, responses};
-use state::{SecretUid, State};
-use types::{ApiError, SecretName, Timestamp};
+use types::ApiError;
 
-use super::search::{Folder, Row, Search, SearchResults, folder_of, parse, run_scan, visible_names};
+use super::search::{Row, Search, parse, scan_slot};
+use super::walk::{COUNTED_ENTRIES, Section, Walk};
 use crate::pipeline::authorize::Authorized;
+use crate::pipeline::authorize::visible::Visible;
 use crate::pipeline::caller::Caller;
 use crate::pipeline::macros::use_case;
 use crate::pipeline::{Call, Read, RequestContext};
 use crate::service::Service;
 
-const FOLDER_RANK: u64 = 0;
-const SECRET_RANK: u64 = 1;
-
 impl Service {
-    /// Returns a page of the `Children` of the folder `name_prefix`, and its `SecretCount` at any depth. Ignores the
-    /// other filters and the sort order.
+    /// Returns a page of the `Subfolders` and `Secrets` of the folder `name_prefix`, and its `Size` at any depth. Ignores
+    /// the other filters and the sort order. `TotalCount` and `Offset` are absent if there are too many children to count.
     ///
     /// # Errors
     /// The errors of SearchSecrets.
@@ -40,50 +36,83 @@ impl Read for ListFolder {
     const SHOWS_ACCESS_DATES: bool = true;
 
     async fn act(search: Authorized<'_, Search>, ctx: &RequestContext<'_>) -> Result<FolderPage, ApiError> {
-        let search = Search::clone(&search);
-        let home = ctx.namespace.clone();
-        let now = ctx.now;
-        run_scan(ctx, search.accessible_only, move |state, accessible| {
-            let names = visible_names(state, &home, accessible, &search.prefix);
-            FolderPage { children: children(&search, &names, state, now), secret_count: names.len() }
-        })
-        .await
-    }
-}
-
-fn children(search: &Search, names: &[(&SecretName, &SecretUid)], state: &State, now: Timestamp) -> SearchResults {
-    let mut children = BTreeMap::<(u64, &str), Vec<SecretUid>>::new();
-    for &(name, uid) in names {
-        let key = folder_of(name, &search.prefix).map_or((SECRET_RANK, name.as_str()), |folder| (FOLDER_RANK, folder));
-        children.entry(key).or_default().push(*uid);
-    }
-    let total = children.len();
-    let (offset, window) = search.locate(children.keys().copied(), total);
-    let token_before = |position: usize| {
-        let (rank, name) = children.keys().nth(position.checked_sub(1)?)?;
-        Some(format!("{rank}:{name}"))
-    };
-    let previous_token = token_before(offset);
-    let next_token = token_before(window.end).filter(|_| window.end < total);
-    let mut page = SearchResults { total, next_token, offset, previous_token, ..SearchResults::default() };
-    for (&(rank, name), uids) in children.iter().take(window.end).skip(offset) {
-        if rank == FOLDER_RANK {
-            page.matching_folders.push(Folder { name: name.to_owned(), count: Some(uids.len()) });
-        } else if let Some(secret) = state.secret(uids[0]) {
-            page.secrets.push(Row::of(secret, state, now));
+        let _slot = scan_slot(ctx).await?;
+        let visible = Visible::new(ctx, &search.prefix, search.accessible_only).await?;
+        let children = Walk::new(&visible, &search.prefix, &[Section::Folders, Section::Secrets]);
+        let page = children.page(search.cursor.as_ref(), search.size).await?;
+        let mut subfolders = Vec::new();
+        let mut secrets = Vec::new();
+        for child in page.run.entries.iter().take(search.size) {
+            match child.secret {
+                Some(secret) => secrets.push(Row::of(secret, ctx.state(), ctx.now)),
+                None => {
+                    let size = Size::of(&visible, child.name).await?;
+                    subfolders.push(Subfolder { name: child.name.to_owned(), size });
+                }
+            }
         }
+        let size = match ctx.state().namespace(&ctx.namespace) {
+            Some(index) if search.prefix.is_empty() && !search.accessible_only => {
+                Size { secrets: index.by_name.len(), has_more: false }
+            }
+            _ => Size::of(&visible, &search.prefix).await?,
+        };
+        Ok(FolderPage {
+            subfolders,
+            secrets,
+            size,
+            next_token: page.next_token(search.size),
+            total: page.total,
+            offset: page.offset,
+            previous_token: page.previous_token,
+        })
     }
-    page
 }
 
 pub(crate) struct FolderPage {
-    children: SearchResults,
-    secret_count: usize,
+    pub(crate) subfolders: Vec<Subfolder>,
+    pub(crate) secrets: Vec<Row>,
+    pub(crate) size: Size,
+    pub(crate) total: Option<usize>,
+    pub(crate) offset: Option<usize>,
+    pub(crate) next_token: Option<String>,
+    pub(crate) previous_token: Option<String>,
+}
+
+pub(crate) struct Subfolder {
+    pub(crate) name: String,
+    pub(crate) size: Size,
+}
+
+/// The number of secrets in a folder, as far as they were counted.
+pub(crate) struct Size {
+    pub(crate) secrets: usize,
+    pub(crate) has_more: bool,
+}
+
+impl Size {
+    async fn of(visible: &Visible<'_>, folder: &str) -> Result<Self, ApiError> {
+        let counted = Walk::new(visible, folder, &[Section::Descendants]).first(COUNTED_ENTRIES).await?;
+        Ok(Self { secrets: counted.entries.len(), has_more: counted.has_more })
+    }
 }
 
 responses! {
     FolderPage: |page| {
-        "Children": page.children,
-        "SecretCount": page.secret_count,
+        "Subfolders": page.subfolders,
+        "Secrets": page.secrets,
+        "Size": page.size,
+        "TotalCount": page.total,
+        "Offset": page.offset,
+        "NextToken": page.next_token,
+        "PreviousToken": page.previous_token,
+    }
+    Subfolder: |folder| {
+        "Name": folder.name,
+        "Size": folder.size,
+    }
+    Size: |size| {
+        "SecretCount": size.secrets,
+        "HasMore": size.has_more,
     }
 }

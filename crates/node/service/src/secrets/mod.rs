@@ -15,7 +15,7 @@ pub(crate) mod expiring;
 mod exposure;
 mod fields;
 mod filter;
-mod folder;
+pub(crate) mod folder;
 mod get;
 pub(crate) mod history;
 mod list;
@@ -34,6 +34,7 @@ pub(crate) mod usage;
 pub(crate) mod validate;
 mod version_stage;
 mod versions;
+mod walk;
 pub(crate) mod watch;
 
 pub(crate) use access::ExplainOwnAccess;

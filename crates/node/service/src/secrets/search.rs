@@ -4,8 +4,8 @@
 //! Scanning avoids maintaining a word index on every node, and also matches substrings of names. The scan runs on a
 //! blocking thread. A listing by name reads only the name index, and its first page takes bounded time.
 //!
-//! A search with `accessible_only` first selects the secrets that the caller may describe. Its counts, folders and
-//! tokens are derived from those alone.
+//! With `accessible_only`, counts, folders and tokens are derived only from the secrets that the caller may describe. A
+//! listing by name then walks as far as its page needs, and any other search scans those under its prefix.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::Excluded;
@@ -18,7 +18,8 @@ use state::{NamespaceIndex, RotationResult, Secret, SecretUid, State};
 use tasks::{FairPool, PoolLimits};
 use types::{AccountId, ApiError, ErrorCode, KeyId, Namespace, Region, SecretName, Steps, Timestamp, limits};
 
-use crate::pipeline::authorize::discovery::accessible_secrets;
+use crate::pipeline::authorize::name_ranges::NameRange;
+use crate::pipeline::authorize::visible::Visible;
 use crate::pipeline::authorize::{Authorized, Object, Target};
 use crate::pipeline::budget::budget_exceeded;
 use crate::pipeline::macros::use_case;
@@ -28,19 +29,24 @@ use crate::pipeline::{Read, RequestContext};
 use crate::rotation::rotate_secret::describe as describe_rotation;
 use crate::secrets::expiring::is_expiring;
 use crate::secrets::usage::{has_dependents, last_read};
+use crate::secrets::walk::{COUNTED_ENTRIES, Cursor, Section, SortKey, Walk, folder_of};
 use crate::secrets::{key_of_current, name_bounds};
 
 const WORDS: usize = 8;
 const TAGS: usize = 10;
 const NAMES: usize = 100;
 const FOLDERS: usize = 50;
-/// Every page of an `accessible_only` search authorizes all of the caller's secrets, so a listing needs large pages.
 const PAGE_ENTRIES: i64 = 10_000;
 /// A listing by name counts the secrets in each folder only up to this total, because counting visits every name.
 const COUNTED_SECRETS: usize = 10_000;
 const STATES: [&str; 6] = ["rotating", "late", "failed", "not-rotating", "deleted", "expiring"];
-const ORDERS: [(&str, Order); 4] =
-    [("name", Order::Name), ("created", Order::Created), ("changed", Order::Changed), ("read", Order::Read)];
+const ORDERS: [(&str, Order); 5] = [
+    ("name", Order::Name),
+    ("created", Order::Created),
+    ("changed", Order::Changed),
+    ("read", Order::Read),
+    ("children", Order::Children),
+];
 
 /// Limits on concurrent scans. Each keeps a CPU busy, and an account may run only one at a time.
 const SCANS: PoolLimits = PoolLimits { capacity: 2, share_percent: 50, waiters: 256 };
@@ -68,15 +74,15 @@ use_case! {
 #[derive(Clone)]
 pub(crate) struct Search {
     words: Vec<String>,
-    pub(super) prefix: String,
+    pub(crate) prefix: String,
     tags: Vec<String>,
     names: Option<Vec<SecretName>>,
     key: Option<String>,
     state: Option<&'static str>,
     unread_days: Option<u32>,
     order: Order,
-    size: usize,
-    cursor: Option<Cursor>,
+    pub(super) size: usize,
+    pub(super) cursor: Option<Cursor>,
     pub(super) accessible_only: bool,
 }
 
@@ -100,30 +106,8 @@ enum Order {
     Created,
     Changed,
     Read,
-}
-
-/// A secret's sort key: a rank that is lower for newer dates, then the name.
-type SortKey<'a> = (u64, &'a str);
-
-/// A position between two pages, just after the secret with this sort key. That secret need not exist any more.
-#[derive(Clone)]
-struct Cursor {
-    rank: u64,
-    name: SecretName,
-    /// Whether the requested page ends at this position instead of starting there.
-    is_backward: bool,
-}
-
-impl Cursor {
-    fn parse(token: &str, is_backward: bool) -> Result<Self, ApiError> {
-        let parts = token.split_once(':').and_then(|(rank, name)| rank.parse().ok().zip(SecretName::parse(name).ok()));
-        let invalid = || ApiError::new(ErrorCode::InvalidNextToken, "The page token is not valid for a search.");
-        parts.map(|(rank, name)| Self { rank, name, is_backward }).ok_or_else(invalid)
-    }
-
-    fn follows(&self, key: SortKey<'_>) -> bool {
-        key <= (self.rank, self.name.as_str())
-    }
+    /// Only the names one level down, for completion.
+    Children,
 }
 
 /// A page of the matching secrets.
@@ -136,7 +120,7 @@ struct Page<'a> {
     folders: Vec<Folder>,
 }
 
-pub(super) fn parse(input: SearchSecretsInput, _: &Namespace) -> Result<Search, ApiError> {
+pub(crate) fn parse(input: SearchSecretsInput, _: &Namespace) -> Result<Search, ApiError> {
     let mut constraints = Constraints::default();
     // The longest ARN has about 600 characters.
     let words = constraints.text("words", input.words, 0..=1_024).unwrap_or_default();
@@ -183,7 +167,11 @@ pub(super) fn parse(input: SearchSecretsInput, _: &Namespace) -> Result<Search, 
         cursor,
         accessible_only: input.accessible_only.unwrap_or_default(),
     };
-    constraints.finish().map(|()| search)
+    constraints.finish()?;
+    if search.order == Order::Children && (search.has_filters() || search.cursor.is_some()) {
+        return Err(ApiError::validation("A listing of children accepts no page token, and no filter but the prefix."));
+    }
+    Ok(search)
 }
 
 impl Read for SearchSecrets {
@@ -193,21 +181,32 @@ impl Read for SearchSecrets {
         let search = Search::clone(&search);
         let home = ctx.namespace.clone();
         let now = ctx.now;
-        if search.needs_only_names() && search.prefix.is_empty() && search.cursor.is_none() {
+        if search.needs_only_names() && !search.accessible_only && search.prefix.is_empty() && search.cursor.is_none() {
             return search.find(ctx.state(), &home, None, now, &ctx.work.steps);
         }
+        let slot = scan_slot(ctx).await?;
+        if search.order == Order::Children {
+            return Box::pin(search.children(ctx)).await;
+        }
+        let mut accessible = None;
+        if search.accessible_only {
+            let visible = Visible::new(ctx, &search.prefix, true).await?;
+            let folders = Walk::new(&visible, &search.prefix, &[Section::Folders]).first(FOLDERS).await?;
+            let folders = folders.entries.iter().map(|folder| folder.name.to_owned()).collect();
+            if search.needs_only_names() {
+                return search.list_visible(&visible, folders, ctx).await;
+            }
+            accessible = Some(Accessible { secrets: search.visible_secrets(&visible).await?, folders });
+        }
+        let state = ctx.state().clone();
         let work = ctx.work.clone();
-        let accessible_only = search.accessible_only;
-        run_scan(ctx, accessible_only, move |state, uids| search.find(state, &home, uids, now, &work.steps)).await?
+        let scan = move || (search.find(&state, &home, accessible, now, &work.steps), slot).0;
+        tasks::blocking(scan).await.map_err(|_| ErrorCode::InternalService)?
     }
 }
 
-/// Runs `scan` on a blocking thread. With `accessible_only`, it also gets the sorted secrets that the caller may describe.
-pub(super) async fn run_scan<T: Send + 'static>(
-    ctx: &RequestContext<'_>,
-    accessible_only: bool,
-    scan: impl FnOnce(&State, Option<&[SecretUid]>) -> T + Send + 'static,
-) -> Result<T, ApiError> {
+/// Waits until the account may scan. The slot is free again when the result is dropped.
+pub(super) async fn scan_slot(ctx: &RequestContext<'_>) -> Result<impl Send + use<>, ApiError> {
     let slot = ctx.extension::<Searches>().0.acquire(ctx.namespace.account);
     let Ok(Ok(slot)) = tokio::time::timeout_at(ctx.deadline.into(), slot).await else {
         return Err(ApiError::new(
@@ -215,53 +214,111 @@ pub(super) async fn run_scan<T: Send + 'static>(
             "The node is busy with other searches. Try again in a moment.",
         ));
     };
-    let accessible = if accessible_only { Some(accessible_secrets(ctx).await?) } else { None };
-    let state = ctx.state().clone();
-    let run = move || (scan(&state, accessible.as_deref()), slot).0;
-    Ok(tasks::blocking(run).await.map_err(|_| ErrorCode::InternalService)?)
+    Ok(slot)
 }
 
-/// Returns the names that start with `prefix`, in order. `accessible` limits them as in [`run_scan`].
-pub(super) fn visible_names<'a>(
-    state: &'a State,
-    home: &Namespace,
-    accessible: Option<&[SecretUid]>,
-    prefix: &str,
-) -> Vec<(&'a SecretName, &'a SecretUid)> {
-    let names = state.namespace(home).into_iter().flat_map(|index| names_under(index, prefix));
-    names.filter(|(_, uid)| accessible.is_none_or(|uids| uids.binary_search(uid).is_ok())).collect()
+/// The secrets to which a scan is limited, and the first folders that the caller may see.
+struct Accessible {
+    secrets: Vec<SecretUid>,
+    folders: Vec<String>,
 }
 
 impl Search {
-    /// Returns whether this is a listing by name with no filter other than the prefix.
-    fn needs_only_names(&self) -> bool {
-        let Self { words, tags, names, key, state, unread_days, order, accessible_only, .. } = self;
-        !accessible_only
-            && words.is_empty()
-            && tags.is_empty()
-            && names.is_none()
-            && key.is_none()
-            && state.is_none()
-            && unread_days.is_none()
-            && *order == Order::Name
+    /// Returns whether there is a filter other than the prefix.
+    fn has_filters(&self) -> bool {
+        let Self { words, tags, names, key, state, unread_days, .. } = self;
+        !words.is_empty()
+            || !tags.is_empty()
+            || names.is_some()
+            || key.is_some()
+            || state.is_some()
+            || unread_days.is_some()
     }
 
-    /// Searches the `accessible` secrets, which must be sorted, or all secrets if that is `None`.
+    fn needs_only_names(&self) -> bool {
+        !self.has_filters() && self.order == Order::Name
+    }
+
+    /// Lists the first children. A list that is cut ends with the last child, so that its common prefix is that of all.
+    async fn children(&self, ctx: &RequestContext<'_>) -> Result<SearchResults, ApiError> {
+        let visible = Visible::new(ctx, &self.prefix, self.accessible_only).await?;
+        let walk = Walk::new(&visible, &self.prefix, &[Section::LiveChildren]);
+        let limit = self.size.clamp(2, COUNTED_ENTRIES);
+        let mut children = walk.first(limit).await?;
+        if children.has_more {
+            children.entries.truncate(limit - 1);
+            children.entries.extend(walk.last().await?);
+        }
+        let folders = children.entries.iter().map(|child| child.name.to_owned()).collect();
+        Ok(SearchResults { folders, ..SearchResults::default() })
+    }
+
+    async fn list_visible(
+        &self,
+        visible: &Visible<'_>,
+        folders: Vec<String>,
+        ctx: &RequestContext<'_>,
+    ) -> Result<SearchResults, ApiError> {
+        let walk = Walk::new(visible, &self.prefix, &[Section::Descendants]);
+        let page = walk.page(self.cursor.as_ref(), self.size).await?;
+        let secrets = page.run.entries.iter().filter_map(|entry| entry.secret);
+        let mut rows: Vec<_> =
+            secrets.clone().take(self.size).map(|secret| Row::of(secret, ctx.state(), ctx.now)).collect();
+        rows.truncate(api::count_fitting(&rows, limits::PAGE_BYTES));
+        let matching_folders = match (page.offset, page.total) {
+            (Some(0), Some(_)) => count_folders(secrets.map(|secret| &secret.name), &self.prefix),
+            (Some(0), None) => folders.iter().map(|name| Folder { name: name.clone(), count: None }).collect(),
+            _ => Vec::new(),
+        };
+        Ok(SearchResults {
+            next_token: page.next_token(rows.len()),
+            secrets: rows,
+            total: page.total,
+            offset: page.offset,
+            previous_token: page.previous_token,
+            folders,
+            matching_folders,
+        })
+    }
+
+    /// Returns the visible secrets that have the prefix and, if names are given, one of those.
+    async fn visible_secrets(&self, visible: &Visible<'_>) -> Result<Vec<SecretUid>, ApiError> {
+        let ranges = match &self.names {
+            Some(names) => {
+                let names = names.iter().map(SecretName::as_str);
+                names.filter(|name| name.starts_with(&self.prefix)).map(NameRange::exact).collect()
+            }
+            None => vec![NameRange::prefix(&self.prefix)],
+        };
+        let mut secrets = Vec::new();
+        for range in ranges {
+            for (_, uid) in visible.candidates(range) {
+                if visible.secret(*uid).await?.is_some() {
+                    secrets.push(*uid);
+                }
+            }
+        }
+        Ok(secrets)
+    }
+
+    /// Searches the `accessible` secrets, or all secrets if that is `None`.
     fn find(
         &self,
         state: &State,
         home: &Namespace,
-        accessible: Option<&[SecretUid]>,
+        accessible: Option<Accessible>,
         now: Timestamp,
         steps: &Steps,
     ) -> Result<SearchResults, ApiError> {
-        let Some(index) = state.namespace(home) else { return Ok(SearchResults::default()) };
-        let Page { total, offset, secrets, folders: matching_folders } = if self.needs_only_names() {
-            self.list(index, state)
-        } else {
-            self.scan(index, accessible, state, now, steps)?
+        let Some(index) = state.namespace(home) else {
+            return Ok(SearchResults { total: Some(0), offset: Some(0), ..SearchResults::default() });
         };
-        let token = |secret: &Secret| format!("{}:{}", self.rank(secret, state), secret.name);
+        let Page { total, offset, secrets, folders: matching_folders } = match &accessible {
+            Some(accessible) => self.scan(index, Some(&accessible.secrets), state, now, steps)?,
+            None if self.needs_only_names() => self.list(index, state),
+            None => self.scan(index, None, state, now, steps)?,
+        };
+        let token = |secret: &Secret| Cursor::token((self.rank(secret, state), secret.name.as_str()));
         let page = secrets.get(offset.min(1)..).unwrap_or_default();
         let mut rows: Vec<_> = page.iter().map(|secret| Row::of(secret, state, now)).collect();
         rows.truncate(api::count_fitting(&rows, limits::PAGE_BYTES));
@@ -269,19 +326,18 @@ impl Search {
             previous_token: secrets.first().filter(|_| offset > 0).map(|secret| token(secret)),
             next_token: rows.last().filter(|_| offset + rows.len() < total).map(|row| token(&row.secret)),
             secrets: rows,
-            total,
-            offset,
-            folders: accessible
-                .map_or_else(|| folders(index, &self.prefix), |uids| folders_of(uids, state, &self.prefix)),
+            total: Some(total),
+            offset: Some(offset),
+            folders: accessible.map_or_else(|| folders(index, &self.prefix), |accessible| accessible.folders),
             matching_folders,
         })
     }
 
     /// Returns the offset of the page and the positions of [`Page::secrets`], given the sort keys of the matches. Keys
     /// beyond the cursor may be left out.
-    pub(super) fn locate<'a>(&self, keys: impl Iterator<Item = SortKey<'a>>, total: usize) -> (usize, Range<usize>) {
+    fn locate<'a>(&self, keys: impl Iterator<Item = SortKey<'a>>, total: usize) -> (usize, Range<usize>) {
         let offset = self.cursor.as_ref().map_or(0, |cursor| {
-            let passed = keys.filter(|key| cursor.follows(*key)).count();
+            let passed = keys.filter(|key| *key <= cursor.key()).count();
             if cursor.is_backward { passed.saturating_sub(self.size) } else { passed }
         });
         (offset, offset.saturating_sub(1)..total.min(offset + self.size))
@@ -290,7 +346,7 @@ impl Search {
     fn list<'a>(&self, index: &'a NamespaceIndex, state: &'a State) -> Page<'a> {
         let entries = || names_under(index, &self.prefix);
         let total = if self.prefix.is_empty() { index.by_name.len() } else { entries().count() };
-        let is_passed = |key: &SortKey<'_>| self.cursor.as_ref().is_some_and(|cursor| cursor.follows(*key));
+        let is_passed = |key: &SortKey<'_>| self.cursor.as_ref().is_some_and(|cursor| *key <= cursor.key());
         let (offset, window) = self.locate(entries().map(|(name, _)| (0, name.as_str())).take_while(is_passed), total);
         let secrets = entries().skip(window.start).take(window.len()).filter_map(|(_, uid)| state.secret(*uid));
         let folders = if offset > 0 {
@@ -312,11 +368,8 @@ impl Search {
         steps: &Steps,
     ) -> Result<Page<'a>, ApiError> {
         let candidates: Box<dyn Iterator<Item = &SecretUid>> = match (&self.names, accessible) {
-            (Some(names), _) => {
-                let named = names.iter().filter_map(|name| index.by_name.get(name));
-                Box::new(named.filter(move |uid| accessible.is_none_or(|uids| uids.binary_search(*uid).is_ok())))
-            }
-            (None, Some(uids)) => Box::new(uids.iter()),
+            (_, Some(uids)) => Box::new(uids.iter()),
+            (Some(names), None) => Box::new(names.iter().filter_map(|name| index.by_name.get(name))),
             // Creation order matches the order of secrets in the state.
             (None, None) if self.prefix.is_empty() => Box::new(index.by_creation.iter()),
             (None, None) => Box::new(names_under(index, &self.prefix).map(|(_, uid)| uid)),
@@ -348,9 +401,10 @@ impl Search {
         Ok(Page { total, offset, secrets: matches.into_iter().map(|(_, secret)| secret).collect(), folders })
     }
 
+    /// Returns a rank that is lower for newer dates.
     fn rank(&self, secret: &Secret, state: &State) -> u64 {
         let date = match self.order {
-            Order::Name => return 0,
+            Order::Name | Order::Children => return 0,
             Order::Created => secret.created,
             Order::Changed => secret.last_changed,
             Order::Read => last_read(secret, state).unwrap_or_default(),
@@ -439,16 +493,10 @@ fn names_under<'a>(
     name_bounds(Some(prefix)).into_iter().flat_map(move |bounds| index.by_name.range(bounds))
 }
 
-/// Returns the folder directly under `prefix` that contains `name`, if there is one.
-pub(super) fn folder_of<'a>(name: &'a SecretName, prefix: &str) -> Option<&'a str> {
-    let end = name.as_str().get(prefix.len()..)?.find('/')?;
-    name.as_str().get(..=prefix.len() + end)
-}
-
 /// Counts the `names` in each of the first few folders under `prefix`. The names can be in any order.
 fn count_folders<'a>(names: impl Iterator<Item = &'a SecretName>, prefix: &str) -> Vec<Folder> {
     let mut counts = BTreeMap::<&str, usize>::new();
-    for folder in names.filter_map(|name| folder_of(name, prefix)) {
+    for folder in names.filter_map(|name| folder_of(name.as_str(), prefix)) {
         *counts.entry(folder).or_default() += 1;
         if counts.len() > FOLDERS {
             counts.pop_last();
@@ -465,7 +513,7 @@ fn folders(index: &NamespaceIndex, prefix: &str) -> Vec<String> {
     let Some((mut from, until)) = name_bounds(Some(prefix)) else { return found };
     while found.len() < FOLDERS && steps < 100 * FOLDERS {
         let Some((name, _)) = index.by_name.range((from, until.clone())).next() else { break };
-        let dir = folder_of(name, prefix);
+        let dir = folder_of(name.as_str(), prefix);
         from = match dir.and_then(|dir| name_bounds(Some(dir))) {
             Some((_, std::ops::Bound::Included(last))) => Excluded(last),
             _ => Excluded(name.clone()),
@@ -476,20 +524,13 @@ fn folders(index: &NamespaceIndex, prefix: &str) -> Vec<String> {
     found
 }
 
-/// Like [`folders`], but only those that contain one of `secrets`.
-fn folders_of(secrets: &[SecretUid], state: &State, prefix: &str) -> Vec<String> {
-    let names = secrets.iter().filter_map(|uid| state.secret(*uid)).map(|secret| &secret.name);
-    let folders = count_folders(names.filter(|name| name.as_str().starts_with(prefix)), prefix);
-    folders.into_iter().map(|folder| folder.name).collect()
-}
-
 #[derive(Default)]
 pub(crate) struct SearchResults {
     pub(crate) secrets: Vec<Row>,
-    pub(crate) total: usize,
+    pub(crate) total: Option<usize>,
     pub(crate) folders: Vec<String>,
     pub(crate) next_token: Option<String>,
-    pub(crate) offset: usize,
+    pub(crate) offset: Option<usize>,
     pub(crate) previous_token: Option<String>,
     pub(crate) matching_folders: Vec<Folder>,
 }

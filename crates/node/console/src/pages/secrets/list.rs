@@ -26,6 +26,8 @@ struct Page<'a> {
     found: Doc,
     /// The number of matching secrets, including those in subfolders.
     count: u64,
+    /// Whether counting has stopped at `count`.
+    has_more: bool,
     /// The bulk action that has just completed.
     receipt: Option<Receipt>,
     /// Whether the list has only the secrets that the user may describe.
@@ -35,7 +37,7 @@ struct Page<'a> {
 pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let view = Filters::parse(&visit.query);
     let accessible_only = visit.searches_accessible_only();
-    let mut page = Page { visit, view, found: Doc::Absent, count: 0, receipt: None, accessible_only };
+    let mut page = Page { visit, view, found: Doc::Absent, count: 0, has_more: false, receipt: None, accessible_only };
     match page.load().await {
         Ok(()) => visit.show(&Page { receipt: Receipt::parse(&visit.query), ..page }),
         // The chips stay on the page, so that the user can remove the invalid filter.
@@ -56,6 +58,11 @@ pub(super) fn count_secrets(count: u64) -> String {
     counted(grouped(count), "secret")
 }
 
+/// Formats a count that may have stopped early: `1,000+ secrets`.
+fn count_at_least(count: u64, has_more: bool) -> String {
+    if has_more { format!("{}+ secrets", grouped(count)) } else { count_secrets(count) }
+}
+
 /// Returns a secret's tags without its expiry date, which has a badge.
 fn chip_tags(secret: &Doc) -> impl Iterator<Item = &Doc> {
     secret["Tags"].list().iter().filter(|tag| tag["Key"].text() != expiry::TAG)
@@ -67,12 +74,14 @@ impl Page<'_> {
         let search =
             SearchSecretsInput { accessible_only: self.accessible_only.then_some(true), ..self.view.search()? };
         if self.view.is_browsing() {
-            let folder = Doc::from_output(Box::pin(visit.service.list_folder(&visit.caller(), search)).await?.as_ref());
-            self.found = folder["Children"].clone();
-            self.count = folder["SecretCount"].integer();
+            self.found = Doc::from_output(Box::pin(visit.service.list_folder(&visit.caller(), search)).await?.as_ref());
+            self.count = self.found["Size"]["SecretCount"].integer();
+            self.has_more = self.found["Size"]["HasMore"].is_present();
         } else {
             self.found = visit.call(search).await?;
-            self.count = self.found["TotalCount"].integer();
+            let shown = self.found["Offset"].integer() + self.row_count() as u64;
+            self.count = self.found["TotalCount"].integer().max(shown);
+            self.has_more = !self.found["TotalCount"].is_present();
         }
         Ok(())
     }
@@ -82,18 +91,22 @@ impl Page<'_> {
     }
 
     fn total(&self) -> String {
-        count_secrets(self.count)
+        count_at_least(self.count, self.has_more)
     }
 
-    /// Returns the position of this page: `51–100 of 200`.
+    /// Returns the position of this page: `51–100 of 200`, or as much of that as was counted.
     fn range(&self) -> String {
+        if !self.found["Offset"].is_present() {
+            return String::new();
+        }
         let offset = self.found["Offset"].integer();
         let [first, last] = [offset + 1, offset + self.row_count() as u64].map(|n| Doc::Integer(n).count());
-        format!("{first}–{last} of {}", self.found["TotalCount"].count())
+        let total = &self.found["TotalCount"];
+        if total.is_present() { format!("{first}–{last} of {}", total.count()) } else { format!("{first}–{last}") }
     }
 
     fn folders(&self) -> &[Doc] {
-        if self.view.is_browsing() { self.found["MatchingFolders"].list() } else { &[] }
+        if self.view.is_browsing() { self.found["Subfolders"].list() } else { &[] }
     }
 
     fn row_count(&self) -> usize {
@@ -101,7 +114,7 @@ impl Page<'_> {
     }
 
     fn folder_size(folder: &Doc) -> String {
-        count_secrets(folder["SecretCount"].integer())
+        count_at_least(folder["Size"]["SecretCount"].integer(), folder["Size"]["HasMore"].is_present())
     }
 
     /// Returns a child's name within its folder, or a search result's full name.

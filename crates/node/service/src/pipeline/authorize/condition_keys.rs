@@ -147,6 +147,13 @@ pub(super) fn date(at: Timestamp) -> Option<String> {
     Date::from_second(seconds).ok().map(|date| date.to_string())
 }
 
+/// Returns whether a key may be one that [`set_secret_keys`] sets. Listings assume that all others are the same for
+/// every secret.
+pub(super) fn describes_secret(key: &str) -> bool {
+    let has_prefix = |prefix: &str| key.get(..prefix.len()).is_some_and(|start| start.eq_ignore_ascii_case(prefix));
+    has_prefix("secretsmanager:") || has_prefix("aws:ResourceTag/")
+}
+
 fn set_secret_keys<'v>(conditions: &mut Conditions<'_, 'v>, object: &'v SecretObject<'v>, ctx: &'v RequestContext<'_>) {
     conditions.set("secretsmanager:SecretId", &*object.arn);
     let Some(secret) = object.secret else { return };

@@ -1,29 +1,19 @@
-//! Finds a caller's own secrets, for callers that may not list all of them.
-//!
-//! The result reveals only what `DescribeSecret` would. The work depends on no request parameter, so that a caller
-//! cannot probe for other names by varying a prefix or a search term and watching the response time or the work limit.
+//! Predicts from a caller's policies where its secrets are, for callers that may not list all of them.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use policy::Policy;
-use state::{Secret, SecretUid};
 use types::{ApiError, Principal};
 
 use super::capability::is_capable_on_example;
-use super::object::secret_arn;
-use super::{Action, Object, SecretObject, condition_keys, decide};
+use super::name_ranges::{NameRange, NameSet};
+use super::shared_secrets::shared_names;
+use super::{Action, Object, condition_keys, decide};
 use crate::pipeline::RequestContext;
 use crate::pipeline::budget::budget_exceeded;
 
-/// Cost of checking whether any policy could allow access to a secret.
-const STEPS_PER_SECRET: u64 = 256;
 /// Cost of preparing a decision, excluding the secret's tags. The evaluation is charged separately.
-const STEPS_PER_DECISION: u64 = 1 << 12;
-/// Cost of turning a tag into condition keys.
-const STEPS_PER_TAG: u64 = 256;
-/// Cost of one byte of a resource policy, which may have to be parsed, or adapted to a replica's region.
-const STEPS_PER_POLICY_BYTE: u64 = 32;
+pub(super) const STEPS_PER_DECISION: u64 = 1 << 12;
 /// Maximum number of patterns that [`allowed_names`] examines for each action.
 const MAX_PATTERNS: usize = 64;
 /// The length of the random suffix of a secret's ARN.
@@ -38,45 +28,55 @@ pub struct AllowedNames {
     pub is_describable: bool,
 }
 
-/// A cheap upper bound on the secrets that the caller may describe.
-pub(crate) struct Candidates {
-    prefixes: Vec<String>,
-}
+/// The name prefixes on which the caller's identity policies can allow describing a secret.
+pub(crate) struct GrantedPrefixes(Vec<String>);
 
-impl Candidates {
+impl GrantedPrefixes {
     pub(crate) async fn of(ctx: &RequestContext<'_>) -> Result<Self, ApiError> {
-        Ok(Self { prefixes: candidate_prefixes(ctx).await? })
-    }
-
-    /// Only an identity policy or the secret's own policy can allow a request.
-    pub(crate) fn contains(&self, secret: &Arc<Secret>, ctx: &RequestContext<'_>) -> bool {
-        has_prefix(secret.arn.as_str(), &self.prefixes) || ctx.state().resource_policy(secret).is_some()
-    }
-
-    /// Returns whether the caller's identity policies can cover a name with this prefix, whichever secrets exist.
-    pub(crate) fn overlaps(&self, name_prefix: &str, ctx: &RequestContext<'_>) -> bool {
-        let arn = secret_arn(&ctx.namespace, name_prefix);
-        has_prefix(&arn, &self.prefixes) || self.prefixes.iter().any(|prefix| prefix.starts_with(&arn))
-    }
-}
-
-/// Returns the secrets in the request's account and region that the caller may describe, in creation order.
-///
-/// # Errors
-/// Any error from [`RequestBudget::yield_if_needed`](crate::pipeline::budget::RequestBudget::yield_if_needed).
-pub(crate) async fn accessible_secrets(ctx: &RequestContext<'_>) -> Result<Vec<SecretUid>, ApiError> {
-    let state = ctx.state();
-    let mut accessible = Vec::new();
-    let candidates = Candidates::of(ctx).await?;
-    let Some(index) = state.namespace(&ctx.namespace) else { return Ok(accessible) };
-    for secret in index.by_creation.iter().filter_map(|uid| state.secret(*uid)) {
-        ctx.work.steps.take(STEPS_PER_SECRET);
-        if candidates.contains(secret, ctx) && may_describe(ctx, secret) {
-            accessible.push(secret.uid);
+        if matches!(ctx.principal, Principal::Root(_)) {
+            return Ok(Self(vec![String::new()]));
         }
-        ctx.work.yield_if_needed().await?;
+        let mut prefixes = Vec::new();
+        for loaded in ctx.state().principal_policies(&ctx.principal).unwrap_or_default().identity {
+            for pattern in allowed_resources(ctx, &loaded.policy, Action::DescribeSecret)? {
+                prefixes.extend(pattern.split(['*', '?']).next().and_then(name_prefix).map(str::to_owned));
+            }
+            ctx.work.yield_if_needed().await?;
+        }
+        prefixes.sort_unstable();
+        prefixes.dedup_by(|later, earlier| later.starts_with(earlier.as_str()));
+        Ok(Self(prefixes))
     }
-    Ok(accessible)
+
+    /// Returns whether they can cover a name with this prefix, whichever secrets exist.
+    pub(crate) fn overlaps(&self, prefix: &str) -> bool {
+        self.0.iter().any(|granted| granted.starts_with(prefix) || prefix.starts_with(granted.as_str()))
+    }
+
+    /// Returns an upper bound on the names under `prefixes` that the caller may describe. Only an identity policy or the
+    /// secret's own policy can allow that.
+    pub(crate) async fn candidates(&self, prefixes: &[String], ctx: &RequestContext<'_>) -> Result<NameSet, ApiError> {
+        let mut ranges = self.ranges();
+        let granted = NameSet::new(ranges.clone());
+        for prefix in prefixes {
+            if granted.covers(&NameRange::prefix(prefix)) {
+                continue;
+            }
+            for grantee in [ctx.principal.unique_id(), None] {
+                for name in shared_names(ctx, grantee, prefix).await? {
+                    ranges.push(NameRange::exact(&name));
+                }
+            }
+            // Prefixes can repeat, so merge the ranges before they add up.
+            ranges = NameSet::new(ranges).into_ranges();
+            tokio::task::yield_now().await;
+        }
+        Ok(NameSet::new(ranges))
+    }
+
+    pub(super) fn ranges(&self) -> Vec<NameRange> {
+        self.0.iter().flat_map(|prefix| NameRange::stems(prefix).chain([NameRange::prefix(prefix)])).collect()
+    }
 }
 
 /// Returns whether the caller may search its own secrets, which only an explicit Deny of `ListSecrets` prevents.
@@ -103,38 +103,9 @@ pub(crate) fn allowed_names(ctx: &RequestContext<'_>) -> Vec<AllowedNames> {
     found.into_iter().map(|(pattern, is_describable)| AllowedNames { pattern, is_describable }).collect()
 }
 
-/// Returns sorted prefixes of the ARNs that the caller's identity policies can allow it to describe. None of them
-/// starts with another.
-async fn candidate_prefixes(ctx: &RequestContext<'_>) -> Result<Vec<String>, ApiError> {
-    let parent = parent_arn(ctx);
-    if matches!(ctx.principal, Principal::Root(_)) {
-        return Ok(vec![parent]);
-    }
-    let mut prefixes = Vec::new();
-    for loaded in ctx.state().principal_policies(&ctx.principal).unwrap_or_default().identity {
-        for pattern in allowed_resources(ctx, &loaded.policy, Action::DescribeSecret)? {
-            prefixes.push(format!("{parent}{}", pattern.split(['*', '?']).next().unwrap_or_default()));
-        }
-        ctx.work.yield_if_needed().await?;
-    }
-    prefixes.sort_unstable();
-    prefixes.dedup_by(|later, earlier| later.starts_with(earlier.as_str()));
-    Ok(prefixes)
-}
-
-/// Returns whether `arn` starts with one of the [`candidate_prefixes`].
-fn has_prefix(arn: &str, prefixes: &[String]) -> bool {
-    let not_after = &prefixes[..prefixes.partition_point(|prefix| prefix.as_str() <= arn)];
-    not_after.last().is_some_and(|prefix| arn.starts_with(prefix.as_str()))
-}
-
-/// A decision that exceeds its own budget counts as a denial, because an error would reveal the secret.
-fn may_describe(ctx: &RequestContext<'_>, secret: &Arc<Secret>) -> bool {
-    let tags = secret.tags.iter().flatten().count() as u64;
-    let policy_bytes = ctx.state().resource_policy(secret).map_or(0, |text| text.len() as u64);
-    ctx.work.steps.take(STEPS_PER_DECISION + STEPS_PER_TAG * tags + STEPS_PER_POLICY_BYTE * policy_bytes);
-    let object = Object::Secret(SecretObject { arn: secret.arn.as_str().into(), secret: Some(secret), policy: None });
-    decide(ctx, Action::DescribeSecret, &object, None, &|_| ()).is_ok()
+/// Converts a prefix of the last part of an ARN into one of what follows `secret:`, unless no secret's ARN has it.
+pub(super) fn name_prefix(resource: &str) -> Option<&str> {
+    resource.strip_prefix("secret:").or("secret:".starts_with(resource).then_some(""))
 }
 
 fn allowed_resources(ctx: &RequestContext<'_>, policy: &Policy, action: Action) -> Result<Vec<String>, ApiError> {
@@ -144,7 +115,7 @@ fn allowed_resources(ctx: &RequestContext<'_>, policy: &Policy, action: Action) 
         .map_err(|_| budget_exceeded())
 }
 
-fn parent_arn(ctx: &RequestContext<'_>) -> String {
+pub(super) fn parent_arn(ctx: &RequestContext<'_>) -> String {
     format!("arn:aws:secretsmanager:{}:{}:", ctx.namespace.region, ctx.namespace.account)
 }
 

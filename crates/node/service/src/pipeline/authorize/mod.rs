@@ -30,13 +30,16 @@ mod cross_account;
 pub(crate) mod discovery;
 pub(crate) mod explain;
 pub(crate) mod explanation;
+pub(crate) mod name_ranges;
 pub(crate) mod object;
 pub(crate) mod principals;
 pub(crate) mod questions;
 mod second_factor;
 pub(crate) mod sessions;
+pub(crate) mod shared_secrets;
 pub(crate) mod time_limits;
 mod topics;
+pub(crate) mod visible;
 pub(crate) mod web_identity;
 
 use std::collections::BTreeMap;

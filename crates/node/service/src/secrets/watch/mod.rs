@@ -273,7 +273,7 @@ impl<R: Replicated + 'static> Watch<R> {
         let secrets: BTreeSet<SecretUid> = match is_all {
             true => {
                 let candidates = authorize_prefixes(&self.request, &ctx).await?;
-                let found = self.request.find(&ctx, candidates.as_ref(), &mut self.registration.reservation).await?;
+                let found = self.request.find(&ctx, &candidates, &mut self.registration.reservation).await?;
                 found.into_iter().chain(self.reported.keys().copied()).collect()
             }
             false => marks.secrets,

@@ -9,7 +9,7 @@ use types::{ApiError, ErrorCode, NameError, Namespace, SecretArn, SecretId, Secr
 use super::capacity::Reservation;
 use super::registry::Topic;
 use crate::pipeline::RequestContext;
-use crate::pipeline::authorize::discovery::Candidates;
+use crate::pipeline::authorize::name_ranges::{NameRange, NameSet};
 use crate::pipeline::validate::Constraints;
 use crate::secrets::messages::WatchSecretsInput;
 use crate::secrets::name_bounds;
@@ -128,14 +128,14 @@ impl WatchRequest {
     }
 
     /// Returns all watched secrets that exist in the request's state, charging them to `reservation` as they are found.
-    /// If `candidates` are given, a prefix finds only those.
+    /// A prefix finds only `candidates`, and the secret whose whole name it is.
     ///
     /// # Errors
     /// See [`Reservation::track`].
     pub(super) async fn find(
         &self,
         ctx: &RequestContext<'_>,
-        candidates: Option<&Candidates>,
+        candidates: &NameSet,
         reservation: &mut Reservation,
     ) -> Result<BTreeSet<SecretUid>, ApiError> {
         let state = ctx.state();
@@ -144,18 +144,14 @@ impl WatchRequest {
         let by_arn = self.arns.iter().filter_map(|arn| state.secret_by_arn(arn));
         let mut found: BTreeSet<SecretUid> = named.chain(by_arn).map(uid_of).collect();
         let Some(index) = state.namespace(home) else { return Ok(found) };
-        for bounds in self.prefixes.iter().filter_map(|prefix| name_bounds(Some(prefix))) {
-            for (count, (_, uid)) in index.by_name.range(bounds).enumerate() {
+        for prefix in &self.prefixes {
+            found.extend(SecretName::parse(prefix).ok().and_then(|name| index.by_name.get(&name)));
+            for (count, (_, uid)) in candidates.names(index, NameRange::prefix(prefix)).enumerate() {
                 if count % SECRETS_PER_YIELD == SECRETS_PER_YIELD - 1 {
                     reservation.track_at_least(found.len())?;
                     tokio::task::yield_now().await;
                 }
-                let is_among = |candidates: &Candidates| {
-                    state.secret(*uid).is_some_and(|secret| candidates.contains(secret, ctx) || self.spells_out(secret))
-                };
-                if candidates.is_none_or(is_among) {
-                    found.insert(*uid);
-                }
+                found.insert(*uid);
             }
         }
         Ok(found)

@@ -10,7 +10,8 @@ use state::{Secret, SecretUid};
 use types::{ApiError, ErrorCode, Namespace, Principal, SecretArn, SecretId, SecretName, StagingLabel, Timestamp};
 
 use super::request::WatchRequest;
-use crate::pipeline::authorize::discovery::{Candidates, may_search};
+use crate::pipeline::authorize::discovery::{GrantedPrefixes, may_search};
+use crate::pipeline::authorize::name_ranges::{NameRange, NameSet};
 use crate::pipeline::authorize::questions::optional;
 use crate::pipeline::authorize::{Action, Object, Target, authorize, must_be_allowed};
 use crate::pipeline::caller::Caller;
@@ -93,27 +94,24 @@ pub(super) fn prefix_scope(request: &WatchRequest, ctx: &RequestContext<'_>) -> 
     }
 }
 
-/// Returns the secrets to which the prefixes are limited, or `None` if there is no limit.
+/// Returns the names to which the prefixes are limited.
 ///
 /// # Errors
 /// AccessDenied for a prefix outside the caller's policies, which would otherwise look like an empty folder.
-pub(super) async fn authorize_prefixes(
-    request: &WatchRequest,
-    ctx: &RequestContext<'_>,
-) -> Result<Option<Candidates>, ApiError> {
+pub(super) async fn authorize_prefixes(request: &WatchRequest, ctx: &RequestContext<'_>) -> Result<NameSet, ApiError> {
     if prefix_scope(request, ctx)? == PrefixScope::All {
-        return Ok(None);
+        return Ok(NameSet::new(vec![NameRange::prefix("")]));
     }
-    let candidates = Candidates::of(ctx).await?;
+    let granted = GrantedPrefixes::of(ctx).await?;
     for prefix in &request.prefixes {
         let name = SecretName::parse(prefix).ok();
         let named = name.as_ref().and_then(|name| ctx.state().secret_named(&ctx.namespace, name));
-        if !candidates.overlaps(prefix, ctx) && !named.is_some_and(|secret| may_get(secret, None, ctx)) {
+        if !granted.overlaps(prefix) && !named.is_some_and(|secret| may_get(secret, None, ctx)) {
             must_be_allowed(ctx, Action::ListSecrets, &Object::Any, name.as_ref().map(SecretName::as_str))?;
         }
         ctx.work.yield_if_needed().await?;
     }
-    Ok(Some(candidates))
+    Box::pin(granted.candidates(&request.prefixes, ctx)).await
 }
 
 /// Returns whether the caller may learn what has happened to the watched secrets since an earlier index. That history

@@ -42,18 +42,18 @@ async fn people() -> People {
     people
 }
 
-fn statement(effect: &str, names: &str, condition: &str) -> String {
+pub(super) fn statement(effect: &str, names: &str, condition: &str) -> String {
     format!(
         r#"{{"Effect":"{effect}","Action":"secretsmanager:DescribeSecret",
             "Resource":"arn:aws:secretsmanager:us-east-1:123456789012:secret:{names}"{condition}}}"#
     )
 }
 
-fn allow(names: &str) -> String {
+pub(super) fn allow(names: &str) -> String {
     statement("Allow", names, "")
 }
 
-fn accessible() -> SearchSecretsInput {
+pub(super) fn accessible() -> SearchSecretsInput {
     SearchSecretsInput { accessible_only: Some(true), ..Default::default() }
 }
 
@@ -68,7 +68,7 @@ async fn found_by(people: &People, caller: &Caller) -> String {
         found.extend(page.secrets.iter().map(|row| row.secret.name.to_string()));
         next_token = page.next_token;
         if next_token.is_none() {
-            assert_eq!(page.total, found.len());
+            assert_eq!(page.total, Some(found.len()));
             break;
         }
     }
@@ -86,7 +86,18 @@ async fn identity_policies_decide_for_each_secret() {
     let same_team = r#","Condition":{"StringEquals":{"aws:ResourceTag/team":"${aws:PrincipalTag/team}"}}"#;
     let with_mfa = r#","Condition":{"Bool":{"aws:MultiFactorAuthPresent":"true"}}"#;
     let all_but_app = r#"{"Effect":"Allow","Action":"*","NotResource":"arn:aws:secretsmanager:*:*:secret:a*"}"#;
+    let red = r#","Condition":{"StringEquals":{"SecretsManager:ResourceTag/team":"red"}}"#;
+    let deny_outside =
+        |names, condition| statement("Deny", names, condition).replace(r#""Resource""#, r#""NotResource""#);
     for (statements, expected) in [
+        (vec![allow("app*"), statement("Deny", "app-*", "")], "app/db app/hidden/key app/web/key"),
+        (vec![allow("app/*"), statement("Deny", "app/db-??????", "")], "app/hidden/key app/web/key"),
+        (vec![allow("app/*"), statement("Deny", "*/key-*", "")], "app/db"),
+        (vec![allow("app/*"), statement("Deny", "app/w*", red)], "app/db app/hidden/key"),
+        (vec![allow("*"), deny_outside("app/*", "")], "app/db app/hidden/key app/web/key"),
+        (vec![allow("*"), deny_outside("app/w*", red)], "app/db app/web/key blue/db"),
+        (vec![allow("app/*"), allow("app0ü*"), allow("b{*")], "app/db app/hidden/key app/web/key"),
+        (vec![allow("app-*")], "app"),
         (vec![allow("app/*")], "app/db app/hidden/key app/web/key"),
         (vec![allow("app/*"), statement("Deny", "app/hidden/*", "")], "app/db app/web/key"),
         (
@@ -138,6 +149,29 @@ async fn every_policy_layer_applies() {
 }
 
 #[tokio::test]
+async fn resource_policies_share_secrets_until_they_change() {
+    let people = people().await;
+    let allow_to =
+        |principal: &str| format!(r#"{{"Effect":"Allow",{principal},"Action":"secretsmanager:D*","Resource":"*"}}"#);
+    let if_named = |name| format!(r#""Principal":"*","Condition":{{"StringEquals":{{"aws:username":"{name}"}}}}"#);
+    for (principal, expected) in [
+        (r#""Principal":{"AWS":"arn:aws:iam::123456789012:user/ann"}"#.to_owned(), "other/db"),
+        (r#""Principal":{"AWS":"arn:aws:iam::123456789012:role/app"}"#.to_owned(), ""),
+        (format!(r#""Principal":{{"AWS":"{}"}}"#, people.user.as_str()), "other/db"),
+        (r#""Principal":{"AWS":"123456789012"}"#.to_owned(), ""),
+        (if_named("ann"), "other/db"),
+        (if_named("bob"), ""),
+        (r#""NotPrincipal":{"AWS":"arn:aws:iam::123456789012:role/app"}"#.to_owned(), "other/db"),
+    ] {
+        people.secret_policy("other/db", &allow_to(&principal)).await.unwrap();
+        assert_eq!(found_by(&people, &people.ann).await, expected, "{principal}");
+    }
+
+    people.allow_all(&statement("Deny", "other/*", ""));
+    assert_eq!(found_by(&people, &people.ann).await, "");
+}
+
+#[tokio::test]
 async fn counts_folders_and_tokens_cover_only_accessible_secrets() {
     let people = people().await;
     people.allow_all(&[allow("app/*"), statement("Deny", "app/hidden/*", "")].join(","));
@@ -154,11 +188,11 @@ async fn counts_folders_and_tokens_cover_only_accessible_secrets() {
         SearchSecretsInput { names: Some(vec!["other/db".to_owned()]), ..accessible() },
     ] {
         let found = search(input).await;
-        assert_eq!((found.total, found.secrets.len(), found.matching_folders.len()), (0, 0, 0));
+        assert_eq!((found.total, found.secrets.len(), found.matching_folders.len()), (Some(0), 0, 0));
     }
     // A forged token counts only the accessible secrets before it.
     let found = search(SearchSecretsInput { next_token: text("0:app/i"), ..accessible() }).await;
-    assert_eq!((found.offset, found.previous_token.as_deref(), found.next_token), (1, Some("0:app/db"), None));
+    assert_eq!((found.offset, found.previous_token.as_deref(), found.next_token), (Some(1), Some("0:app/db"), None));
 }
 
 #[tokio::test]

@@ -2,6 +2,7 @@
 
 mod accessible_search;
 mod batch_get;
+mod folder_cost;
 pub(crate) mod key_permissions;
 mod last_accessed;
 mod lifecycle;

@@ -43,7 +43,7 @@ async fn names(world: &World, search: impl Fn(&mut SearchSecretsInput)) -> Strin
         search(&mut input);
         let found = world.read::<SearchSecrets>(input).await.unwrap();
         names.extend(found.secrets.iter().map(|row| row.secret.name.to_string()));
-        totals.push(found.total);
+        totals.push(found.total.unwrap());
         next_token = found.next_token;
         if next_token.is_none() {
             assert!(totals.iter().all(|total| *total == names.len()), "{totals:?} for {names:?}");
@@ -103,15 +103,22 @@ async fn filters_combine() {
 #[tokio::test]
 async fn previous_token_retraces_the_pages() {
     let world = world().await;
-    // The first order reads the name index, and the second one scans.
-    for order in ["name", "created"] {
+    // A listing by name reads the name index, and any other order scans.
+    for (order, accessible_only) in [("name", None), ("created", None), ("name", Some(true)), ("created", Some(true))] {
         let page = async |next_token: Option<String>, previous_token: Option<String>| {
             let sort_by = text(order);
             let max_results = Some(2);
-            let input = SearchSecretsInput { sort_by, max_results, next_token, previous_token, ..Default::default() };
+            let input = SearchSecretsInput {
+                sort_by,
+                max_results,
+                next_token,
+                previous_token,
+                accessible_only,
+                ..Default::default()
+            };
             let found = world.read::<SearchSecrets>(input).await.unwrap();
             let names: Vec<_> = found.secrets.iter().map(|row| row.secret.name.to_string()).collect();
-            (found.offset, names, found.previous_token, found.next_token)
+            (found.offset.unwrap(), names, found.previous_token, found.next_token)
         };
         let first = page(None, None).await;
         let second = page(first.3.clone(), None).await;
@@ -178,6 +185,7 @@ async fn search_beyond_limits_is_rejected() {
         ),
         (SearchSecretsInput { max_results: Some(0), ..none() }, ErrorCode::Validation),
         (SearchSecretsInput { sort_by: text("size"), ..none() }, ErrorCode::Validation),
+        (SearchSecretsInput { sort_by: text("children"), words: text("db"), ..none() }, ErrorCode::Validation),
         (SearchSecretsInput { next_token: text("later"), ..none() }, ErrorCode::InvalidNextToken),
     ] {
         assert_eq!(world.read::<SearchSecrets>(input).await.err().map(|error| error.code), Some(expected));
