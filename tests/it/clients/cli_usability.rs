@@ -1,7 +1,7 @@
 //! Tests CLI usability: access keys, saved clusters and helpful errors.
 
 use serde_json::{Value, json};
-use testkit::{Cluster, ProcessOutput};
+use testkit::{Cluster, ProcessOutput, WAIT_TIMEOUT, until};
 
 const OK: Option<i32> = Some(0);
 const REFUSED: Option<i32> = Some(1);
@@ -74,6 +74,30 @@ fn login_saves_access_key_without_its_secret() {
     assert_eq!(run(&cluster, &["secret", "get", "prod/db", "--cluster", "prod"], &[]).stdout, "hunter2");
     run(&cluster, &["logout", "--cluster", "prod"], &[]).success().unwrap();
     assert_eq!(run(&cluster, &["whoami"], &nothing).code, USAGE);
+}
+
+#[ignore = "cluster"]
+#[test]
+fn every_shell_completes_one_level_with_a_true_common_prefix() {
+    let cluster = Cluster::start(1).unwrap();
+    let values: Value = (0..150).map(|number| (format!("S{number:03}"), "value")).collect();
+    let import = cluster.conclave(["import", "json", "-", "--each", "--to", "prod/api/"]);
+    import.stdin(values.to_string()).run().unwrap().success().unwrap();
+    for name in ["prod/db", "prod/web/db"] {
+        cluster.conclave(["secret", "create", name]).stdin("value").run().unwrap().success().unwrap();
+    }
+
+    for shell in ["bash", "elvish", "fish", "powershell", "zsh"] {
+        let complete = |word| {
+            let variables = [("CONCLAVE_COMPLETE", shell), ("_CLAP_COMPLETE_INDEX", "3")];
+            let command = cluster.conclave(["--", "conclave", "secret", "get", word]).envs(variables);
+            // A completion gives up after a second, which a busy machine can exceed.
+            let attempt = || Ok(Some(command.run()?.stdout).filter(|names| !names.is_empty()));
+            Vec::from_iter(until("a completion", WAIT_TIMEOUT, attempt).unwrap().lines().map(str::to_owned))
+        };
+        assert_eq!(complete("prod/"), ["prod/api/", "prod/db", "prod/web/"], "{shell}");
+        assert_eq!(complete("prod/api/")[98..], ["prod/api/S098", "prod/api/S149"], "{shell}");
+    }
 }
 
 #[ignore = "cluster, contract"]

@@ -354,7 +354,7 @@ impl Holder {
             self.can("secret unused --days 0", "dev/empty");
             self.can("secret list dev/nothing/ -o json", "[]");
             self.can("secret list --region us-west-2 -o json", "[]");
-            let completion = self.command("-- conclave secret get dev").envs([("CONCLAVE_COMPLETE", "fish")]);
+            let completion = self.command("-- conclave secret get dev/").envs([("CONCLAVE_COMPLETE", "fish")]);
             // A completion gives up after a second, which a busy machine can exceed.
             let complete = || Ok(Some(completion.run()?.stdout).filter(|names| !names.is_empty()));
             assert_eq!(until("a completion", WAIT_TIMEOUT, complete).unwrap(), "dev/db\ndev/empty\n");

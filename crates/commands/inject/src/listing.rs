@@ -1,6 +1,6 @@
 //! Lists secrets: all of them if the caller has `ListSecrets`, and otherwise those that it may describe.
 
-use client::console::{ExplainOwnAccessRequest, FoundSecret, SearchSecretsRequest};
+use client::console::{ExplainOwnAccessRequest, FoundSecret, SearchSecretsRequest, SearchSecretsResponse};
 use client::{Client, Error, ErrorCode, ListSecrets, Reason, SecretDescription, WatchEvent, WatchSecrets};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use types::reason::MissingAllow;
@@ -11,9 +11,8 @@ use crate::fetch::MAX_IN_FLIGHT;
 pub const LIMITED: &str = "note: the listing is limited to the secrets that you have access to";
 /// The largest page of `ListSecrets`.
 const PAGE_SIZE: i32 = 100;
-/// The largest page of a search. For each page, the node authorizes all of the caller's secrets again.
+/// The largest page of a search.
 const SEARCH_PAGE_SIZE: i32 = 10_000;
-const MAX_SUGGESTIONS: usize = 100;
 /// `ListSecrets` has no resource, but a question about a permission must name one.
 const ANY_SECRET: &str = "any";
 
@@ -96,8 +95,7 @@ impl Listing {
     /// Like [`Self::open`], but a prefix to which the caller has no access looks empty.
     pub(crate) async fn open_unchecked(client: &Client, mut filter: Filter) -> Result<Self, Error> {
         if !filter.accessible_only {
-            let denial = predict_denial(client, "secretsmanager:ListSecrets", ANY_SECRET).await?;
-            filter.accessible_only = denial.is_some_and(|message| MissingAllow::from_message(&message).is_some());
+            filter.accessible_only = lacks_list_permission(client).await?;
         }
         let mut listing = Self { client: client.clone(), filter, first_page: None, next_token: None };
         let page = match listing.fetch_page().await {
@@ -152,9 +150,33 @@ impl Listing {
 
 /// Returns the first names to suggest for a prefix.
 pub async fn suggestions(client: &Client, prefix: &str) -> Result<Vec<String>, Error> {
-    let listing = Listing::open_unchecked(client, Filter::prefix(prefix)).await?;
-    let secrets = listing.first_page.iter().flatten().take(MAX_SUGGESTIONS);
-    Ok(secrets.map(|secret| secret.name().to_owned()).collect())
+    let page = search_permitted(client, search_request(&Filter::prefix(prefix))).await?;
+    Ok(page.secrets.into_iter().filter(|secret| secret.deletion_date.is_none()).map(|secret| secret.name).collect())
+}
+
+/// Returns the secrets and folders that complete a prefix up to the next slash. A list that is cut ends with the last
+/// match, because a shell extends the word to the common prefix of the list.
+pub async fn completions(client: &Client, prefix: &str) -> Result<Vec<String>, Error> {
+    let sort_by = Some("children".to_owned());
+    let request = SearchSecretsRequest { sort_by, ..search_request(&Filter::prefix(prefix)) };
+    Ok(search_permitted(client, request).await?.folders)
+}
+
+/// Searches all secrets if the caller may list them, and otherwise those that it may describe.
+async fn search_permitted(client: &Client, request: SearchSecretsRequest) -> Result<SearchSecretsResponse, Error> {
+    if !lacks_list_permission(client).await? {
+        let unlimited = SearchSecretsRequest { accessible_only: None, ..request.clone() };
+        match Box::pin(client.console().search_secrets(unlimited)).await {
+            Err(error) if may_search_instead(&error) => {}
+            result => return result,
+        }
+    }
+    Box::pin(client.console().search_secrets(request)).await
+}
+
+async fn lacks_list_permission(client: &Client) -> Result<bool, Error> {
+    let denial = predict_denial(client, "secretsmanager:ListSecrets", ANY_SECRET).await?;
+    Ok(denial.is_some_and(|message| MissingAllow::from_message(&message).is_some()))
 }
 
 /// Returns the full metadata of listed secrets. That takes a request for each secret of a limited listing.

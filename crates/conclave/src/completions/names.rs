@@ -13,7 +13,7 @@ use inject::listing;
 /// Request timeout, kept short because the user is waiting at the prompt.
 const COMPLETION_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Returns the secret names that start with `word`, or none if the request fails or times out.
+/// Returns the secrets and folders that complete `word` up to the next slash, or none if the request fails or times out.
 pub(crate) fn complete_secrets(word: &OsStr) -> Vec<CompletionCandidate> {
     let listed = word.to_str().and_then(|word| list(word).ok()).unwrap_or_default();
     listed.into_iter().map(CompletionCandidate::new).collect()
@@ -36,7 +36,7 @@ fn list(prefix: &str) -> anyhow::Result<Vec<String>> {
     let session = Session::of(&connection)?;
     block_on(async {
         let client = connect_in(session.as_ref(), &connection, |builder| builder.deadline(COMPLETION_TIMEOUT))?;
-        Ok(listing::suggestions(&client, prefix).await?)
+        Ok(listing::completions(&client, prefix).await?)
     })
 }
 
