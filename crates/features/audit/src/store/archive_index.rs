@@ -173,9 +173,11 @@ mod tests {
     use std::io::Write;
     use std::os::unix::fs::FileExt;
 
+    use types::Timestamp;
+
     use super::*;
     use crate::fixtures::{encoded, full, read};
-    use crate::query::Attribute;
+    use crate::query::{Attribute, Search};
 
     fn write(builder: &Builder, file: &mut File) -> Index {
         let bytes = builder.bytes();
@@ -234,6 +236,48 @@ mod tests {
             assert_eq!([old(&attributes), new(&attributes)], [u64::MAX, blocks], "{attributes:?}");
         }
         assert_eq!(old(&[Attribute::Caller(text("user/bob"))]), 0b010);
+    }
+
+    #[test]
+    fn folder_search_reads_only_its_blocks_unless_the_index_is_old() {
+        let deep = "d/".repeat(12);
+        let mut records = ["prod/api/db", "prod/web", "production", &deep].map(|name| {
+            let mut record = read(1);
+            record.resources[0].name = Some(name.to_owned());
+            record
+        });
+        // A request that was denied has only the text of its ARN.
+        records[1].resources[0].arn = "arn:aws:secretsmanager:us-east-1:123456789012:secret:prod/web".to_owned();
+        records[1].resources[0].name = None;
+
+        for (prefix, blocks) in [
+            ("prod/", 0b0011),
+            ("prod/api/", 0b0001),
+            ("prod/w", 0b0011),
+            ("prod", 0b1111),
+            ("none/", 0),
+            (&deep, 0b1000),
+        ] {
+            let search = Search {
+                account: None,
+                region: None,
+                attributes: vec![Attribute::Folder(prefix.to_owned())],
+                from: Timestamp::default(),
+                until: Timestamp::default(),
+                before: None,
+                limit: 1,
+            };
+            for (version, expected) in [(0, 0b1111), (2, 0b1111), (index_terms::VERSION, blocks)] {
+                let mut builder = Builder::new([7; KEY_BYTES], version);
+                for (block, record) in records.iter().enumerate() {
+                    builder.add(block, std::iter::once(encoded(record).as_slice()));
+                }
+                let mut file = tempfile::tempfile().unwrap();
+                let index = write(&builder, &mut file);
+                let found = index.blocks_with(&file, &index_terms::of_search(&search)).unwrap();
+                assert_eq!(found, expected, "{prefix} in version {version}");
+            }
+        }
     }
 
     #[test]

@@ -12,8 +12,11 @@ use crate::query::{Attribute, Search};
 use crate::record::error_names::{matching_stems, stem};
 use crate::record::schema as pb;
 
-/// The index version that this release writes.
-pub(crate) const VERSION: u32 = 2;
+/// The index version that this release writes. A version only adds kinds, so earlier releases can search it too.
+pub(crate) const VERSION: u32 = 3;
+
+/// The number of a name's folders that are indexed. It is part of the file format.
+const FOLDER_DEPTH: usize = 8;
 
 /// The values of [`Kind::Flag`].
 const FAILED: &str = "failed";
@@ -43,17 +46,20 @@ pub(crate) enum Kind {
     Flag = 13,
     /// The name in a complete ARN that matched no secret.
     SecretStem = 14,
+    /// A prefix of a secret's name that ends in a slash.
+    SecretFolder = 15,
 }
 
 impl Kind {
-    pub(crate) const MAX: usize = Self::SecretStem as usize;
+    pub(crate) const MAX: usize = Self::SecretFolder as usize;
 
     /// Returns whether an index of this version contains the kind.
     pub(crate) const fn is_in(self, version: u32) -> bool {
         let newest = match version {
             0 => Self::ResourceName,
             1 => Self::Flag,
-            _ => Self::SecretStem,
+            2 => Self::SecretStem,
+            _ => Self::SecretFolder,
         };
         self as u8 <= newest as u8
     }
@@ -70,6 +76,14 @@ pub(crate) type AnyOf = Vec<(Kind, Vec<u8>)>;
 /// Returns the conditions of a search that an index can evaluate.
 pub(crate) fn of_search(search: &Search) -> Vec<AnyOf> {
     let mut conditions: Vec<AnyOf> = search.attributes.iter().filter_map(of_attribute).collect();
+    for attribute in &search.attributes {
+        // This is a condition of its own, so that an index without folders can still evaluate the other one.
+        if let Attribute::Folder(prefix) = attribute
+            && let Some(folder) = folders_of(prefix.as_bytes()).last()
+        {
+            conditions.push(vec![(Kind::SecretFolder, folder.to_vec())]);
+        }
+    }
     if let Some(account) = search.account {
         let mut varint = Vec::new();
         encode_varint(account.number(), &mut varint);
@@ -154,11 +168,7 @@ pub(crate) fn of_record<'a>(message: &'a [u8], take: &mut impl FnMut(Kind, &'a [
                 take(Kind::Flag, FAILED.as_bytes());
                 take(Kind::ErrorStem, stem(str::from_utf8(field(value, 1)).unwrap_or_default()).as_bytes());
             }
-            16 => fields(value).for_each(|(number, value)| match number {
-                1 => take(Kind::ResourceType, value),
-                2 | 3 => take(Kind::ResourceName, value),
-                _ => {}
-            }),
+            16 => of_resource(value, take),
             20 if field(value, 1) == SUBJECT_DETAIL.as_bytes() => take(Kind::Subject, field(field(value, 2), 1)),
             _ => {}
         }
@@ -174,6 +184,32 @@ pub(crate) fn of_record<'a>(message: &'a [u8], take: &mut impl FnMut(Kind, &'a [
     if !is_read_only {
         take(Kind::Flag, CHANGE.as_bytes());
     }
+}
+
+fn of_resource<'a>(resource: &'a [u8], take: &mut impl FnMut(Kind, &'a [u8])) {
+    let mut is_secret = false;
+    let mut arn = &[][..];
+    let mut name = None;
+    for (number, value) in fields(resource) {
+        match number {
+            1 => is_secret = value == SECRET_TYPE.as_bytes(),
+            2 => arn = value,
+            3 => name = Some(value),
+            _ => continue,
+        }
+        take(if number == 1 { Kind::ResourceType } else { Kind::ResourceName }, value);
+    }
+    if is_secret {
+        let name = name.unwrap_or_else(|| name_in(str::from_utf8(arn).unwrap_or_default()).as_bytes());
+        for folder in folders_of(name) {
+            take(Kind::SecretFolder, folder);
+        }
+    }
+}
+
+/// Returns the indexed folders that contain `name`, outermost first.
+fn folders_of(name: &[u8]) -> impl Iterator<Item = &[u8]> {
+    memchr::memchr_iter(b'/', name).take(FOLDER_DEPTH).map(move |slash| &name[..=slash])
 }
 
 fn of_actor<'a>(actor: &'a [u8], take: &mut impl FnMut(Kind, &'a [u8])) {
