@@ -15,7 +15,7 @@ pub struct Question {
 }
 
 /// What the caller's identity policies must say, given all other policies.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Requirement {
     Allow,
     /// A resource policy or a grant allows the action, or it is allowed by default.

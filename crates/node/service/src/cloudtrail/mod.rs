@@ -4,7 +4,7 @@ mod events;
 mod filters;
 mod lookup;
 mod readers;
-mod replay;
+pub(crate) mod replay;
 mod token;
 mod trails;
 pub(crate) mod verify;

@@ -1,6 +1,6 @@
 //! ReplayPolicy: answers the questions in audit records with a new policy, and groups the answers that differ.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, Instant};
 
 use api::audit::ReplayPolicyInput;
@@ -20,8 +20,12 @@ use crate::pipeline::{Read, RequestContext};
 
 const BATCH_RECORDS: usize = 1_000;
 const PAGE_TIME: Duration = Duration::from_secs(2);
+/// The memory for one page's groups of identical questions. Further questions are evaluated one by one.
+const MAX_GROUP_BYTES: usize = 8 << 20;
+/// Memory of a group, excluding its text.
+const GROUP_OVERHEAD_BYTES: usize = 512;
 /// Cost of preparing a question. The evaluation is charged separately.
-const STEPS_PER_QUESTION: u64 = 256;
+pub(crate) const STEPS_PER_QUESTION: u64 = 256;
 /// Cost of parsing one byte of the policy.
 const STEPS_PER_POLICY_BYTE: u64 = 64;
 
@@ -175,12 +179,33 @@ impl Read for ReplayPolicy {
     }
 }
 
+/// Everything on which the policy's answer to a question depends.
+#[derive(PartialEq, Eq, Hash)]
+struct Group {
+    principal: String,
+    action: String,
+    resource: Option<String>,
+    requirement: Requirement,
+    /// The values of [`Replay::keys`].
+    values: Vec<Option<String>>,
+}
+
+impl Group {
+    fn bytes(&self) -> usize {
+        let texts = [&self.principal, &self.action].into_iter().chain(&self.resource);
+        GROUP_OVERHEAD_BYTES + texts.chain(self.values.iter().flatten()).map(String::len).sum::<usize>()
+    }
+}
+
 /// One page in progress.
 struct Replay<'a> {
     policy: &'a Policy,
     ctx: &'a RequestContext<'a>,
     /// The recorded keys that the policy uses.
     keys: Vec<(&'static str, KeyValue)>,
+    /// The policy's answer for each group that has been evaluated.
+    groups: HashMap<Group, Option<bool>>,
+    group_bytes: usize,
     changes: BTreeMap<Answer, u64>,
     /// The size of the text in `changes`.
     bytes: usize,
@@ -192,7 +217,16 @@ impl<'a> Replay<'a> {
         let used = policy.context_keys();
         let mut keys = RECORDED_KEYS.to_vec();
         keys.retain(|(name, _)| used.iter().any(|key| key.eq_ignore_ascii_case(name)));
-        Self { policy, ctx, keys, changes: BTreeMap::new(), bytes: 0, calls: Calls::default() }
+        Self {
+            policy,
+            ctx,
+            keys,
+            groups: HashMap::new(),
+            group_bytes: 0,
+            changes: BTreeMap::new(),
+            bytes: 0,
+            calls: Calls::default(),
+        }
     }
 
     /// Returns the position of the last replayed record if the page is full.
@@ -243,7 +277,7 @@ impl<'a> Replay<'a> {
 
     /// Returns each question with the policy's answer, or `None` if any of them is unknown.
     async fn answers<'q>(
-        &self,
+        &mut self,
         subject: &Subject<'_>,
         record: &Record,
         questions: Option<&'q [Question]>,
@@ -258,15 +292,35 @@ impl<'a> Replay<'a> {
         Ok(Some(answers))
     }
 
-    fn answer(&self, subject: &Subject<'_>, record: &Record, question: &Question) -> Option<bool> {
+    /// Evaluates the policy once for each group of identical questions.
+    fn answer(&mut self, subject: &Subject<'_>, record: &Record, question: &Question) -> Option<bool> {
+        self.ctx.work.steps.take(STEPS_PER_QUESTION);
+        let group = Group {
+            principal: subject.arn.to_owned(),
+            action: question.action.as_ref().to_owned(),
+            resource: question.resource.clone(),
+            requirement: question.requirement,
+            values: self.keys.iter().map(|(_, value)| value(record, question)).collect(),
+        };
+        if let Some(answer) = self.groups.get(&group) {
+            return *answer;
+        }
+        let answer = self.evaluate(subject, &group);
+        if self.group_bytes < MAX_GROUP_BYTES {
+            self.group_bytes += group.bytes();
+            self.groups.insert(group, answer);
+        }
+        answer
+    }
+
+    fn evaluate(&self, subject: &Subject<'_>, question: &Group) -> Option<bool> {
         let mut context = Context::new();
-        for (key, value) in &self.keys {
-            if let Some(value) = value(record, question) {
-                context.set(*key, value);
+        for ((key, _), value) in self.keys.iter().zip(&question.values) {
+            if let Some(value) = value {
+                context.set(*key, value.as_str());
             }
         }
         let steps = &self.ctx.work.steps;
-        steps.take(STEPS_PER_QUESTION);
         let identity = [Named { name: "new policy", policy: self.policy }];
         let layers = Layers { identity: &identity, ..Layers::default() };
         let resource = question.resource.as_deref().filter(|_| question.requirement != Requirement::Folder);

@@ -1,17 +1,22 @@
 //! Checks, for every operation in the table, that a replay of a policy agrees with its enforcement.
 
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use api::audit::ReplayPolicyInput;
 use api::{OPERATIONS, Operation};
 use audit::{MemoryTrail, Record, Trail};
 use serde_json::{Value, json};
-use types::IdentityKind;
+use types::{IdentityKind, Steps, limits};
 
 use super::{Bench, Prepared, Shape};
 use crate::cloudtrail::ReplayPolicy;
+use crate::cloudtrail::replay::STEPS_PER_QUESTION;
 use crate::operations::action_of;
+use crate::pipeline::Call;
 use crate::pipeline::audit::ACCESS_DENIED;
+use crate::pipeline::authorize::Action;
+use crate::pipeline::budget::RequestBudget;
 use crate::tests::support::principals::{People, command, id, put};
 use crate::tests::support::world::text;
 
@@ -114,6 +119,40 @@ async fn replay_groups_calls_and_checks_the_key_of_a_secret() {
 
     let changes: Vec<_> = page.changes.iter().map(|change| (change.answer.action.as_str(), change.calls)).collect();
     assert_eq!(changes, [("kms:Decrypt", 3)]);
+}
+
+#[tokio::test]
+async fn calls_that_differ_only_in_unused_keys_are_evaluated_once() {
+    let people = People::new();
+    people.world.create("db", Some("one")).await.unwrap();
+    people.allow("*", "*");
+    people.get("db").await.unwrap();
+    let read = people.world.trail.records().pop().unwrap().record;
+    for number in 0..10 {
+        let call = Record { user_agent: Some(format!("agent-{number}")), ..read.clone() };
+        people.world.trail.add(call).durable().await.unwrap();
+    }
+    let input = |key: &str| {
+        let mut statement = allow("*", "*");
+        statement["Condition"] = json!({ "StringNotEquals": { key: "agent-3" } });
+        replay_input(&vec![statement; 100])
+    };
+    let cost = async |key| {
+        let pipeline = &people.world.pipeline;
+        let caller = people.world.caller.with_fresh_deadline();
+        let mut record = pipeline.open_record(Action::LookupEvents, &caller);
+        let work = Arc::new(RequestBudget::new(Steps::default(), Instant::now() + Duration::from_hours(1)));
+        record.work = work.clone();
+        pipeline.read_recorded(&caller, &mut Call::<ReplayPolicy>::new(input(key)), &mut record).await.unwrap();
+        limits::REQUEST_STEPS - work.steps.left()
+    };
+
+    let by_agent = people.world.read::<ReplayPolicy>(input("aws:UserAgent")).await.unwrap();
+    assert_eq!((by_agent.calls.replayed, by_agent.calls.denied), (11, 1));
+
+    let before = cost("aws:username").await;
+    people.world.trail.add(Record { user_agent: text("another"), ..read.clone() }).durable().await.unwrap();
+    assert_eq!(cost("aws:username").await - before, STEPS_PER_QUESTION);
 }
 
 #[tokio::test]
