@@ -18,6 +18,6 @@ pub use crate::detect::looks_like_dotenv;
 pub use crate::expand::{Expansion, MAX_EXPANDED_BYTES, Text};
 pub use crate::foreign::foreign_value;
 pub use crate::format::{Format, FormatError, shell_quote};
-pub use crate::parse::{Entry, ParseError, Problem, deferred};
+pub use crate::parse::{Entry, MAX_ITEMS, ParseError, Problem, deferred};
 pub use crate::storing::{assignments, parse, reference_warning};
 pub use crate::url::urlencode;

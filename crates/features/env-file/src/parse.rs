@@ -9,6 +9,10 @@ use crate::ambiguity::{Ambiguity, Checks, Purpose, check_padding};
 use crate::expand::Expansion;
 use crate::foreign::foreign_value;
 
+/// Maximum number of assignments and `${...}` in a file for a program. Each takes far more memory than its text.
+pub const MAX_ITEMS: usize = 100_000;
+/// The same for a file to import, in which each assignment can become a secret.
+const MAX_IMPORTED_ITEMS: usize = types::limits::SECRETS_PER_REGION;
 pub(crate) const REFERENCE: &str = "conclave://";
 pub(crate) const BLANKS: [char; 3] = [' ', '\t', '\r'];
 /// Quotation marks that word processors substitute, or that only some dotenv readers recognize.
@@ -31,6 +35,11 @@ impl Entry {
     pub fn is_reference(&self) -> bool {
         self.value.starts_with(REFERENCE) && self.expansions.iter().all(|it| it.position >= REFERENCE.len())
     }
+
+    /// Returns how much the entry counts toward [`MAX_ITEMS`].
+    pub const fn items(&self) -> usize {
+        1 + self.expansions.len()
+    }
 }
 
 #[derive(Default)]
@@ -42,6 +51,7 @@ struct Value {
 impl Value {
     /// Records the expansion at the start of `text`, which follows a `${`, and returns the text after it.
     fn push_expansion<'t>(&mut self, text: &'t str, checks: Checks) -> Result<&'t str, Problem> {
+        check_items(self.expansions.len(), checks.purpose)?;
         let (expansion, rest) = Expansion::parse(text, self.literal.len(), checks.purpose)?;
         self.expansions.push(expansion);
         Ok(rest)
@@ -95,6 +105,8 @@ pub enum Problem {
     ExpandedReference,
     #[error("expands variables to more than 1 MiB")]
     ExpansionTooLarge,
+    #[error("exceeds the limit of {0} assignments and ${{...}} in one file")]
+    TooManyItems(usize),
     #[error(
         "has a # after a reference, which would start a comment: write conclave://NAME#KEY as one word, or put a space after the #"
     )]
@@ -123,6 +135,7 @@ pub(crate) fn read(text: &str, purpose: Purpose) -> Result<Vec<Entry>, ParseErro
     let mut rest = text.as_str();
     let mut line = 1;
     let mut entries = Vec::new();
+    let mut items = 0;
     while !rest.is_empty() {
         let start = rest;
         let parsed = statement(&mut rest, purpose);
@@ -131,11 +144,21 @@ pub(crate) fn read(text: &str, purpose: Purpose) -> Result<Vec<Entry>, ParseErro
         if let Some((name, Value { literal, expansions })) = parsed.map_err(|problem| ParseError { line, problem })? {
             let entry = Entry { name: name.to_owned(), value: literal, line, expansions };
             check_content(&entry, entries.last()).map_err(|problem| ParseError { line, problem })?;
+            items += entry.items();
+            check_items(items, purpose).map_err(|problem| ParseError { line, problem })?;
             entries.push(entry);
         }
         line += consumed.matches('\n').count();
     }
     Ok(entries)
+}
+
+const fn check_items(items: usize, purpose: Purpose) -> Result<(), Problem> {
+    let limit = match purpose {
+        Purpose::Run => MAX_ITEMS,
+        Purpose::Import => MAX_IMPORTED_ITEMS,
+    };
+    if items > limit { Err(Problem::TooManyItems(limit)) } else { Ok(()) }
 }
 
 /// Rejects a value that is probably not the real one, however it is quoted.
@@ -379,6 +402,20 @@ mod tests {
             assert_eq!(error, ParseError { line: 3, problem }, "{line}");
             assert!(!error.to_string().contains("hunter2"));
         }
+    }
+
+    #[test]
+    fn assignments_and_expansions_are_limited() {
+        assert_eq!(deferred(&"A=\n".repeat(MAX_ITEMS)).unwrap().len(), MAX_ITEMS);
+        for (text, line) in [
+            ("A=\n".repeat(2 * MAX_ITEMS), MAX_ITEMS + 1),
+            ("A=${A}\n".repeat(MAX_ITEMS), MAX_ITEMS / 2 + 1),
+            (format!("A=\"{}", "${A}".repeat(2 * MAX_ITEMS)), 1),
+        ] {
+            assert_eq!(deferred(&text).unwrap_err(), ParseError { line, problem: Problem::TooManyItems(MAX_ITEMS) });
+        }
+        let error = parse(&format!("A={}", "${A}".repeat(2 * MAX_IMPORTED_ITEMS))).unwrap_err();
+        assert_eq!(error.problem, Problem::TooManyItems(MAX_IMPORTED_ITEMS));
     }
 
     proptest! {
