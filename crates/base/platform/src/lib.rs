@@ -4,8 +4,9 @@
 //!   that for macOS, where the command line, the agent and `conclave dev` are meant to work. A protection that is missing
 //!   there either returns an error, or is named by a [`Limitation`], which the command must report.
 //! * `unix` defines and documents what the client needs. `windows` implements only that.
-//! * [`System`] has the conventions that need no system call, so that the tests can check those of Windows on Linux.
+//! * [`System`] and [`ExecLimits`] have the rules that need no system call, so that Linux can test those of all systems.
 
+mod exec_limits;
 #[cfg(target_os = "linux")]
 mod linux;
 #[cfg(all(unix, any(test, not(target_os = "linux"))))]
@@ -17,6 +18,7 @@ mod unix;
 #[cfg(windows)]
 mod windows;
 
+pub use self::exec_limits::{Excess, ExecLimits};
 #[cfg(target_os = "linux")]
 pub use self::linux::*;
 #[cfg(all(unix, not(target_os = "linux")))]

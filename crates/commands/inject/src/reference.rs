@@ -59,7 +59,7 @@ impl Source {
 }
 
 /// `[conclave://]NAME[#KEY][?version=VERSION|?stage=LABEL]`. Secret names cannot contain `#` or `?`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Reference {
     /// The secret and its version.
     pub source: Source,

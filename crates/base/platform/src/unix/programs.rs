@@ -8,13 +8,18 @@ use std::{env, io};
 
 use rustix::fs::{Access, access};
 use rustix::io::Errno;
-use rustix::process::{Pid, Signal, WaitOptions, kill_process_group};
+use rustix::process::{Pid, Resource, Signal, WaitOptions, getrlimit, kill_process_group};
 
-use crate::{System, children};
+use crate::{ExecLimits, System, children};
 
 /// Returns the file that a shell would run, with this process's `PATH`.
 pub fn find(program: &OsStr) -> Option<PathBuf> {
-    let directories: Vec<PathBuf> = env::var_os("PATH").iter().flat_map(env::split_paths).collect();
+    find_in(program, env::var_os("PATH").as_deref())
+}
+
+/// Like [`find`], with another value of `PATH`.
+pub fn find_in(program: &OsStr, path: Option<&OsStr>) -> Option<PathBuf> {
+    let directories: Vec<PathBuf> = path.into_iter().flat_map(env::split_paths).collect();
     let candidates = System::Unix.program_candidates(program, &directories, None);
     let mut candidates = candidates.into_iter().filter_map(|candidate| std::path::absolute(candidate).ok());
     candidates.find(|candidate| candidate.is_file() && access(candidate, Access::EXEC_OK).is_ok())
@@ -25,6 +30,11 @@ pub fn command(program: &OsStr, variables: &[(&OsStr, &OsStr)]) -> Command {
     let mut command = Command::new(program);
     command.envs(variables.iter().copied());
     command
+}
+
+/// Returns the limits for the programs that this process starts.
+pub fn exec_limits() -> ExecLimits {
+    if cfg!(target_os = "linux") { ExecLimits::linux(getrlimit(Resource::Stack).current) } else { ExecLimits::MACOS }
 }
 
 /// Runs the command in place of this process. Returns only if it cannot be started.

@@ -7,7 +7,7 @@ use std::process::{self, Command};
 use std::{env, io};
 
 use super::stop;
-use crate::System;
+use crate::{ExecLimits, System};
 
 const CREATE_NEW_PROCESS_GROUP: u32 = 0x200;
 
@@ -33,6 +33,10 @@ fn find_with(program: &OsStr, variables: &[(&OsStr, &OsStr)]) -> Option<PathBuf>
     let extensions = extensions.as_deref().and_then(OsStr::to_str);
     let candidates = System::Windows.program_candidates(program, &directories, extensions);
     std::path::absolute(candidates.into_iter().find(|candidate| candidate.is_file())?).ok()
+}
+
+pub const fn exec_limits() -> ExecLimits {
+    ExecLimits::WINDOWS
 }
 
 /// Windows cannot replace a process, so this waits for the program and exits with all 32 bits of its exit code.

@@ -1,9 +1,10 @@
 //! Builds the program's variables from their sources.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, anyhow, ensure};
-use client::{Client, ErrorCode, Refusal};
+use client::{Client, ErrorCode, Refusal, Secret};
 use env_file::name;
 use inject::fetch::Unreadable;
 use inject::variables::{self, Naming, Variable};
@@ -11,7 +12,8 @@ use inject::{Changes, Reference, SCHEME, Source, fetch};
 use types::SecretName;
 use zeroize::Zeroizing;
 
-use super::assignments::{Assignments, Derived, Named};
+use super::assignments::{Assignments, Derived, Named, Referenced};
+use super::budget::Budget;
 use super::selection::{self, Selection};
 use super::sources::Sources;
 use crate::connection::{CLUSTER, ENDPOINTS};
@@ -101,14 +103,7 @@ impl Plan {
         let unread = self.named_sources().filter(|source| !secrets.contains_key(*source)).cloned().collect();
         secrets.extend(fetch::read_all(client, unread).await.map_err(|error| self.without_possible_value(error))?);
 
-        let mut derived = Vec::new();
-        for (path, names) in self.paths.iter().zip(&listed) {
-            let values = names.iter().map(|name| (name.as_str(), &secrets[&Source::current(name)].value));
-            derived.push(self.naming.of_path(path, values)?);
-        }
-        for source in &self.secrets {
-            derived.push(self.naming.of_secret(&secrets[source].name, &secrets[source].value)?);
-        }
+        let mut derived = self.derive(&listed, &secrets)?;
         let listed = listed.iter().flatten().map(Source::current);
         for source in listed.chain(self.secrets.iter().cloned()) {
             let secret = &secrets[&source];
@@ -117,8 +112,8 @@ impl Plan {
         for (group, old) in derived.iter_mut().zip(previous.iter().flat_map(|previous| &previous.derived)) {
             warnings.extend(keep_missing(group, old));
         }
-        let read = |name: &str, Reference { source, key }: &Reference| {
-            Variable::named(name, &source.secret_id, &secrets[source].value, key.as_deref())
+        let read = |Reference { source, key }: &Reference| {
+            Variable::named("", &source.secret_id, &secrets[source].value, key.as_deref())
         };
         let mut environment = self.combine(derived, &read)?;
         environment.warnings.extend(warnings);
@@ -126,11 +121,44 @@ impl Plan {
         Ok(environment)
     }
 
+    /// Returns the variables of each path and then of each secret. `listed` has the names in each path.
+    fn derive(&self, listed: &[Vec<String>], secrets: &BTreeMap<Source, Secret>) -> anyhow::Result<Vec<Vec<Variable>>> {
+        let mut budget = Budget::default();
+        let mut groups = Vec::new();
+        for (path, names) in self.paths.iter().zip(listed) {
+            let mut group = Vec::new();
+            for name in names {
+                let variables = self.naming.of_path(path, [(name.as_str(), &secrets[&Source::current(name)].value)])?;
+                variables.iter().try_for_each(|variable| budget.add(variable))?;
+                group.extend(variables);
+            }
+            groups.push(group);
+        }
+        for source in &self.secrets {
+            let variables = self.naming.of_secret(&secrets[source].name, &secrets[source].value)?;
+            variables.iter().try_for_each(|variable| budget.add(variable))?;
+            groups.push(variables);
+        }
+        Ok(groups)
+    }
+
+    /// Resolves each distinct reference.
+    fn read_references(&self, read: &dyn Fn(&Reference) -> anyhow::Result<Variable>) -> anyhow::Result<Referenced<'_>> {
+        let mut budget = Budget::default();
+        let mut referenced = Referenced::new();
+        for reference in self.assignments.references() {
+            if let Entry::Vacant(entry) = referenced.entry(reference) {
+                budget.add(entry.insert(read(reference)?))?;
+            }
+        }
+        Ok(referenced)
+    }
+
     /// Combines groups of variables with derived names and the variables that the user named. Later ones win.
     fn combine(
         &self,
         mut groups: Vec<Vec<Variable>>,
-        read: &dyn Fn(&str, &Reference) -> anyhow::Result<Variable>,
+        read: &dyn Fn(&Reference) -> anyhow::Result<Variable>,
     ) -> anyhow::Result<Environment> {
         let system = self.naming.system;
         let assigned: BTreeSet<_> = self.assignments.names().map(|name| system.variable_key(name)).collect();
@@ -145,12 +173,10 @@ impl Plan {
         let mut warnings = variables::traffic_warnings(derived().filter(|it| !is_assigned(it)), system);
         let mut shell = self.inheritance.variables.clone();
         shell.retain(|name, _| !self.inheritance.withheld.contains(name));
-        let named = self.assignments.evaluate(&by_name, read, &shell)?;
+        let referenced = self.read_references(read)?;
+        let named = self.assignments.evaluate(&by_name, &referenced, &shell)?;
 
-        let mut secret_values = Vec::new();
-        for reference in self.assignments.references() {
-            secret_values.push(read("", reference)?.value);
-        }
+        let mut secret_values: Vec<_> = referenced.into_values().map(|variable| variable.value).collect();
         let referenced = secret_values.len();
         let mut winners: BTreeMap<String, Named> = BTreeMap::new();
         let unnamed = derived().map(|variable| Named { variable: variable.clone(), is_local: false, is_secret: true });
@@ -302,7 +328,7 @@ mod tests {
         let choices = [(CLUSTER, "acme".to_owned())].into();
         let inheritance = Inheritance { choices, ..Inheritance::default() };
         let plan = Plan::new(sources, None, Naming::default(), inheritance)?;
-        plan.combine(groups, &|name, _| Ok(variable(name, "referenced")))
+        plan.combine(groups, &|_| Ok(variable("", "referenced")))
     }
 
     #[test]
@@ -340,7 +366,7 @@ mod tests {
         let plan = Plan::new(sources, None, naming, Inheritance::default()).unwrap();
 
         let derived = vec![vec![variable("key", "secret"), variable("Path", "secret")]];
-        let environment = plan.combine(derived, &|name, _| Ok(variable(name, "referenced"))).unwrap();
+        let environment = plan.combine(derived, &|_| Ok(variable("", "referenced"))).unwrap();
 
         let variables = environment.variables.iter().map(|(name, value)| format!("{name}={}", value.as_str()));
         assert_eq!(variables.collect::<Vec<_>>(), ["KEY=named", "PATH=named"]);

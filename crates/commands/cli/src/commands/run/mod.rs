@@ -1,6 +1,7 @@
 //! `conclave run`: starts a program with secrets in its environment.
 
 mod assignments;
+mod budget;
 #[cfg(unix)]
 mod children;
 mod environment;
@@ -209,6 +210,7 @@ fn start(args: &RunArgs, facts: &Facts<'_>, output: Output) -> anyhow::Result<Ex
     block_on(async {
         let client = connect(&connection)?;
         let environment = plan.resolve(&client, None).await.map_err(|error| plan.with_selection(error))?;
+        launch::check(args, &environment)?;
         if let Some(masks) = masks {
             masks.register(&environment.secret_values).await?;
         }

@@ -1,10 +1,12 @@
 //! Collects the sources of the variables from the project file and from the options.
 
+use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow, ensure};
 use env_file::name::is_dangerous;
+use env_file::{Entry, MAX_ITEMS};
 use inject::variables::Naming;
 use inject::{Reference, Source};
 use types::shell::{path_text, quoted};
@@ -12,6 +14,7 @@ use zeroize::Zeroizing;
 
 use super::RunArgs;
 use super::assignments::EnvFile;
+use super::budget::Budget;
 use super::selection::{self, Selection, substitute};
 use crate::connection::project::{FILE_NAME, Name, Project};
 
@@ -28,6 +31,14 @@ pub(super) struct Sources {
     pub(super) assignments: Vec<String>,
     /// Whether any of them depends on the environment's name.
     pub(super) uses_selection: bool,
+    pub(super) file_sizes: FileSizes,
+}
+
+/// The size of all env files together.
+#[derive(Default)]
+pub(super) struct FileSizes {
+    budget: Budget,
+    items: usize,
 }
 
 impl Sources {
@@ -62,6 +73,8 @@ impl Sources {
         for path in &own_files {
             sources.read_env_file(path, false)?;
         }
+        remove_repeats(&mut sources.paths);
+        remove_repeats(&mut sources.secrets);
         Ok(sources)
     }
 
@@ -131,11 +144,26 @@ impl Sources {
     fn read_env_file(&mut self, path: &Path, is_local: bool) -> anyhow::Result<()> {
         let text = Zeroizing::new(files::read_text(path)?);
         let entries = env_file::deferred(&text).with_context(|| format!("cannot read {}", path.display()))?;
+        let name = path.display().to_string();
+        self.file_sizes.budget.add_bytes(text.len(), &name)?;
+        self.file_sizes.items += entries.iter().map(Entry::items).sum::<usize>();
+        ensure!(
+            self.file_sizes.items <= MAX_ITEMS,
+            "with {name}, the env files exceed the limit of {MAX_ITEMS} assignments and ${{...}}"
+        );
         let mut expansions = entries.iter().flat_map(|entry| &entry.expansions);
         self.uses_selection |= expansions.any(|expansion| expansion.name == selection::VARIABLE);
-        self.env_files.push(EnvFile { name: path.display().to_string(), entries, is_local });
+        self.env_files.push(EnvFile { name, entries, is_local });
         Ok(())
     }
+}
+
+/// Keeps the last of equal sources, which overrides the others.
+fn remove_repeats<T: Clone + Ord>(sources: &mut Vec<T>) {
+    let mut seen = BTreeSet::new();
+    sources.reverse();
+    sources.retain(|source| seen.insert(source.clone()));
+    sources.reverse();
 }
 
 fn refuse_dangerous(file: &EnvFile, naming: &Naming) -> anyhow::Result<()> {

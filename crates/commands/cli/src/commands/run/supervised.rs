@@ -11,7 +11,7 @@ use std::process::{Command, ExitCode};
 use rustix::process::{self, Pid};
 
 use super::environment::Environment;
-use super::launch::exec_with;
+use super::launch::{check_size, exec_with};
 use super::{NOT_STARTED, RunArgs};
 use crate::output::Output;
 
@@ -33,6 +33,11 @@ pub(super) fn command(args: &RunArgs, environment: &Environment) -> Command {
     command
         .envs(environment.variables.iter().map(|(name, value)| (format!("{VARIABLE_PREFIX}{name}"), value.as_str())));
     command
+}
+
+/// Fails if the variables are too large for [`command`]. The program itself gets less than that command does.
+pub(super) fn check(args: &RunArgs, environment: &Environment) -> anyhow::Result<()> {
+    check_size(&command(args, environment), VARIABLE_PREFIX)
 }
 
 /// If a supervisor started this process, replaces it with the program. Returns an exit code if that fails.

@@ -4,8 +4,9 @@ use std::convert::Infallible;
 use std::process::ExitCode;
 use std::time::Duration;
 
+use anyhow::ensure;
 use client::Client;
-use platform::Limitation;
+use platform::{Limitation, programs};
 use rustix::process::{Pid, Signal};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -14,7 +15,7 @@ use super::children::{Children, send};
 use super::environment::{Environment, Plan};
 use super::mask::Masks;
 use super::signals::Signals;
-use super::{OnChange, RunArgs};
+use super::{OnChange, RunArgs, launch, supervised};
 use crate::error::suggest_grant;
 use crate::output::{note, stdio, warn};
 
@@ -33,6 +34,7 @@ pub(super) async fn supervise(
     masks: Option<Masks>,
 ) -> anyhow::Result<ExitCode> {
     [Limitation::Memory, Limitation::Supervision].into_iter().filter_map(Limitation::warning).for_each(warn);
+    supervised::check(args, &environment)?;
     let (sender, receiver) = watch::channel(environment.clone());
     let supervisor = Supervisor {
         signals: Signals::new()?,
@@ -61,13 +63,13 @@ async fn follow(
     let mut last_failure = None;
     loop {
         changes.wait().await;
-        let mut result = plan.resolve(client, Some(&current)).await;
+        let mut result = resolve_update(client, plan, args, &current).await;
         if let Some(max_delay) =
             args.restart_delay.filter(|_| result.as_ref().is_ok_and(|new| new.variables != current.variables))
         {
             sleep(max_delay.mul_f64(fastrand::f64())).await;
             // The program should start with the newest values.
-            result = plan.resolve(client, Some(&current)).await;
+            result = resolve_update(client, plan, args, &current).await;
         }
         if let Ok(new) = &result
             && let Some(masks) = masks
@@ -78,7 +80,7 @@ async fn follow(
         match result {
             Ok(new) => {
                 if last_failure.take().is_some() {
-                    note("conclave: the secrets are readable again");
+                    note("conclave: the secrets are usable again");
                 }
                 new.warnings.iter().filter(|message| !current.warnings.contains(message)).for_each(|it| warn(it));
                 if new.variables != current.variables {
@@ -95,6 +97,27 @@ async fn follow(
             }
         }
     }
+}
+
+/// Resolves the variables again. Fails if the program would be stopped for values with which it cannot start.
+async fn resolve_update(
+    client: &Client,
+    plan: &Plan,
+    args: &RunArgs,
+    current: &Environment,
+) -> anyhow::Result<Environment> {
+    let new = plan.resolve(client, Some(current)).await?;
+    if args.on_change == Some(OnChange::Hup) {
+        return Ok(new);
+    }
+    supervised::check(args, &new)?;
+    let new_path = new.variables.get("PATH").filter(|path| current.variables.get("PATH") != Some(path));
+    if let Some((program, path)) = args.command.first().zip(new_path) {
+        let is_found =
+            launch::has_directory(program) || programs::find_in(program, Some(path.as_str().as_ref())).is_some();
+        ensure!(is_found, "cannot find {} in the new PATH", program.display());
+    }
+    Ok(new)
 }
 
 struct Supervisor {

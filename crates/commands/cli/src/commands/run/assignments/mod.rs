@@ -14,10 +14,9 @@ use env_file::{Entry, Expansion, MAX_EXPANDED_BYTES, Problem, Text};
 use inject::variables::Variable;
 use inject::{Reference, SCHEME};
 
+use super::budget::Budget;
 use super::selection::{self, Selection};
 
-/// Maximum number of variables that can wait for each other's values.
-const MAX_DEPTH: usize = 32;
 const ONLY_PLAIN: &str = "a reference can use only ${CONCLAVE_ENVIRONMENT} and plain values from env files";
 
 pub(super) struct EnvFile {
@@ -30,11 +29,16 @@ pub(super) struct EnvFile {
 /// The variables of paths and secrets, by name.
 pub(super) type Derived<'a> = BTreeMap<&'a str, &'a str>;
 
+/// The value and origin of each of [`Assignments::references`].
+pub(super) type Referenced<'a> = BTreeMap<&'a Reference, Variable>;
+
 /// All assignments, in order of increasing precedence.
 pub(super) struct Assignments {
     list: Vec<Assignment>,
     /// The positions in `list` at which each name is assigned.
     positions: BTreeMap<String, Vec<usize>>,
+    /// The positions of the assignments that other lines expand.
+    used: BTreeSet<usize>,
     selection: Option<Selection>,
 }
 
@@ -65,7 +69,7 @@ impl Assignments {
         options: Vec<(String, Reference)>,
         selection: Option<Selection>,
     ) -> anyhow::Result<Self> {
-        let mut assignments = Self { list: Vec::new(), positions: BTreeMap::new(), selection };
+        let mut assignments = Self { list: Vec::new(), positions: BTreeMap::new(), used: BTreeSet::new(), selection };
         let last_source = files.len();
         for (source, EnvFile { name: file, entries, is_local }) in files.into_iter().enumerate() {
             for entry in entries {
@@ -91,6 +95,7 @@ impl Assignments {
                 reference: Some(reference),
             });
         }
+        assignments.used = assignments.find_used();
         assignments.check_literals()?;
         assignments.parse_references()?;
         Ok(assignments)
@@ -104,19 +109,19 @@ impl Assignments {
         self.list.iter().filter_map(|assignment| assignment.reference.as_ref())
     }
 
-    /// Returns the variables in order of increasing precedence. `read` resolves a reference, and `shell` has the
-    /// variables that the program inherits.
+    /// Returns the variables in order of increasing precedence. `shell` has the variables that the program inherits.
     pub(super) fn evaluate(
         &self,
         derived: &Derived<'_>,
-        read: &dyn Fn(&str, &Reference) -> anyhow::Result<Variable>,
+        referenced: &Referenced<'_>,
         shell: &BTreeMap<String, String>,
     ) -> anyhow::Result<Vec<Named>> {
-        let mut evaluation = Evaluation::new(self, Some(Outside { derived, read, shell }));
+        let mut evaluation = Evaluation::new(self, Some(Outside { derived, referenced, shell }));
         let mut named = Vec::new();
         for (position, assignment) in self.list.iter().enumerate().filter(|(_, it)| !it.is_superseded) {
-            let Value { text, origin } = evaluation.value(position, 0)?;
-            let variable = Variable { name: assignment.name.clone(), value: text.value.clone(), origin };
+            let Value { text, origin } = evaluation.value(position)?;
+            let variable =
+                Variable { name: assignment.name.clone(), value: text.value.clone(), origin: origin.clone() };
             named.push(Named { variable, is_local: assignment.is_local, is_secret: text.is_secret });
         }
         Ok(named)
@@ -151,13 +156,13 @@ impl Assignments {
 
     /// Determines the secret of each reference that is still in effect, or that another line uses.
     fn parse_references(&mut self) -> anyhow::Result<()> {
-        let used = self.used();
         let mut evaluation = Evaluation::new(self, None);
         let mut references = Vec::new();
         for (position, Assignment { origin, is_superseded, entry, .. }) in self.list.iter().enumerate() {
-            let is_needed = !is_superseded || used.contains(&position);
+            let is_needed = !is_superseded || self.used.contains(&position);
             if let Some(entry) = entry.as_ref().filter(|entry| is_needed && entry.is_reference()) {
-                let text = evaluation.expand(position, entry, 0)?.value;
+                evaluation.evaluate_targets(position)?;
+                let text = evaluation.expand(position, entry)?.value;
                 let reference = text.parse().map_err(|error| anyhow!("{origin}: invalid reference: {error}"))?;
                 references.push((position, reference));
             }
@@ -168,14 +173,14 @@ impl Assignments {
         Ok(())
     }
 
-    /// Returns the positions of the assignments that other lines expand.
-    fn used(&self) -> BTreeSet<usize> {
-        let mut used = BTreeSet::new();
-        for (position, assignment) in self.list.iter().enumerate() {
-            let expansions = assignment.entry.iter().flat_map(|entry| &entry.expansions);
-            used.extend(expansions.filter_map(|expansion| self.target(position, expansion)));
-        }
-        used
+    fn find_used(&self) -> BTreeSet<usize> {
+        (0..self.list.len()).flat_map(|position| self.targets(position)).collect()
+    }
+
+    /// Returns the positions of the assignments that one of them expands.
+    fn targets(&self, position: usize) -> impl Iterator<Item = usize> {
+        let expansions = self.list[position].entry.iter().flat_map(|entry| &entry.expansions);
+        expansions.filter_map(move |expansion| self.target(position, expansion))
     }
 
     /// Returns the assignment that an expansion uses: an override from a later source, or else the last one before it. A
@@ -190,7 +195,6 @@ impl Assignments {
     }
 }
 
-#[derive(Clone)]
 struct Value {
     text: Rc<Text>,
     origin: String,
@@ -200,7 +204,7 @@ struct Value {
 #[derive(Clone, Copy)]
 struct Outside<'a> {
     derived: &'a Derived<'a>,
-    read: &'a dyn Fn(&str, &Reference) -> anyhow::Result<Variable>,
+    referenced: &'a Referenced<'a>,
     shell: &'a BTreeMap<String, String>,
 }
 
@@ -211,60 +215,84 @@ struct Evaluation<'a> {
     values: BTreeMap<usize, Value>,
     /// The number of bytes that have been inserted into each source.
     expanded_bytes: BTreeMap<usize, usize>,
+    budget: Budget,
 }
 
 impl<'a> Evaluation<'a> {
     fn new(assignments: &'a Assignments, outside: Option<Outside<'a>>) -> Self {
-        let mut evaluation = Self { assignments, outside, values: BTreeMap::new(), expanded_bytes: BTreeMap::new() };
-        // In this order, a long chain of lines needs no recursion. An error returns if the value is needed.
-        for position in assignments.used() {
-            let _cached = evaluation.value(position, 0);
+        Self {
+            assignments,
+            outside,
+            values: BTreeMap::new(),
+            expanded_bytes: BTreeMap::new(),
+            budget: Budget::default(),
         }
-        evaluation
     }
 
-    fn value(&mut self, position: usize, depth: usize) -> anyhow::Result<Value> {
-        if let Some(value) = self.values.get(&position) {
-            return Ok(value.clone());
+    fn value(&mut self, position: usize) -> anyhow::Result<&Value> {
+        if !self.values.contains_key(&position) {
+            self.evaluate_targets(position)?;
+            self.evaluate(position)?;
         }
+        Ok(&self.values[&position])
+    }
+
+    /// Evaluates the assignments that one of them depends on, each once. A chain can be too long for recursion.
+    fn evaluate_targets(&mut self, root: usize) -> anyhow::Result<()> {
+        let assignments = self.assignments;
+        let mut path = vec![(root, assignments.targets(root))];
+        let mut visited = BTreeSet::from([root]);
+        while let Some((position, mut targets)) = path.pop() {
+            if let Some(target) = targets.find(|target| !self.values.contains_key(target)) {
+                let Assignment { name, origin, .. } = &assignments.list[target];
+                ensure!(visited.insert(target), "{origin}: {name} depends on itself");
+                path.extend([(position, targets), (target, assignments.targets(target))]);
+            } else if position != root {
+                self.evaluate(position)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Evaluates an assignment whose targets have their values.
+    fn evaluate(&mut self, position: usize) -> anyhow::Result<()> {
         let Assignment { name, origin, entry, reference, .. } = &self.assignments.list[position];
         let value = match (entry, reference.as_ref().zip(self.outside)) {
             (_, Some((reference, outside))) => {
                 if let Some(entry) = entry.as_ref().filter(|entry| !entry.expansions.is_empty()) {
                     // The reference was determined with the defaults of variables that a secret may have set since.
-                    let current = self.expand(position, entry, depth)?.value.parse::<Reference>();
+                    let current = self.expand(position, entry)?.value.parse::<Reference>();
                     ensure!(
                         current.as_ref().ok() == Some(reference),
                         "{origin}: {ONLY_PLAIN}, but a secret sets one of its variables"
                     );
                 }
-                let Variable { value, origin, .. } = (outside.read)(name, reference)?;
-                Value { text: Rc::new(Text::new(&value, true)), origin }
+                let Variable { value, origin, .. } = &outside.referenced[reference];
+                Value { text: Rc::new(Text::new(value, true)), origin: origin.clone() }
             }
             (Some(entry), None) if !entry.is_reference() => {
-                Value { text: Rc::new(self.expand(position, entry, depth)?), origin: origin.clone() }
+                Value { text: Rc::new(self.expand(position, entry)?), origin: origin.clone() }
             }
             _ => bail!("{origin}: {name} comes from a secret, so it cannot be part of another reference"),
         };
-        self.values.insert(position, value.clone());
-        Ok(value)
+        self.budget.add_bytes(value.text.value.len(), origin)?;
+        self.values.insert(position, value);
+        Ok(())
     }
 
-    fn expand(&mut self, position: usize, entry: &Entry, depth: usize) -> anyhow::Result<Text> {
+    fn expand(&mut self, position: usize, entry: &Entry) -> anyhow::Result<Text> {
         let Assignment { name, origin, source, .. } = &self.assignments.list[position];
-        ensure!(depth < MAX_DEPTH, "{origin}: {name} depends on itself, or on a chain of over {MAX_DEPTH} variables");
-        let too_large = || anyhow!("{origin}: the file expands variables to more than 1 MiB");
-        if self.expanded_bytes.get(source).is_some_and(|bytes| *bytes > MAX_EXPANDED_BYTES) {
-            return Err(too_large());
-        }
         let mut variables = Vec::new();
         for expansion in &entry.expansions {
             let cannot_set = || format!("{origin}: cannot set {name}");
             let variable = match self.assignments.target(position, expansion) {
-                Some(target) => Some(self.value(target, depth + 1)?.text),
+                Some(target) => Some(self.values[&target].text.clone()),
                 None => {
                     let variable = self.unassigned(expansion).with_context(cannot_set)?;
-                    variable.or_else(|| self.inherited(position, entry, expansion)).map(Rc::new)
+                    let variable = variable.or_else(|| self.inherited(position, entry, expansion));
+                    // Each of these is a copy.
+                    self.budget.add_bytes(variable.as_ref().map_or(0, |text| text.value.len()), origin)?;
+                    variable.map(Rc::new)
                 }
             };
             self.check_shell(entry, expansion, variable.as_deref()).with_context(cannot_set)?;
@@ -276,7 +304,8 @@ impl<'a> Evaluation<'a> {
         })?;
         let expanded_bytes = self.expanded_bytes.entry(*source).or_default();
         *expanded_bytes += text.value.len() - entry.value.len();
-        if *expanded_bytes > MAX_EXPANDED_BYTES { Err(too_large()) } else { Ok(text) }
+        ensure!(*expanded_bytes <= MAX_EXPANDED_BYTES, "{origin}: the file expands variables to more than 1 MiB");
+        Ok(text)
     }
 
     /// Returns a variable that no assignment sets, or `None` if the expansion can do without it.
@@ -303,7 +332,7 @@ impl<'a> Evaluation<'a> {
     fn inherited(&self, position: usize, entry: &Entry, expansion: &Expansion) -> Option<Text> {
         let name = &self.assignments.list[position].name;
         let exported = self.outside?.shell.get(name).filter(|_| *name == expansion.name && !entry.is_reference())?;
-        (!self.assignments.used().contains(&position)).then(|| Text::new(exported, false))
+        (!self.assignments.used.contains(&position)).then(|| Text::new(exported, false))
     }
 
     /// Fails if a default, or the choice of a secret, would contradict a variable that the user has exported.

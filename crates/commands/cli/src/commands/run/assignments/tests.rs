@@ -20,11 +20,10 @@ fn evaluate(texts: &[&str]) -> Result<Outcome, String> {
     let selection = Some(Selection { name: "dev".to_owned(), origin: "--environment" });
     let assignments = Assignments::new(files, Vec::new(), selection).map_err(|error| format!("{error:#}"))?;
     let derived = Derived::from([("HOST", "db"), ("EMPTY", ""), ("LINK", "conclave://prod/db")]);
-    let read = |name: &str, _: &Reference| {
-        Ok(Variable { name: name.to_owned(), value: STORED.to_owned().into(), origin: "secret".to_owned() })
-    };
+    let stored = Variable { name: String::new(), value: STORED.to_owned().into(), origin: "secret".to_owned() };
+    let referenced = assignments.references().map(|reference| (reference, stored.clone())).collect();
     let shell = [("STAGE".to_owned(), "staging".to_owned())].into();
-    let named = assignments.evaluate(&derived, &read, &shell).map_err(|error| format!("{error:#}"))?;
+    let named = assignments.evaluate(&derived, &referenced, &shell).map_err(|error| format!("{error:#}"))?;
     Ok(Outcome {
         variables: named.into_iter().map(|it| (it.variable.name, it.variable.value.to_string())).collect(),
         secrets: assignments.references().map(|reference| reference.source.secret_id.clone()).collect(),
@@ -124,6 +123,26 @@ fn impossible_values_are_errors() {
 
 #[test]
 fn long_chain_in_one_file_is_evaluated() {
-    let text = format!("A=a\n{}B=conclave://${{A}}", "A=${A}\n".repeat(10 * MAX_DEPTH));
+    let text = format!("A=a\n{}B=conclave://${{A}}", "A=${A}\n".repeat(40_000));
     assert_eq!(evaluate(&[&text]).unwrap().secrets, ["a"]);
+}
+
+#[test]
+fn long_chain_of_overrides_is_evaluated() {
+    let files: Vec<String> = (0..1_000).map(|number| format!("V{number}=${{V{}:-end}}", number + 1)).collect();
+    let outcome = evaluate(&files.iter().map(String::as_str).collect::<Vec<_>>()).unwrap();
+    assert_eq!(outcome.variables["V0"], "end");
+}
+
+#[test]
+fn long_chain_reports_the_line_that_breaks_it() {
+    let text = format!("A=${{UNSET}}\n{}", "A=${A}\n".repeat(100));
+    assert!(evaluate(&[&text]).unwrap_err().starts_with("file0:1: cannot set A: no secret"));
+}
+
+#[test]
+fn expansions_of_all_files_share_a_limit() {
+    let large = format!("A={}", "a".repeat(500_000));
+    let files: Vec<&str> = [large.as_str()].into_iter().chain(["B=${A}"; 1_000]).collect();
+    assert!(evaluate(&files).map(drop).unwrap_err().contains("exceed 16 MiB"));
 }
