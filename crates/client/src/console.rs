@@ -3,10 +3,11 @@
 //! Requests and responses are the messages of `conclave.console.v1` and `conclave.identity.v1`.
 
 pub use proto::console::v1::{
-    AllowedPrincipal, CreateConsoleLinkRequest, CreateConsoleLinkResponse, CurrentPeriod, DescribeNodeLoadRequest,
-    DescribeNodeLoadResponse, DescribeSecretHistoryRequest, DescribeSecretHistoryResponse, ExplainOwnAccessRequest,
-    ExplainOwnAccessResponse, FoundSecret, ListAllowedPrincipalsRequest, ListAllowedPrincipalsResponse,
-    ListSecretFieldsRequest, ListSecretFieldsResponse, LoadSample, NumberedVersion, PreviewScheduleRequest,
+    AllowedPrincipal, BatchExplainOwnAccessRequest, BatchExplainOwnAccessResponse, CreateConsoleLinkRequest,
+    CreateConsoleLinkResponse, CurrentPeriod, DescribeNodeLoadRequest, DescribeNodeLoadResponse,
+    DescribeSecretHistoryRequest, DescribeSecretHistoryResponse, ExplainOwnAccessRequest, ExplainOwnAccessResponse,
+    FoundSecret, ListAllowedPrincipalsRequest, ListAllowedPrincipalsResponse, ListSecretFieldsRequest,
+    ListSecretFieldsResponse, LoadSample, NumberedVersion, PredictedDenial, PreviewScheduleRequest,
     PreviewScheduleResponse, ScheduleWindow, SearchSecretsRequest, SearchSecretsResponse,
 };
 pub use proto::identity::v1::{
@@ -32,6 +33,8 @@ services! {
         Read list_allowed_principals(ListAllowedPrincipalsRequest) -> ListAllowedPrincipalsResponse;
         /// Reports which actions on a secret the caller would be denied.
         Read explain_own_access(ExplainOwnAccessRequest) -> ExplainOwnAccessResponse;
+        /// Reports which actions on several secrets the caller would be denied.
+        Read batch_explain_own_access(BatchExplainOwnAccessRequest) -> BatchExplainOwnAccessResponse;
         /// Returns the next five windows of a rotation schedule.
         Read preview_schedule(PreviewScheduleRequest) -> PreviewScheduleResponse;
         /// Returns the load of the responding node.

@@ -22,6 +22,8 @@ pub const STAGING_LABELS_PER_REQUEST: usize = 20;
 pub const STAGING_LABELS_PER_SECRET: usize = 20;
 /// Default quota. Source: AWS Secrets Manager quotas.
 pub const SECRETS_PER_REGION: usize = 500_000;
+/// Secrets in one BatchExplainOwnAccess request.
+pub const EXPLAINED_SECRETS: usize = 250;
 /// Default quota, including unlabeled versions. Source: AWS Secrets Manager quotas ("about 100").
 pub const VERSIONS_PER_SECRET: usize = 100;
 /// A version up to this age is never removed, even if it is unlabeled. Source: the section on secret versions in the

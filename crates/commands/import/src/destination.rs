@@ -7,12 +7,14 @@ use client::{
     Client, CreateSecret, Error, ErrorCode, GetSecretValue, ListSecretVersionIds, PutResourcePolicy, PutSecretValue,
     SecretDescription, SecretValue, UpdateSecret, UpdateSecretVersionStage,
 };
-use inject::listing::predict_denial;
+use inject::Denials;
 
 use crate::backoff::{Retry, THROTTLE_TIMEOUT};
 use crate::decide::{Existing, Step, Versions, may_be_unfinished};
 use crate::secret::{Lineage, Secret, Version};
 use crate::value::are_equivalent;
+
+pub(crate) const READ_VALUE: &str = "secretsmanager:GetSecretValue";
 
 /// One secret's place in the cluster.
 pub(crate) struct Destination<'a> {
@@ -24,7 +26,7 @@ pub(crate) struct Destination<'a> {
 impl Destination<'_> {
     /// Returns the secret's state in the cluster, or `None` if it does not exist. Reads only what the comparison
     /// requires, so that a first import needs no permission to read values.
-    pub(crate) async fn inspect(&self) -> Result<Option<Existing>, Error> {
+    pub(crate) async fn inspect(&self, denials: &Denials) -> Result<Option<Existing>, Error> {
         let mut existing = match retry_throttled(|| self.client.describe_secret(self.name)).await {
             Err(error) if error.code() == Some(ErrorCode::ResourceNotFound) => return Ok(None),
             described => from_description(described?),
@@ -32,7 +34,7 @@ impl Destination<'_> {
         if existing.is_deleted {
             return Ok(Some(existing));
         }
-        existing.is_current = self.compare_current(&mut existing).await?;
+        existing.is_current = self.compare_current(&mut existing, denials).await?;
         let is_complete = self.secret.versions().all(|version| existing.versions.ids.contains(&version.id));
         if self.secret.lineage.has_stable_ids() && !is_complete {
             let request = ListSecretVersionIds::new(&existing.arn).include_deprecated();
@@ -48,7 +50,7 @@ impl Destination<'_> {
     }
 
     /// Returns whether the current version matches the source's. If not, records its value.
-    async fn compare_current(&self, existing: &mut Existing) -> Result<bool, Error> {
+    async fn compare_current(&self, existing: &mut Existing, denials: &Denials) -> Result<bool, Error> {
         let (id, wanted) = match (existing.versions.current(), self.secret.current()) {
             (Some(id), Some(wanted)) => (id, wanted),
             (id, wanted) => return Ok(id.is_none() && wanted.is_none()),
@@ -57,7 +59,7 @@ impl Destination<'_> {
         let has_same_id = *id == wanted.id;
         // Two versions of one secret can have the same value, and both must be imported.
         if lineage.has_stable_ids() && lineage.contains(id) && !has_same_id {
-            existing.value = self.read_if_possible(&existing.arn, id).await?.map(Arc::new);
+            existing.value = self.read_if_possible(&existing.arn, id, denials).await?.map(Arc::new);
             return Ok(false);
         }
         if has_same_id && matches!(lineage, Lineage::Versioned(_)) {
@@ -76,8 +78,13 @@ impl Destination<'_> {
     }
 
     /// Reads a value that an update can do without. The plan reports it if there is none.
-    async fn read_if_possible(&self, arn: &str, version_id: &str) -> Result<Option<SecretValue>, Error> {
-        if retry_throttled(|| predict_denial(self.client, "secretsmanager:GetSecretValue", arn)).await?.is_some() {
+    async fn read_if_possible(
+        &self,
+        arn: &str,
+        version_id: &str,
+        denials: &Denials,
+    ) -> Result<Option<SecretValue>, Error> {
+        if retry_throttled(|| denials.predict(READ_VALUE, self.name)).await?.is_some() {
             return Ok(None);
         }
         let request = GetSecretValue::new(arn).version_id(version_id);

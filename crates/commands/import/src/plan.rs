@@ -7,10 +7,11 @@ use client::sessions::GetCallerIdentityRequest;
 use client::{Client, Error, ErrorCode};
 use diff::KeyChanges;
 use futures_util::{StreamExt, TryStreamExt, stream};
+use inject::Denials;
 use inject::json::JsonObject;
 
 use crate::decide::{Decision, Existing, OnConflict, Step, decide};
-use crate::destination::{Destination, is_fatal, retry_throttled};
+use crate::destination::{Destination, READ_VALUE, is_fatal, retry_throttled};
 use crate::merge::{keep_types, merge};
 use crate::prepare::{Naming, prepare};
 use crate::progress::Progress;
@@ -67,7 +68,9 @@ impl Plan {
         let mut entries = prepare(entries, &options.naming, options.drops_tags);
         warn_about_policies(client, &mut entries).await?;
         progress.start(entries.len());
-        let items = stream::iter(entries).map(|(name, entry)| Item::new(client, name, entry, options.on_conflict));
+        let denials = &Denials::new(client, &[READ_VALUE], entries.iter().map(|(name, _)| name.clone()).collect());
+        let items =
+            stream::iter(entries).map(|(name, entry)| Item::new(client, denials, name, entry, options.on_conflict));
         let items = items.buffer_unordered(MAX_IN_FLIGHT).inspect(|_| progress.advance(1));
         let mut items: Vec<Item> = items.try_collect().await?;
         items.sort_by(|a, b| a.outcome.source.cmp(&b.outcome.source));
@@ -123,14 +126,20 @@ impl Plan {
 }
 
 impl Item {
-    async fn new(client: &Client, name: String, entry: Entry, on_conflict: OnConflict) -> Result<Self, Error> {
+    async fn new(
+        client: &Client,
+        denials: &Denials,
+        name: String,
+        entry: Entry,
+        on_conflict: OnConflict,
+    ) -> Result<Self, Error> {
         let Entry { source, content, mut warnings } = entry;
         let mut error = None;
         let (secret, existing, mut decision) = match content {
             Content::Skipped(reason) => (Box::default(), None, Decision::leave(Action::Skip, reason)),
             Content::Failed(reason) => (Box::default(), None, Decision::leave(Action::Fail, reason)),
             Content::Secret(mut secret) => {
-                let mut inspected = Destination { client, name: &name, secret: &secret }.inspect().await;
+                let mut inspected = Destination { client, name: &name, secret: &secret }.inspect(denials).await;
                 let decision = match &mut inspected {
                     Ok(Some(existing)) if on_conflict == OnConflict::Merge => decide_merge(&mut secret, existing),
                     Ok(Some(existing)) if on_conflict == OnConflict::Update => {

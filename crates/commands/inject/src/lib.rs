@@ -4,6 +4,7 @@
 //! and follows changes to the secrets. It does not print anything, and its errors never quote a value.
 
 mod changes;
+mod denials;
 pub mod fetch;
 pub mod file;
 pub mod follow;
@@ -16,6 +17,7 @@ mod template;
 pub mod variables;
 
 pub use crate::changes::Changes;
+pub use crate::denials::Denials;
 pub use crate::reference::{Reference, SCHEME, Source, Version};
 pub use crate::reload::Reload;
 pub use crate::template::{Rendered, Snapshot, Template};

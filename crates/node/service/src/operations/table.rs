@@ -471,6 +471,7 @@ operations! {
     read secrets::DescribeSecretHistory;
     read secrets::ListSecretFields;
     read secrets::ExplainOwnAccess;
+    read secrets::BatchExplainOwnAccess;
     read secrets::PreviewSchedule;
     administer admin::node_load::DescribeNodeLoad;
 

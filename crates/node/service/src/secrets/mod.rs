@@ -37,7 +37,7 @@ mod versions;
 mod walk;
 pub(crate) mod watch;
 
-pub(crate) use access::ExplainOwnAccess;
+pub(crate) use access::{BatchExplainOwnAccess, ExplainOwnAccess};
 pub(crate) use batch_get::BatchGetSecretValue;
 pub(crate) use create::CreateSecret;
 pub(crate) use date_index::DateOrders;

@@ -3,7 +3,7 @@
 use std::io::{self, Write};
 
 use client::{Client, Watch, WatchEvent, WatchSecrets, WatchedSecret};
-use inject::listing::predict_denial;
+use inject::Denials;
 use serde_json::{Map, Value, json};
 use tokio::signal::ctrl_c;
 use types::report::Usage;
@@ -14,8 +14,9 @@ use crate::output::{Output, note, stdio, warn};
 
 const NOTHING_TO_WATCH: &str = "nothing to watch: specify secret names or --prefix; --prefix \"\" matches all secrets";
 const VALUES_REQUIRE_JSON: &str = "--values requires --output json";
-/// Maximum number of missing secrets that get a hint, which costs a request.
+/// Maximum number of missing secrets that get a hint.
 const MAX_HINTS: usize = 10;
+const READ_VALUE: &str = "secretsmanager:GetSecretValue";
 
 pub(crate) struct WatchOptions {
     pub(crate) secret_ids: Vec<String>,
@@ -69,9 +70,11 @@ async fn report_missing(client: &Client, missing: &[String]) {
     for secret_id in missing {
         warn(&format!("{secret_id} is missing or not permitted. It will be reported if it appears"));
     }
-    for secret_id in missing.iter().take(MAX_HINTS) {
+    let hinted = &missing[..missing.len().min(MAX_HINTS)];
+    let denials = Denials::new(client, &[READ_VALUE], hinted.to_vec());
+    for secret_id in hinted {
         // The watch reports an outage itself.
-        let Ok(denial) = predict_denial(client, "secretsmanager:GetSecretValue", secret_id).await else { return };
+        let Ok(denial) = denials.predict(READ_VALUE, secret_id).await else { return };
         if let Some(hint) = denial.and_then(|message| grant::for_message(&message, Need::DeniedAction)) {
             note(&format!("hint: {hint}"));
         }

@@ -81,7 +81,9 @@ pub(crate) fn subject(action: &str) -> Option<Subject> {
     use Subject::{Caller, Cluster, Nothing, Parameter};
     Some(match action.split_once(':')? {
         ("secretsmanager", "CreateSecret") => Parameter(SECRET, "name"),
-        ("secretsmanager", "BatchGetSecretValue") => Parameter(SECRET, "secretIdList"),
+        ("secretsmanager", "BatchGetSecretValue") | ("conclave", "ExplainOwnAccess") => {
+            Parameter(SECRET, "secretIdList")
+        }
         ("iam", "CreatePolicy") => Parameter(POLICY, "policyName"),
         ("iam", "CreateOpenIDConnectProvider") => Parameter(PROVIDER, "url"),
         ("kms", "ListRetirableGrants") => Parameter(OTHER, "retiringPrincipal"),

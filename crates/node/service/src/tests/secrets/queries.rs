@@ -1,14 +1,14 @@
 //! Tests of the console's queries. A user search has no RPC, so tests that iterate over `api::OPERATIONS` miss it.
 
-use api::console::ListSecretFieldsInput;
+use api::console::{BatchExplainOwnAccessInput, ListSecretFieldsInput};
 use api::{Output, Value, Writer};
 use types::{ApiError, ErrorCode, IdentityKind};
 
 use crate::UserSearch;
 use crate::iam::user_search::SearchUsers;
 use crate::pipeline::{Call, DynRead};
-use crate::secrets::ListSecretFields;
 use crate::secrets::changed_keys::{ChangedKeysQuery, ListChangedKeys};
+use crate::secrets::{BatchExplainOwnAccess, ListSecretFields};
 use crate::tests::sign_in::session::code;
 use crate::tests::support::principals::{People, id};
 use crate::tests::support::world::{text, token};
@@ -164,4 +164,24 @@ async fn user_search_shows_only_permitted_details() {
     let found = run(&people, users).await.unwrap();
     let names: Vec<_> = found.split(' ').map(|field| field.split('=').next().unwrap()).collect();
     assert_eq!(names.join(" "), "UserName Arn CreateDate UserName Arn CreateDate MfaDeviceCount TotalCount");
+}
+
+#[tokio::test]
+async fn batch_predicts_the_denials_of_each_secret() {
+    let people = People::new();
+    people.world.create("dev/db", Some("value")).await.unwrap();
+    people.world.create("prod/db", Some("value")).await.unwrap();
+    people.allow("secretsmanager:GetSecretValue", "arn:aws:secretsmanager:*:*:secret:dev/*");
+    let explain = async |secret_ids: &[&str]| {
+        let input = BatchExplainOwnAccessInput {
+            secret_id_list: Some(secret_ids.iter().copied().map(str::to_owned).collect()),
+            action_names: Some(vec!["secretsmanager:GetSecretValue".to_owned()]),
+        };
+        run(&people, Box::new(Call::<BatchExplainOwnAccess>::new(input))).await
+    };
+
+    let denials = explain(&["dev/db", "prod/db", "dev/missing", "prod/missing"]).await.unwrap();
+    let denied: Vec<_> = denials.split(' ').filter_map(|field| field.strip_prefix("SecretId=")).collect();
+    assert_eq!(denied, ["prod/db", "prod/missing"]);
+    assert_eq!(code(explain(&["dev/db"; 251]).await), Some(ErrorCode::Validation));
 }

@@ -5,16 +5,19 @@ use std::collections::BTreeSet;
 use anyhow::Context;
 use client::{Client, Error, ErrorCode, Reason, SecretValue};
 use diff::folder::{self, Content, Finding, Side, Status};
+use futures_util::future::try_join;
 use futures_util::{StreamExt, TryStreamExt, stream};
+use inject::Denials;
 use inject::listing::{Filter, LIMITED, Listing, covers, predict_denial};
 use types::SecretName;
 
 use super::keys::{self, Keys};
 use crate::error::not_found;
-use crate::output::note;
+use crate::output::{note, progress};
 
-/// Maximum number of secrets that are compared concurrently.
-const MAX_IN_FLIGHT: usize = 16;
+/// Maximum number of pairs of secrets that are compared concurrently.
+const MAX_IN_FLIGHT: usize = 32;
+const READ_VALUE: &str = "secretsmanager:GetSecretValue";
 
 pub(super) struct Folder {
     pub(super) path: String,
@@ -49,9 +52,12 @@ pub(super) async fn compare(
         let which = if empty.is_limited { "secrets that you can list" } else { "secrets" };
         note(&format!("there are no {which} in {}: check the name and the region", empty.path));
     }
-    let rows = stream::iter(first.names.union(&second.names)).map(|name| async move {
-        let in_first = first.read(client, name, keys_only).await?;
-        let in_second = second.read(client, name, keys_only).await?;
+    let names: Vec<&String> = first.names.union(&second.names).collect();
+    let secrets = names.iter().flat_map(|name| [first.secret(name), second.secret(name)]).flatten().collect();
+    let denials = &Denials::new(client, &[READ_VALUE], secrets);
+    let rows = stream::iter(names).map(|name| async move {
+        let [in_first, in_second] = [first, second].map(|folder| folder.read(client, denials, name, keys_only));
+        let (in_first, in_second) = try_join(in_first, in_second).await?;
         let findings = match (&in_first, &in_second) {
             (Stored::Keys(first), Stored::Keys(second)) => {
                 first.compare(second, client).await.with_context(|| format!("cannot compare {name}"))?
@@ -69,7 +75,7 @@ pub(super) async fn compare(
         };
         anyhow::Ok(findings.into_iter().map(row).collect::<Vec<_>>())
     });
-    rows.buffered(MAX_IN_FLIGHT).try_concat().await
+    progress::tracked("Comparing", " secrets", rows.buffered(MAX_IN_FLIGHT)).try_concat().await
 }
 
 impl Folder {
@@ -99,13 +105,17 @@ impl Folder {
         Ok(Self { path: path.to_owned(), names, is_limited, denial })
     }
 
-    async fn read(&self, client: &Client, name: &str, keys_only: bool) -> anyhow::Result<Stored> {
+    /// Returns the full name of a secret, unless the folder is known to lack it.
+    fn secret(&self, name: &str) -> Option<String> {
         let secret = format!("{}{name}", self.path);
         let may_be_hidden = self.is_limited && SecretName::parse(&secret).is_ok();
-        if !self.names.contains(name) && !may_be_hidden {
-            return Ok(Stored::Missing);
-        }
-        Box::pin(Stored::read(client, &secret, keys_only)).await.with_context(|| format!("cannot read {secret}"))
+        (self.names.contains(name) || may_be_hidden).then_some(secret)
+    }
+
+    async fn read(&self, client: &Client, denials: &Denials, name: &str, keys_only: bool) -> anyhow::Result<Stored> {
+        let Some(secret) = self.secret(name) else { return Ok(Stored::Missing) };
+        let stored = Box::pin(Stored::read(client, denials, &secret, keys_only)).await;
+        stored.with_context(|| format!("cannot read {secret}"))
     }
 }
 
@@ -118,8 +128,8 @@ enum Stored {
 }
 
 impl Stored {
-    async fn read(client: &Client, secret: &str, keys_only: bool) -> Result<Self, Error> {
-        if let Some(denial) = predict_denial(client, "secretsmanager:GetSecretValue", secret).await? {
+    async fn read(client: &Client, denials: &Denials, secret: &str, keys_only: bool) -> Result<Self, Error> {
+        if let Some(denial) = denials.predict(READ_VALUE, secret).await? {
             return Ok(Self::Unreadable(denial));
         }
         let result = if keys_only {

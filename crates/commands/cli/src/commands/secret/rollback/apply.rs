@@ -1,4 +1,4 @@
-//! Applies the plan of a rollback, one secret at a time. Each step leaves a state from which a new plan can continue.
+//! Applies the plan of a rollback, separately for each secret. Each step leaves a state from which a new plan can continue.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -8,6 +8,7 @@ use futures_util::{StreamExt, stream};
 use super::MAX_IN_FLIGHT;
 use super::item::{Change, Item};
 use crate::commands::secret::history::CURRENT;
+use crate::output::progress;
 
 /// Updates each item to say what was done.
 ///
@@ -15,7 +16,8 @@ use crate::commands::secret::history::CURRENT;
 /// Stops if the cluster is unavailable or the outcome of a write is unknown.
 pub(super) async fn apply(client: &Client, items: &mut [Item]) -> Result<(), Error> {
     let stop = &AtomicBool::new(false);
-    let writes = stream::iter(items.iter_mut().filter(|item| item.has_changes())).map(|item| async move {
+    let changed: Vec<&mut Item> = items.iter_mut().filter(|item| item.has_changes()).collect();
+    let writes = stream::iter(changed).map(|item| async move {
         if stop.load(Ordering::Relaxed) {
             item.skip("pending", "not attempted".to_owned());
             return Ok(());
@@ -36,7 +38,8 @@ pub(super) async fn apply(client: &Client, items: &mut [Item]) -> Result<(), Err
         }
         Ok(())
     });
-    let results: Vec<_> = writes.buffer_unordered(MAX_IN_FLIGHT).collect().await;
+    let results: Vec<_> =
+        progress::tracked("Writing", " secrets", writes.buffer_unordered(MAX_IN_FLIGHT)).collect().await;
     results.into_iter().collect()
 }
 

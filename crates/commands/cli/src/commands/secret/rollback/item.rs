@@ -7,13 +7,21 @@ use client::console::{CurrentPeriod, DescribeSecretHistoryRequest, DescribeSecre
 use client::identity::Timestamp;
 use client::{Client, Error, GetSecretValue, SecretDescription, SecretValue};
 use diff::KeyChanges;
-use inject::listing::{Listed, predict_denial};
+use inject::Denials;
+use inject::listing::Listed;
 use types::shell::quoted;
 
 use super::moment::Moment;
 use super::undo::{Snapshot, Transition};
 use crate::commands::secret::history::{CURRENT, labeled};
 use crate::output::format::date;
+
+const READ: &str = "secretsmanager:GetSecretValue";
+const RESTORE: &str = "secretsmanager:RestoreSecret";
+const MOVE_LABEL: &str = "secretsmanager:UpdateSecretVersionStage";
+const DELETE: &str = "secretsmanager:DeleteSecret";
+/// The actions whose denials a plan can depend on.
+pub(super) const ACTIONS: [&str; 4] = [READ, RESTORE, MOVE_LABEL, DELETE];
 
 /// The plan for one secret and, once it has been applied, the outcome.
 pub(super) struct Item {
@@ -58,9 +66,16 @@ struct Facts {
     history: DescribeSecretHistoryResponse,
 }
 
+/// What the caller may do with a secret.
+struct Access<'a> {
+    denials: &'a Denials,
+    secret_id: String,
+}
+
 impl Item {
     pub(super) async fn returning_to(
         client: &Client,
+        denials: &Denials,
         secret: Listed,
         at: Moment,
         margin: Duration,
@@ -73,13 +88,15 @@ impl Item {
         if last_changed.is_some_and(|changed| changed + margin <= at.time()) {
             return Ok(item);
         }
-        let decided = Box::pin(item.decide_for_time(client, secret, at, margin)).await;
+        let access = Access { denials, secret_id: secret_id(&secret) };
+        let decided = Box::pin(item.decide_for_time(client, &access, secret, at, margin)).await;
         item.settle(decided)
     }
 
-    pub(super) async fn undoing(client: &Client, transition: Transition) -> anyhow::Result<Self> {
+    pub(super) async fn undoing(client: &Client, denials: &Denials, transition: Transition) -> anyhow::Result<Self> {
         let mut item = Self::new(&transition.name, None);
-        let decided = Box::pin(item.decide_undo(client, &transition)).await;
+        let access = Access { denials, secret_id: transition.name.clone() };
+        let decided = Box::pin(item.decide_undo(client, &access, &transition)).await;
         item.settle(decided)
     }
 
@@ -155,6 +172,7 @@ impl Item {
     async fn decide_for_time(
         &mut self,
         client: &Client,
+        access: &Access<'_>,
         secret: Listed,
         at: Moment,
         margin: Duration,
@@ -184,7 +202,7 @@ impl Item {
             ("version", Some(number)) => {
                 self.restores = is_deleted;
                 match facts.history.versions.iter().find(|version| version.number == number) {
-                    Some(wanted) => Box::pin(self.choose(client, &facts, wanted)).await?,
+                    Some(wanted) => Box::pin(self.choose(client, access, &facts, wanted)).await?,
                     None if was_rotated || facts.rotates() => self.skip_rotated(None),
                     None => {
                         let advice = recover_command(&self.name, at);
@@ -196,10 +214,15 @@ impl Item {
             _ if was_rotated || facts.rotates() => self.skip_rotated(None),
             _ => self.block("unknown", unknown_advice(&self.name, is_deleted)),
         }
-        Box::pin(self.check_access(client)).await
+        Box::pin(self.check_access(access)).await
     }
 
-    async fn decide_undo(&mut self, client: &Client, transition: &Transition) -> Result<(), Error> {
+    async fn decide_undo(
+        &mut self,
+        client: &Client,
+        access: &Access<'_>,
+        transition: &Transition,
+    ) -> Result<(), Error> {
         let facts = self.load(client, client.describe_secret(&transition.name).await?).await?;
         let is_deleted = facts.secret.deleted_date.is_some();
         if !transition.accounts_for(Snapshot::new(self.current.as_ref(), is_deleted)) {
@@ -211,15 +234,21 @@ impl Item {
         self.deletes = !is_deleted && before.is_deleted;
         if !before.has_version(self.current.as_ref()) {
             match facts.history.versions.iter().find(|version| before.has_version(Some(&version.version_id))) {
-                Some(wanted) => Box::pin(self.choose(client, &facts, wanted)).await?,
+                Some(wanted) => Box::pin(self.choose(client, access, &facts, wanted)).await?,
                 None => self.skip("evicted", "its earlier version is no longer stored".to_owned()),
             }
         }
-        Box::pin(self.check_access(client)).await
+        Box::pin(self.check_access(access)).await
     }
 
     /// Plans to make `to` current.
-    async fn choose(&mut self, client: &Client, facts: &Facts, to: &NumberedVersion) -> Result<(), Error> {
+    async fn choose(
+        &mut self,
+        client: &Client,
+        access: &Access<'_>,
+        facts: &Facts,
+        to: &NumberedVersion,
+    ) -> Result<(), Error> {
         let from = labeled(&facts.history.versions, CURRENT).filter(|current| current.number != to.number);
         if to.replaced_by_rotation || from.is_some() && facts.rotates() {
             self.skip_rotated(Some(to.number));
@@ -228,7 +257,7 @@ impl Item {
         let Some(from) = from else { return Ok(()) };
         let secret = &facts.secret;
         let mut keys = None;
-        if !self.restores && predict_denial(client, "secretsmanager:GetSecretValue", &self.arn).await?.is_none() {
+        if !self.restores && access.denial(READ).await?.is_none() {
             // A version that cannot be decrypted must not become current, but it may be replaced.
             let after = read(client, &self.arn, to).await?;
             match read(client, &self.arn, from).await {
@@ -246,14 +275,10 @@ impl Item {
     }
 
     /// Keeps the plan from promising a change that the caller may not make.
-    async fn check_access(&mut self, client: &Client) -> Result<(), Error> {
-        let actions = [
-            (self.restores, "RestoreSecret"),
-            (self.change.is_some(), "UpdateSecretVersionStage"),
-            (self.deletes, "DeleteSecret"),
-        ];
+    async fn check_access(&mut self, access: &Access<'_>) -> Result<(), Error> {
+        let actions = [(self.restores, RESTORE), (self.change.is_some(), MOVE_LABEL), (self.deletes, DELETE)];
         for (_, action) in actions.into_iter().filter(|(is_needed, _)| *is_needed) {
-            if let Some(denial) = predict_denial(client, &format!("secretsmanager:{action}"), &self.arn).await? {
+            if let Some(denial) = access.denial(action).await? {
                 self.skip("denied", denial);
                 break;
             }
@@ -276,6 +301,20 @@ impl Item {
 impl Facts {
     fn rotates(&self) -> bool {
         self.history.resumes_rotation || self.secret.rotation.as_ref().is_some_and(|rotation| rotation.enabled)
+    }
+}
+
+impl Access<'_> {
+    async fn denial(&self, action: &str) -> Result<Option<String>, Error> {
+        self.denials.predict(action, &self.secret_id).await
+    }
+}
+
+/// Returns the ARN, if the listing has it. A secret in another account cannot be found by its name.
+pub(super) fn secret_id(secret: &Listed) -> String {
+    match secret {
+        Listed::Described(secret) => secret.arn.clone(),
+        Listed::Found(secret) => secret.name.clone(),
     }
 }
 

@@ -31,7 +31,7 @@ use crate::period::{AgeOrTime, Written};
 use crate::prompt;
 
 /// Maximum number of secrets that are planned or changed concurrently.
-const MAX_IN_FLIGHT: usize = 16;
+const MAX_IN_FLIGHT: usize = 64;
 /// How much earlier the user may have seen the plan for an age.
 const AGE_DRIFT: Duration = Duration::from_mins(15);
 

@@ -4,15 +4,17 @@ use std::time::Duration;
 
 use client::{Client, Error, ErrorCode};
 use futures_util::{StreamExt, TryStreamExt, stream};
+use inject::Denials;
 use inject::listing::{Filter, Listed, Listing, predict_denial};
 use types::shell::quoted;
 
 use super::MAX_IN_FLIGHT;
-use super::item::{Item, recover_command};
+use super::item::{ACTIONS, Item, recover_command, secret_id};
 use super::moment::Moment;
 use super::undo::Transition;
 use crate::error::{not_found, with_hint};
 use crate::output::format::date;
+use crate::output::progress;
 use crate::repeat;
 
 pub(super) struct Plan {
@@ -45,14 +47,17 @@ impl Plan {
             let secret = client.describe_secret(target).await.map_err(|error| explain_missing(error, target, at))?;
             (vec![Listed::Described(Box::new(secret))], None)
         };
-        let items = stream::iter(secrets).map(|secret| Box::pin(Item::returning_to(client, secret, at, margin)));
-        let items = items.buffered(MAX_IN_FLIGHT).try_collect().await?;
+        let denials = &Denials::new(client, &ACTIONS, secrets.iter().map(secret_id).collect());
+        let items =
+            stream::iter(secrets).map(|secret| Box::pin(Item::returning_to(client, denials, secret, at, margin)));
+        let items = progress::tracked("Planning", " secrets", items.buffered(MAX_IN_FLIGHT)).try_collect().await?;
         Ok(Self { goal: Goal::Time { target: target.to_owned(), at }, items, denial })
     }
 
     pub(super) async fn undoing(client: &Client, transitions: Vec<Transition>) -> anyhow::Result<Self> {
-        let items = stream::iter(transitions.clone()).map(|transition| Box::pin(Item::undoing(client, transition)));
-        let items = items.buffered(MAX_IN_FLIGHT).try_collect().await?;
+        let denials = &Denials::new(client, &ACTIONS, transitions.iter().map(|it| it.name.clone()).collect());
+        let items = stream::iter(transitions.clone()).map(|it| Box::pin(Item::undoing(client, denials, it)));
+        let items = progress::tracked("Planning", " secrets", items.buffered(MAX_IN_FLIGHT)).try_collect().await?;
         Ok(Self { goal: Goal::Undo(transitions), items, denial: None })
     }
 

@@ -4,7 +4,8 @@
 //! resources, or that it does not refer to any.
 
 use api::console::{
-    DescribeSecretHistoryInput, ExplainOwnAccessInput, ListAllowedPrincipalsInput, ListSecretFieldsInput,
+    BatchExplainOwnAccessInput, DescribeSecretHistoryInput, ExplainOwnAccessInput, ListAllowedPrincipalsInput,
+    ListSecretFieldsInput,
 };
 use api::login_profiles::{DeleteLoginProfileInput, GetLoginProfileInput};
 use api::monitoring::{self, DeleteAlarmsInput, DisableAlarmActionsInput, EnableAlarmActionsInput, SetAlarmStateInput};
@@ -405,6 +406,7 @@ matrix! {
     read s::ListSecretFields: ListSecretFieldsInput { secret_id: SECRET } made;
     read i::ListAllowedPrincipals: ListAllowedPrincipalsInput { secret_id: SECRET } made;
     read s::ExplainOwnAccess: ExplainOwnAccessInput { secret_id: SECRET, action_names: SECRET_ACTIONS };
+    read s::BatchExplainOwnAccess: BatchExplainOwnAccessInput { secret_id_list: |things| vec![SECRET(things)], action_names: SECRET_ACTIONS };
 
     write m::SetAlarmState: SetAlarmStateInput { alarm_name: ALARM, state_value: |_| "OK".to_owned(), state_reason: INLINE };
     write m::EnableAlarmActions: EnableAlarmActionsInput { alarm_names: ALARMS };
