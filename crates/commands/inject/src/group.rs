@@ -9,8 +9,10 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
+use futures_util::{StreamExt, TryStreamExt, stream};
 use tokio::task::spawn_blocking;
 
+use crate::fetch::MAX_IN_FLIGHT;
 use crate::file::{self, Compare, FileOptions, Written};
 use crate::{Reload, Rendered, Snapshot, Template};
 
@@ -96,12 +98,8 @@ impl FileGroup {
 
     /// Brings all files up to date, without running the command. Returns one result per file.
     pub async fn write(&mut self, snapshot: &Snapshot) -> Result<Vec<Written>, UpdateError> {
-        let mut outputs = Vec::new();
-        for file in &self.files {
-            let rendered = file.template.render(snapshot, Some(&file.path)).await;
-            let rendered = rendered.map_err(failed(file.id, Stage::Render))?;
-            outputs.push(Output { id: file.id, path: file.path.clone(), options: file.options, rendered });
-        }
+        let renderings: Vec<_> = self.files.iter().map(|file| render(file, snapshot)).collect();
+        let outputs: Vec<Output> = stream::iter(renderings).buffered(MAX_IN_FLIGHT).try_collect().await?;
         self.secrets = outputs.iter().flat_map(|output| output.rendered.secret_ids()).collect();
         let compare = self.compare;
         let has_reload = self.reload.is_some();
@@ -138,6 +136,11 @@ impl FileGroup {
     fn first_id(&self) -> usize {
         self.files[0].id
     }
+}
+
+async fn render(file: &RenderedFile, snapshot: &Snapshot) -> Result<Output, UpdateError> {
+    let rendered = file.template.render(snapshot, Some(&file.path)).await.map_err(failed(file.id, Stage::Render))?;
+    Ok(Output { id: file.id, path: file.path.clone(), options: file.options, rendered })
 }
 
 /// If `is_marked` is given, creates the markers before it replaces any file, and sets the flag.

@@ -16,6 +16,7 @@ use super::export::print_document;
 use super::{block_on, connect};
 use crate::connection::Connection;
 use crate::error::suggest_grant;
+use crate::output::progress::Progress;
 use crate::output::{Output, note, stdio, warn};
 
 const UNIX_OPTIONS: &str = "--mode, --owner, --group and --on-change are not available on Windows";
@@ -60,13 +61,18 @@ pub fn run(args: &RenderArgs, output: Output) -> anyhow::Result<()> {
     block_on(async {
         let client = connect(&args.connection)?;
         let snapshot = Snapshot::new(&client);
+        let counted = snapshot.clone();
+        let progress = Progress::if_slow("Reading", " secrets", move || (counted.reads(), None));
         let Some(path) = args.out.as_ref().filter(|_| !args.check) else {
-            return print(&template.render(&snapshot, args.out.as_deref()).await?, args.check, output);
+            let rendered = template.render(&snapshot, args.out.as_deref()).await?;
+            drop(progress);
+            return print(&rendered, args.check, output);
         };
         let options = FileOptions { mode: args.mode.unwrap_or(0o600), owner: args.owner, group: args.group };
         let file = RenderedFile { id: 0, template_path: args.template.clone(), template, path: path.clone(), options };
         let mut group = FileGroup::new(file, reload);
         let written = group.write(&snapshot).await.map_err(|failure| failure.error)?;
+        drop(progress);
         drop(snapshot);
         let is_changed = written.iter().any(|written| written.is_changed);
         let json = json!({ "Path": path.to_string_lossy(), "Changed": is_changed, "Secrets": group.secrets() });

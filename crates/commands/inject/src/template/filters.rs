@@ -6,7 +6,7 @@ use minijinja::value::{Rest, ValueKind};
 use minijinja::{Environment, Error, ErrorKind, State, Value};
 use types::text::strip_byte_order_mark;
 
-use super::printer::Printer;
+use super::printer::{Printer, joined};
 use super::value::{Json, prefer_text};
 
 /// The kind of this crate's own errors, whose details never quote a value.
@@ -47,7 +47,7 @@ pub(super) fn register(environment: &mut Environment<'_>, printer: &Printer) {
         let text = |value: &Value| {
             if value.is_undefined() { state.format(value.clone()) } else { concatenator.inserted(value) }
         };
-        operands.iter().map(text).collect::<Result<String, _>>()
+        joined(operands.iter().map(text), "")
     });
     environment.add_filter(ITERABLE, iterable);
     environment.add_filter("b64decode", move |value: &Value| b64decode(&decoder, value));
@@ -91,9 +91,7 @@ fn nested_json(printer: &Printer, value: &Value, depth: usize) -> Result<String,
         return Ok(strip_byte_order_mark(&json.raw).trim().to_owned());
     }
     let nested = |value: Value| nested_json(printer, &value, depth + 1);
-    let list = |element: &dyn Fn(Value) -> Result<String, Error>| {
-        value.try_iter()?.map(element).collect::<Result<Vec<_>, _>>().map(|all| all.join(","))
-    };
+    let list = |element: &dyn Fn(Value) -> Result<String, Error>| joined(value.try_iter()?.map(element), ",");
     let field = |key: Value| Ok(format!("{}:{}", nested(printer.text(&key)?.into())?, nested(value.get_item(&key)?)?));
     match value.kind() {
         _ if depth > MAX_DEPTH => Err(Error::new(UNREPRESENTABLE, "the value is nested too deeply")),
@@ -128,9 +126,8 @@ fn join(printer: &Printer, value: &Value, separator: &[Value]) -> Result<String,
     if value.is_undefined() {
         return Err(ErrorKind::UndefinedError.into());
     }
-    let elements =
-        iterable(value)?.try_iter()?.map(|element| printer.inserted(&element)).collect::<Result<Vec<_>, _>>()?;
-    Ok(elements.join(&separator.first().map(|separator| printer.text(separator)).transpose()?.unwrap_or_default()))
+    let separator = separator.first().map(|separator| printer.text(separator)).transpose()?.unwrap_or_default();
+    joined(iterable(value)?.try_iter()?.map(|element| printer.inserted(&element)), &separator)
 }
 
 /// Replaces the built-in filter, which keeps `/` and so breaks a password in a URL.

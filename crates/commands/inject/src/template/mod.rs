@@ -2,21 +2,24 @@
 
 mod builtins;
 mod filters;
+mod lookahead;
 mod printer;
+mod reads;
 mod rewrite;
 mod slots;
+mod snapshot;
 mod syntax;
 #[cfg(test)]
 mod tests;
 mod value;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
 
-use anyhow::{Context, anyhow, ensure};
-use client::{Client, SecretValue};
+use anyhow::{Context, anyhow};
+use client::SecretValue;
 use minijinja::machinery::{self, CodeGenerator};
 use minijinja::syntax::SyntaxConfig;
 use minijinja::value::Kwargs;
@@ -26,14 +29,14 @@ use tokio::runtime::Handle;
 use zeroize::Zeroizing;
 
 use self::printer::Printer;
+use self::reads::{Reads, raw_option};
 use self::slots::Pass;
+pub use self::snapshot::Snapshot;
 use self::syntax::Syntax;
-use crate::{Reference, Source, fetch, json, variables};
+use crate::Source;
 
 /// Maximum number of instructions that one rendering may execute.
 const MAX_INSTRUCTIONS: u64 = 10_000_000;
-/// Maximum number of secrets that one template may read.
-const MAX_SECRETS: usize = 10_000;
 const UNTRACEABLE: &str = "cannot percent-encode a value in a URL of this template: apply the urlencode filter to it";
 
 /// A template with valid syntax.
@@ -64,43 +67,6 @@ impl fmt::Debug for Rendered {
     }
 }
 
-/// Reads secrets for several templates. Each secret keeps the value that was read first, so that a certificate and its
-/// key come from the same version even if they are in different files.
-#[derive(Clone, Debug)]
-pub struct Snapshot {
-    client: Client,
-    values: Arc<Mutex<BTreeMap<Source, SecretValue>>>,
-}
-
-impl Snapshot {
-    pub fn new(client: &Client) -> Self {
-        Self { client: client.clone(), values: Arc::default() }
-    }
-
-    async fn read(&self, source: &Source) -> anyhow::Result<SecretValue> {
-        if let Some(value) = self.values.lock().get(source) {
-            return Ok(copy(value));
-        }
-        let value = fetch::read(&self.client, source).await?.value;
-        Ok(copy(self.values.lock().entry(source.clone()).or_insert(value)))
-    }
-}
-
-fn copy(value: &SecretValue) -> SecretValue {
-    value.expose_str().map_or_else(|| SecretValue::binary(value.expose_bytes()), SecretValue::string)
-}
-
-/// The state of one rendering.
-#[derive(Default)]
-struct Reads {
-    /// Each secret is read once, so that a user name and a password always come from the same version.
-    values: BTreeMap<Source, SecretValue>,
-    /// The cause of a failed `secret()` call, kept intact so that callers can inspect it.
-    failure: Option<anyhow::Error>,
-    /// Set after the first rendering. The name of any other secret would come from a placeholder.
-    is_complete: bool,
-}
-
 /// The key that a template most recently failed to find, and the message for it.
 type MissingKey = Arc<Mutex<Option<(String, String)>>>;
 
@@ -128,11 +94,11 @@ impl Template {
         let path = path.map(Path::to_owned);
         let snapshot = snapshot.clone();
         let runtime = Handle::current();
-        let read = move |source: &Source| runtime.block_on(snapshot.read(source));
+        let read = move |sources: &[Source]| runtime.block_on(snapshot.read_all(sources));
         tokio::task::spawn_blocking(move || template.render_with(path.as_deref(), read)).await?
     }
 
-    /// Renders the template, calling `read` once for each secret that it uses.
+    /// Renders the template, passing each secret that it uses to `read` once.
     ///
     /// # Errors
     /// Fails with the template's name and line if a secret, key or variable is missing, or if a value would not
@@ -140,27 +106,25 @@ impl Template {
     fn render_with(
         &self,
         path: Option<&Path>,
-        read: impl Fn(&Source) -> anyhow::Result<SecretValue> + Send + Sync + 'static,
+        read: impl Fn(&[Source]) -> Vec<anyhow::Result<SecretValue>> + Send + Sync + 'static,
     ) -> anyhow::Result<Rendered> {
-        let reads = Arc::new(Mutex::new(Reads::default()));
         let missing = MissingKey::default();
         let printer = Printer::default();
+        let reads = Arc::new(Mutex::new(Reads::new(self, &missing, &printer)));
         let mut environment = environment(&printer)?;
         environment.add_function("secret", {
             let reads = reads.clone();
-            let missing = missing.clone();
-            let printer = printer.clone();
             move |reference: &str, options: Kwargs| -> Result<Value, Error> {
-                let is_raw = options.get::<Option<bool>>("raw")?.unwrap_or_default();
-                options.assert_all_used()?;
+                let is_raw = raw_option(&options)?;
                 let mut reads = reads.lock();
-                reads.resolve(reference, is_raw, &read, &missing, &printer).map_err(|error| {
+                reads.resolve(reference, is_raw, &read).map_err(|error| {
                     reads.failure = Some(error);
                     Error::from(ErrorKind::InvalidOperation)
                 })
             }
         });
         let render = || {
+            printer.start();
             let result = self.evaluate(&environment);
             let failure = reads.lock().failure.take();
             let text = result.map_err(|error| {
@@ -172,7 +136,7 @@ impl Template {
         };
         let syntax = path.and_then(|path| Syntax::of(path, 1)).or_else(|| Syntax::of(Path::new(&self.name), 2));
         let content = self.render_intact(render, syntax, &printer)?;
-        let sources = std::mem::take(&mut reads.lock().values).into_keys().collect();
+        let sources = reads.lock().sources();
         Ok(Rendered { content, sources })
     }
 
@@ -237,39 +201,6 @@ impl Template {
         match missing.lock().take() {
             Some((key, message)) if error.kind() == ErrorKind::UndefinedError && line.contains(&key) => message,
             _ => describe(error),
-        }
-    }
-}
-
-impl Reads {
-    fn resolve(
-        &mut self,
-        reference: &str,
-        is_raw: bool,
-        read: &impl Fn(&Source) -> anyhow::Result<SecretValue>,
-        missing: &MissingKey,
-        printer: &Printer,
-    ) -> anyhow::Result<Value> {
-        let Reference { source, key } = reference.parse().map_err(|error| anyhow!("invalid reference: {error}"))?;
-        let name = &source.secret_id;
-        if !self.values.contains_key(&source) {
-            ensure!(!self.is_complete, "the template reads other secrets when it is rendered again");
-            ensure!(self.values.len() < MAX_SECRETS, "a template can read at most {MAX_SECRETS} secrets");
-            self.values.insert(source.clone(), read(&source).with_context(|| format!("cannot read {name}"))?);
-        }
-        let secret = &self.values[&source];
-        let converter = value::Converter { secret: name, missing, printer };
-        match key {
-            Some(key) => {
-                let field = json::field(name, variables::text(name, secret)?, &key)?;
-                Ok(if is_raw && !field.raw().starts_with('"') {
-                    field.raw().into()
-                } else {
-                    value::read(&converter.field(field, 0))
-                })
-            }
-            None if is_raw && secret.expose_str().is_some() => Ok(printer.string(variables::text(name, secret)?)),
-            None => converter.secret(secret),
         }
     }
 }

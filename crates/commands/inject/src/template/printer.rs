@@ -14,6 +14,9 @@ use super::filters::UNREPRESENTABLE;
 use super::slots::Slots;
 use super::value::Json;
 
+/// Maximum size of the values that one rendering prints, and of a text that it joins.
+const MAX_TEXT_BYTES: usize = 64 << 20;
+const TOO_LARGE: &str = "the template produces more than 64 MiB of text";
 const BINARY: &str = "a binary value must be the template's only output, or go through the b64 filter";
 const TWO_SPELLINGS: &str = "the template reads one number in two spellings, such as 1.5 and 1.50, and cannot tell \
                              which to print: read the secret with raw=true";
@@ -28,10 +31,16 @@ struct Memory {
     spellings: BTreeMap<u64, Option<Zeroizing<String>>>,
     /// The binary values that were printed.
     binary: Vec<Value>,
+    printed_bytes: usize,
     slots: Slots,
 }
 
 impl Printer {
+    /// Starts a rendering.
+    pub(super) fn start(&self) {
+        self.0.lock().printed_bytes = 0;
+    }
+
     /// Returns a decimal number that computes as `number` and prints as `raw`.
     pub(super) fn decimal(&self, number: f64, raw: &str) -> Value {
         let mut memory = self.0.lock();
@@ -89,6 +98,14 @@ impl Printer {
 
     /// Returns the text for `{{ value }}`.
     pub(super) fn output(&self, value: &Value) -> Result<String, Error> {
+        let text = self.printed(value)?;
+        let mut memory = self.0.lock();
+        memory.printed_bytes += text.len();
+        check_size(memory.printed_bytes)?;
+        Ok(text)
+    }
+
+    fn printed(&self, value: &Value) -> Result<String, Error> {
         match value.kind() {
             // The engine lets only the result of `x if false` get here.
             ValueKind::Undefined => Ok(String::new()),
@@ -110,6 +127,20 @@ impl Printer {
             }
         }
     }
+}
+
+/// Joins texts, and stops before the result gets too large.
+pub(super) fn joined(texts: impl Iterator<Item = Result<String, Error>>, separator: &str) -> Result<String, Error> {
+    let mut result = String::new();
+    for (position, text) in texts.enumerate() {
+        result.extend([if position == 0 { "" } else { separator }, &text?]);
+        check_size(result.len())?;
+    }
+    Ok(result)
+}
+
+fn check_size(bytes: usize) -> Result<(), Error> {
+    if bytes > MAX_TEXT_BYTES { Err(Error::new(UNREPRESENTABLE, TOO_LARGE)) } else { Ok(()) }
 }
 
 fn is_utf8(value: &Value) -> bool {

@@ -5,6 +5,12 @@ use super::*;
 const DB: &str =
     r#"{"password":"hunter2 '/<$(x)","port":5432,"rate":1.10,"tls":false,"hosts":["a","b"],"o":{"k":null}}"#;
 
+fn each(
+    read: impl Fn(&Source) -> anyhow::Result<SecretValue>,
+) -> impl Fn(&[Source]) -> Vec<anyhow::Result<SecretValue>> {
+    move |sources| sources.iter().map(&read).collect()
+}
+
 fn render(text: &str) -> Result<String, String> {
     let read = |source: &Source| match source.secret_id.as_str() {
         "db" => Ok(SecretValue::string(DB)),
@@ -12,10 +18,11 @@ fn render(text: &str) -> Result<String, String> {
         "malformed" => Ok(SecretValue::string(r#"{"sslmode":"verify-full",}"#)),
         "numbers" => Ok(SecretValue::string(r#"{"a":1.1,"b":1.10,"zero":0.00,"id":12345678901234567890}"#)),
         "list" => Ok(SecretValue::string(r#"["k-1","k-2"]"#)),
+        "large" => Ok(SecretValue::string("!".repeat(65_536))),
         "binary" => Ok(SecretValue::binary([0xff])),
         _ => Err(anyhow!("not found")),
     };
-    let rendered = Template::parse("t.html", text).and_then(|template| template.render_with(None, read));
+    let rendered = Template::parse("t.html", text).and_then(|template| template.render_with(None, each(read)));
     rendered
         .map(|rendered| {
             String::from_utf8(rendered.content.to_vec()).unwrap_or_else(|binary| format!("{:x?}", binary.as_bytes()))
@@ -111,7 +118,7 @@ fn each_secret_is_read_once() {
     let read =
         move |_: &Source| Ok(SecretValue::string(format!(r#"{{"a":{}}}"#, reads.fetch_add(1, Ordering::SeqCst))));
     let template = Template::parse("t", "{{ secret('s').a }}{{ secret('s#a') }}").unwrap();
-    let rendered = template.render_with(None, read).unwrap();
+    let rendered = template.render_with(None, each(read)).unwrap();
     assert_eq!((&rendered.content[..], rendered.sources), (&b"00"[..], vec![Source::current("s")]));
 }
 
@@ -181,7 +188,7 @@ fn text_is_not_taken_for_a_list() {
 /// Renders a template for the file `path`, with `pw` as the only secret.
 fn render_password(path: &str, text: &str, password: &'static str) -> Result<String, String> {
     let template = Template::parse("t.j2", &format!("{{% set pw = secret('pw', raw=true) %}}{text}")).unwrap();
-    let rendered = template.render_with(Some(Path::new(path)), move |_| Ok(SecretValue::string(password)));
+    let rendered = template.render_with(Some(Path::new(path)), each(move |_| Ok(SecretValue::string(password))));
     Ok(String::from_utf8(rendered.map_err(|error| format!("{error:#}"))?.content.to_vec()).unwrap())
 }
 
@@ -229,4 +236,109 @@ fn value_survives_json_and_yaml_or_the_filter_is_named() {
             assert!(error.contains(if path == "app.json" { "| json" } else { "| yaml" }), "{text}: {error}");
         }
     }
+}
+
+#[test]
+fn many_references_to_a_large_secret_are_refused() {
+    for template in [
+        "{{ secret('large') }}".repeat(20_000),
+        "{{ ([secret('large')] * 2000) | join | length }}".to_owned(),
+        format!("{{% set a = secret('large') %}}{}", "{% set a = a ~ a %}".repeat(20)),
+    ] {
+        let error = render(&template).map(drop).unwrap_err();
+        assert!(error.contains("more than 64 MiB"), "{error}");
+    }
+}
+
+/// Returns the names that a template reads, with a `|` wherever it waits. Most secrets have their name as their value.
+fn waits(text: &str) -> String {
+    let batches = Arc::new(Mutex::new(Vec::new()));
+    let log = batches.clone();
+    let read = each(|source| {
+        Ok(SecretValue::string(match source.secret_id.as_str() {
+            "db" => DB,
+            "empty" => "",
+            name => name,
+        }))
+    });
+    let rendered = Template::parse("t", text).unwrap().render_with(None, move |sources| {
+        log.lock().push(sources.iter().map(|source| source.secret_id.as_str()).collect::<Vec<_>>().join(" "));
+        read(sources)
+    });
+    rendered.unwrap_or_else(|error| panic!("{text}: {error:#}"));
+    batches.lock().join("|")
+}
+
+#[test]
+fn independent_secrets_are_read_together() {
+    for (template, expected) in [
+        ("{{ secret('a') }}{{ secret('db').port + 1 }}{{ secret('b') | sh }}{{ secret('a') }}", "a db b"),
+        ("{{ secret('a') ~ [secret('b'), secret('c').upper()] | join | default(secret('d')) }}", "a b c d"),
+        ("{% set a = secret('a') %}{% with b = secret('b') %}{{ a ~ b ~ secret('c') }}{% endwith %}", "a b c"),
+        ("{% for n in range(3) %}{{ secret('s' ~ n) }}{{ ',' if not loop.last }}{% endfor %}", "s0 s1 s2"),
+        ("{% for k, v in {'a': 'x'}.items() %}{{ secret(k) ~ secret(v ~ loop.index) }}{% endfor %}", "a x1"),
+        ("{% for host in secret('db').hosts %}{{ secret(host) }}{% endfor %}{{ secret('c') }}", "db c|a b"),
+        ("{% for n in ['a', 'b'] %}{% if secret(n) %}{{ secret(n ~ 1) }}{% endif %}{% endfor %}", "a b|a1 b1"),
+        ("{% for n in ['a', 'empty', 'b'] if secret(n) %}{{ secret(n ~ 1) }}{% endfor %}", "a empty b|a1 b1"),
+        ("{% macro m(n, end='1') %}{{ secret(n ~ end) }}{% endmacro %}{{ m('a') }}{{ m(end=2, n='b') }}", "a1 b2"),
+        ("{% set text %}{{ secret('a') }}{% endset %}{% filter upper %}{{ secret('b') }}{% endfilter %}", "a b"),
+        ("{{ secret(secret('a') ~ 1) }}{{ secret(secret('b') ~ 1) }}", "a b|a1 b1"),
+    ] {
+        assert_eq!(waits(template), expected, "{template}");
+    }
+}
+
+#[test]
+fn branch_that_is_not_taken_reads_nothing() {
+    for (template, expected) in [
+        ("{% if secret('db').tls %}{{ secret('no') }}{% else %}{{ secret('a') }}{% endif %}", "db|a"),
+        ("{{ secret('a') }}{% if false %}{{ secret('no') }}{% endif %}", "a"),
+        ("{{ secret('a') or secret('no') }}{{ secret('empty') and secret('no') }}", "a empty"),
+        ("{{ secret('no') if secret('empty') else secret('a') }}", "empty|a"),
+        ("{{ 'z' < secret('a') < secret('no') }}", "a"),
+        ("{% set x = secret('a') %}{{ secret('no') if x is undefined }}{{ secret(x | default('no')) }}", "a"),
+        ("{% set n = 'no' %}{% if secret('a') %}{% set n = 'b' %}{% endif %}{{ secret(n) }}", "a|b"),
+        ("{% set n = 'no' %}{% set n %}{{ secret('a') }}{% endset %}{{ secret(n) }}", "a"),
+        ("{% set n = 'b' %}{% for n in ['no'] %}{{ secret('a') }}{% endfor %}{{ secret(n) }}", "a b"),
+        ("{% for n in secret('db').hosts %}{% else %}{{ secret('no') }}{% endfor %}", "db"),
+        ("{% for n in ['a', 'no'] %}{% if secret(n) %}{% break %}{% endif %}{% endfor %}", "a"),
+        ("{% for n in ['a', 'b'] %}{% if secret(n) %}{% continue %}{% endif %}{{ secret('no') }}{% endfor %}", "a b"),
+        ("{% for n in ['empty', 'no'] %}{% if secret(n) %}{% continue %}{% endif %}{% break %}{% endfor %}", "empty"),
+        ("{% for n in ['a'] %}{{ secret(n) }}{{ secret('no') if loop.length is undefined }}{% endfor %}", "a"),
+        ("{% set s = namespace(n='no') %}{% set s.n = secret('a') %}{{ secret(s.n) }}", "a"),
+        ("{% macro unused() %}{{ secret('no') }}{% endmacro %}{{ secret('a') }}", "a"),
+        (
+            "{% macro m() %}{{ caller() if secret('empty') }}{% endmacro %}{% call m() %}{{ secret('no') }}{% endcall %}",
+            "empty",
+        ),
+        (
+            "{% set n = 'a' %}{% macro m() %}{{ secret(n) }}{% endmacro %}{% for n in ['no'] %}{{ m() }}{% endfor %}",
+            "a",
+        ),
+        ("{% set n = 'no' %}{% macro m() %}{{ secret(n) }}{% endmacro %}{% set n = 'a' %}{{ m() }}", "a"),
+        ("{{ secret('a') }}{% macro secret(n) %}{% endmacro %}{{ secret('no') }}", "a"),
+    ] {
+        assert_eq!(waits(template), expected, "{template}");
+    }
+}
+
+#[test]
+fn first_failed_read_is_reported_at_its_line() {
+    let error = render("{{ secret('db') }}\n{{ secret('nope') }}\n{{ secret('other') }}").unwrap_err();
+    assert_eq!(error, "t.html:2: cannot read nope: not found");
+}
+
+#[tokio::test]
+async fn concurrent_templates_share_each_read() {
+    let cluster = client::testing::TestCluster::default();
+    cluster.put("a", "1");
+    cluster.put("b", "2");
+    let snapshot = Snapshot::new(&cluster.client());
+    let template = Template::parse("t", "{{ secret('a') }}{{ secret('b') }}").unwrap();
+
+    let renderings = (0..8).map(|_| template.render(&snapshot, None));
+    for rendered in futures_util::future::join_all(renderings).await {
+        assert_eq!(*rendered.unwrap().content, b"12");
+    }
+    assert_eq!(cluster.reads(), 2);
 }

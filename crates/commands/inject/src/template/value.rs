@@ -13,6 +13,7 @@ use super::MissingKey;
 use super::filters::UNREPRESENTABLE;
 use super::printer::Printer;
 use crate::json::{self, Field, JsonObject};
+use crate::variables;
 
 /// Values that are nested deeper than this can be printed but not indexed.
 const MAX_DEPTH: usize = 16;
@@ -24,8 +25,25 @@ pub(super) struct Converter<'a> {
 }
 
 impl Converter<'_> {
+    /// Converts a secret, or one of its keys.
+    pub(super) fn select(&self, secret: &SecretValue, key: Option<&str>, is_raw: bool) -> anyhow::Result<Value> {
+        let text = || variables::text(self.secret, secret);
+        match key {
+            Some(key) => {
+                let field = json::field(self.secret, text()?, key)?;
+                Ok(if is_raw && !field.raw().starts_with('"') {
+                    field.raw().into()
+                } else {
+                    read(&self.field(field, 0))
+                })
+            }
+            None if is_raw && secret.expose_str().is_some() => Ok(self.printer.string(text()?)),
+            None => self.secret(secret),
+        }
+    }
+
     /// Fails for malformed JSON. As plain text, its keys would look absent, and `default` would silently replace them.
-    pub(super) fn secret(&self, secret: &SecretValue) -> anyhow::Result<Value> {
+    fn secret(&self, secret: &SecretValue) -> anyhow::Result<Value> {
         let Some(text) = secret.expose_str() else { return Ok(Value::from_bytes(secret.expose_bytes().to_vec())) };
         if let Some(elements) = json::array(text) {
             let content = self.array(elements, 0);
@@ -36,7 +54,7 @@ impl Converter<'_> {
         Ok(object.map_or_else(|| self.printer.string(text), |object| self.object(text, &object, 0)))
     }
 
-    pub(super) fn field(&self, field: Field<'_>, depth: usize) -> Value {
+    fn field(&self, field: Field<'_>, depth: usize) -> Value {
         let raw = field.raw();
         if raw.starts_with('"') {
             // An invalid value fails the template only if it is used.
@@ -72,7 +90,7 @@ impl Converter<'_> {
 }
 
 /// Returns a converted value as a template sees it.
-pub(super) fn read(value: &Value) -> Value {
+fn read(value: &Value) -> Value {
     match value.downcast_object_ref() {
         Some(Json { raw, content: Content::Decimal(number, printer), .. }) => printer.decimal(*number, raw),
         _ => value.clone(),
