@@ -58,15 +58,14 @@ impl Activity {
             }
         }
         // A search by name skips most of the trail, which a search by keys cannot.
-        for (arn, keys) in keys_by_arn {
-            let mut add = |event: &Value| {
-                if caller_key(event).is_some_and(|key| keys.contains(key)) {
-                    self.add(event);
-                }
-            };
-            trail.search(&[("Caller", &arn)], &mut add).await?;
-        }
-        Ok(())
+        let searches: Vec<_> = keys_by_arn.keys().map(|arn| vec![("Caller", arn.as_str())]).collect();
+        let keys: Vec<_> = keys_by_arn.values().collect();
+        let mut add = |position: usize, event: &Value| {
+            if caller_key(event).is_some_and(|key| keys[position].contains(key)) {
+                self.add(event);
+            }
+        };
+        trail.search_each(&searches, &mut add).await
     }
 
     fn add_write(&mut self, event: &Value) {

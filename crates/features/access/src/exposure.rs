@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use futures_util::{StreamExt, stream};
 use serde::Serialize;
 use serde_json::Value;
 use types::Timestamp;
@@ -16,6 +17,8 @@ use crate::trail::{Trail, creation_time, is_by, user_names};
 const MAX_SUBJECTS: usize = 10;
 /// The limit of ListExposedSecrets.
 const SECRETS_PER_REQUEST: usize = 100;
+/// Maximum number of concurrent comparisons.
+const MAX_IN_FLIGHT: usize = 8;
 
 /// The cluster, as the administrator may read it.
 pub trait Source: Trail {
@@ -278,22 +281,20 @@ fn is_arn_of(arn: &str, kind: &str, name: &str) -> bool {
 /// Asks the node about the secrets that were seen, and adds them to the right lists.
 async fn classify(source: &impl Source, seen: &[SeenSecret], exposure: &mut Exposure) {
     let mut findings = Vec::new();
-    let mut rest = seen;
-    while !rest.is_empty() {
-        let batch = &rest[..rest.len().min(SECRETS_PER_REQUEST)];
-        let examined = match source.compare(batch).await {
-            Ok(comparison) => {
-                findings.extend(comparison.findings.into_iter().filter_map(|it| Some((batch.get(it.position)?, it))));
-                comparison.examined.clamp(1, batch.len())
-            }
+    let mut compared = 0;
+    let comparisons: Vec<_> = seen.chunks(SECRETS_PER_REQUEST).map(|batch| compare_batch(source, batch)).collect();
+    let mut comparisons = stream::iter(comparisons).buffered(MAX_IN_FLIGHT);
+    while let Some(result) = comparisons.next().await {
+        match result {
+            Ok(found) => findings.extend(found),
             Err(error) => {
                 exposure.gaps.push(format!("the secrets could not be compared with their current values: {error:#}"));
                 let doubtful = || Finding { doubt: Some("it could not be compared".to_owned()), ..Finding::default() };
-                findings.extend(rest.iter().map(|seen| (seen, doubtful())));
-                rest.len()
+                findings.extend(seen[compared..].iter().map(|seen| (seen, doubtful())));
+                break;
             }
-        };
-        rest = &rest[examined..];
+        }
+        compared += SECRETS_PER_REQUEST;
     }
 
     // Reads in several regions lead to the same secret.
@@ -313,4 +314,18 @@ async fn classify(source: &impl Source, seen: &[SeenSecret], exposure: &mut Expo
     for (is_live, secret) in merged.into_values() {
         if is_live { exposure.secrets.push(secret) } else { exposure.changed.push(secret) }
     }
+}
+
+/// Compares the secrets of one request. The node may examine only some of them at a time.
+async fn compare_batch<'a, S: Source>(
+    source: &S,
+    mut batch: &'a [SeenSecret],
+) -> Result<Vec<(&'a SeenSecret, Finding)>, S::Error> {
+    let mut findings = Vec::new();
+    while !batch.is_empty() {
+        let comparison = source.compare(batch).await?;
+        findings.extend(comparison.findings.into_iter().filter_map(|it| Some((batch.get(it.position)?, it))));
+        batch = &batch[comparison.examined.clamp(1, batch.len())..];
+    }
+    Ok(findings)
 }

@@ -84,7 +84,7 @@ impl Sessions {
         // Since the last call, known sessions may have started others, and their links may have been used.
         self.pending_keys = self.by_key.keys().cloned().collect();
         self.pending_arns = self.links.keys().map(|lineage| lineage.arn.clone()).collect();
-        search_issuers(trail, caller, &mut |event| self.add(event)).await?;
+        trail.search_each(&issuer_searches(caller), &mut |_, event| self.add(event)).await?;
         self.follow(trail).await
     }
 
@@ -160,35 +160,44 @@ impl Sessions {
     /// Adds the descendants of the sessions that [`Self::add`] has found.
     pub(crate) async fn follow<T: Trail>(&mut self, trail: &mut T) -> Result<(), T::Error> {
         loop {
-            if let Some(arn) = self.pending_arns.pop_first() {
-                self.follow_name(trail, &arn).await?;
+            if !self.pending_arns.is_empty() {
+                self.follow_names(trail).await?;
             } else if self.pending_keys.is_empty() {
                 return Ok(());
             } else {
                 let batch = self.pending_keys.split_off(self.pending_keys.len().saturating_sub(MAX_SESSIONS));
-                search_issuers(trail, &[("SessionKeys", &batch.join(","))], &mut |event| self.add(event)).await?;
+                let keys = batch.join(",");
+                trail.search_each(&issuer_searches(&[("SessionKeys", &keys)]), &mut |_, event| self.add(event)).await?;
             }
         }
     }
 
-    /// Several callers can choose the same session name, so each record's parent is checked.
-    async fn follow_name<T: Trail>(&mut self, trail: &mut T, arn: &str) -> Result<(), T::Error> {
-        let mut issuing = Vec::new();
-        let mut collect = |event: &Value| {
+    async fn follow_names<T: Trail>(&mut self, trail: &mut T) -> Result<(), T::Error> {
+        let arns = self.pending_arns.clone();
+        let searches: Vec<_> = arns.iter().flat_map(|arn| issuer_searches(&[("Caller", arn)])).collect();
+        let mut issuing = vec![Vec::new(); searches.len()];
+        let mut collect = |position: usize, event: &Value| {
             if issued_key(event).is_some() {
-                issuing.push(event.clone());
+                issuing[position].push(event.clone());
             }
         };
-        search_issuers(trail, &[("Caller", arn)], &mut collect).await?;
-        for event in issuing.iter().rev() {
-            let has_known_parent = caller_key(event).is_some_and(|key| self.by_key.contains_key(key));
-            let is_by_link = event["eventName"] == "ConsoleLogin" && self.links.contains_key(&Lineage::of(event));
-            if has_known_parent || is_by_link {
-                self.add(event);
+        trail.search_each(&searches, &mut collect).await?;
+        for (arn, events) in arns.iter().zip(issuing.chunks(ISSUING_SERVICES.len())) {
+            for event in events.iter().flatten().rev() {
+                self.add_if_descendant(event);
             }
+            self.pending_arns.remove(arn);
         }
-        self.pending_arns.remove(arn);
         Ok(())
+    }
+
+    /// Several callers can choose the same session name, so each record's parent is checked.
+    fn add_if_descendant(&mut self, event: &Value) {
+        let has_known_parent = caller_key(event).is_some_and(|key| self.by_key.contains_key(key));
+        let is_by_link = event["eventName"] == "ConsoleLogin" && self.links.contains_key(&Lineage::of(event));
+        if has_known_parent || is_by_link {
+            self.add(event);
+        }
     }
 
     fn add_link(&mut self, lineage: Lineage, time: Timestamp) {
@@ -226,16 +235,9 @@ impl Lineage {
     }
 }
 
-async fn search_issuers<T: Trail>(
-    trail: &mut T,
-    caller: &[Filter<'_>],
-    visit: &mut (dyn FnMut(&Value) + Send),
-) -> Result<(), T::Error> {
-    for service in ISSUING_SERVICES {
-        let filters = [caller, &[("EventSource", service)]].concat();
-        trail.search(&filters, visit).await?;
-    }
-    Ok(())
+/// Returns the searches for the requests with which a caller can have started a session.
+fn issuer_searches<'a>(caller: &[Filter<'a>]) -> [Vec<Filter<'a>>; ISSUING_SERVICES.len()] {
+    ISSUING_SERVICES.map(|service| [caller, &[("EventSource", service)]].concat())
 }
 
 fn expiry(event: &Value) -> Option<Timestamp> {

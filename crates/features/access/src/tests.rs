@@ -50,14 +50,34 @@ fn renewals_cost_no_search_each() {
     read["resources"] = json!([{"ARN": SECRET}]);
     events.push(read);
 
-    let mut trail = Recorded { events, searches: 0 };
+    let mut trail = Recorded { events, waits: 0 };
     assert_eq!(find(&mut trail).secrets.len(), 1);
-    assert!(trail.searches < 20, "{} searches", trail.searches);
+    assert!(trail.waits < 20, "{} waits", trail.waits);
+}
+
+#[test]
+fn session_names_cost_no_wait_each() {
+    let mut events = Vec::new();
+    for number in 0..150 {
+        let session = format!("{SESSION}{number}");
+        for (caller, key, issued) in [(USER, "AKIA", "FIRST"), (&session, &format!("FIRST{number}"), "RENEWED")] {
+            let mut event = assume_role(caller, key, &format!("{issued}{number}"));
+            event["responseElements"]["assumedRoleUser"]["arn"] = session.as_str().into();
+            events.push(event);
+        }
+        let mut read = request(&session, &format!("RENEWED{number}"), "GetSecretValue");
+        read["resources"] = json!([{"ARN": SECRET.replace("db", &format!("db{number}"))}]);
+        events.push(read);
+    }
+
+    let mut trail = Recorded { events, waits: 0 };
+    assert_eq!(find(&mut trail).secrets.len(), 150);
+    assert!(trail.waits < 10, "{} waits", trail.waits);
 }
 
 #[test]
 fn member_session_survives_until_it_expires() {
-    let mut trail = Recorded { events: vec![assume_role(USER, "AKIA", "KEY")], searches: 0 };
+    let mut trail = Recorded { events: vec![assume_role(USER, "AKIA", "KEY")], waits: 0 };
     let mut at = |now| Vec::from_iter(ready(unexpired_sessions(&mut trail, "ann", "ANN", now)).unwrap());
     assert_eq!(at(Timestamp::from_millis(EXPIRY.as_millis() - 1)), [(SESSION.to_owned(), EXPIRY)]);
     assert_eq!(at(EXPIRY), []);
@@ -89,7 +109,7 @@ fn assume_role(caller: &str, key: &str, issued: &str) -> Value {
 }
 
 fn remove_ann(events: Vec<Value>) -> Exposure {
-    find(&mut Recorded { events, searches: 0 })
+    find(&mut Recorded { events, waits: 0 })
 }
 
 fn find(trail: &mut Recorded) -> Exposure {
@@ -107,14 +127,15 @@ fn ready<T>(future: impl Future<Output = T>) -> T {
 struct Recorded {
     /// Oldest first.
     events: Vec<Value>,
-    searches: usize,
+    /// How often a remote trail would have been waited for.
+    waits: usize,
 }
 
 impl Trail for Recorded {
     type Error = String;
 
     async fn search(&mut self, filters: &[Filter<'_>], visit: &mut (dyn FnMut(&Value) + Send)) -> Result<(), String> {
-        self.searches += 1;
+        self.waits += 1;
         for event in self.events.iter().rev() {
             let identity = &event["userIdentity"];
             let matches = |&(key, value): &Filter<'_>| match key {
@@ -129,6 +150,19 @@ impl Trail for Recorded {
                 visit(event);
             }
         }
+        Ok(())
+    }
+
+    async fn search_each(
+        &mut self,
+        searches: &[Vec<Filter<'_>>],
+        visit: &mut (dyn FnMut(usize, &Value) + Send),
+    ) -> Result<(), String> {
+        let waits = self.waits;
+        for (position, filters) in searches.iter().enumerate() {
+            self.search(filters, &mut |event| visit(position, event)).await?;
+        }
+        self.waits = waits + 1;
         Ok(())
     }
 }

@@ -20,6 +20,21 @@ pub trait Trail: Send + Sync {
         filters: &[Filter<'_>],
         visit: &mut (dyn FnMut(&Value) + Send),
     ) -> impl Future<Output = Result<(), Self::Error>> + Send;
+
+    /// Runs independent searches, and visits each record with the position of its search. A remote trail runs them
+    /// concurrently, so only the records of one search are in order.
+    fn search_each(
+        &mut self,
+        searches: &[Vec<Filter<'_>>],
+        visit: &mut (dyn FnMut(usize, &Value) + Send),
+    ) -> impl Future<Output = Result<(), Self::Error>> + Send {
+        async move {
+            for (position, filters) in searches.iter().enumerate() {
+                self.search(filters, &mut |event| visit(position, event)).await?;
+            }
+            Ok(())
+        }
+    }
 }
 
 /// Returns a user's name, and the earlier ones if the user was renamed.

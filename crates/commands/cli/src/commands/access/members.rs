@@ -6,12 +6,13 @@ use std::io::{self, Write};
 use access::group::unexpired_sessions;
 use client::Client;
 use client::identity::{GetGroupRequest, User};
+use futures_util::{StreamExt, TryStreamExt, stream};
 use serde::Serialize;
 
-use crate::commands::audit::{ClusterTrail, Coverage};
+use crate::commands::audit::{ClusterTrail, Coverage, MAX_SEARCHES};
 use crate::error::Incomplete;
-use crate::output::Table;
 use crate::output::format::format_timestamp;
+use crate::output::{Table, progress};
 use crate::period;
 
 #[derive(Serialize)]
@@ -65,15 +66,22 @@ pub(super) fn write_sessions(out: &mut dyn Write, sessions: &[SurvivingSession])
 }
 
 pub(super) async fn search(client: &Client, members: anyhow::Result<Vec<User>>) -> anyhow::Result<Found> {
-    let mut trail = ClusterTrail::new(client);
+    let searches = stream::iter(members?).map(|member| async move {
+        let mut trail = ClusterTrail::new(client);
+        let unexpired = unexpired_sessions(&mut trail, &member.user_name, &member.user_id, period::now()).await?;
+        anyhow::Ok((member, unexpired, trail.coverage))
+    });
+    let found: Vec<_> =
+        progress::tracked("Searching", " members", searches.buffered(MAX_SEARCHES)).try_collect().await?;
+
     let mut coverage = Coverage::default();
     let mut sessions = Vec::new();
-    for member in members? {
-        for (arn, expiry) in unexpired_sessions(&mut trail, &member.user_name, &member.user_id, period::now()).await? {
+    for (member, unexpired, searched) in found {
+        for (arn, expiry) in unexpired {
             sessions.push(SurvivingSession { arn, user: member.user_name.clone(), expires: format_timestamp(expiry) });
         }
         let created = member.create_date.as_ref().and_then(proto::from_wire_time).unwrap_or_default();
-        coverage.add_since(std::mem::take(&mut trail.coverage), created);
+        coverage.add_since(searched, created);
     }
     Ok(Found { sessions, is_complete: coverage.report(None) })
 }

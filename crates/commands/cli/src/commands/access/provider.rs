@@ -7,6 +7,7 @@ use client::Client;
 use client::sessions::{
     CreateOidcProviderRequest, GetOidcProviderRequest, GetOidcProviderResponse, ListOidcProvidersRequest,
 };
+use futures_util::{StreamExt, stream};
 use serde_json::Value;
 use types::ErrorCode;
 use types::report::Usage;
@@ -18,6 +19,8 @@ use crate::commands::iam::sessions::key_source;
 use crate::output::note;
 
 const SCHEME: &str = "https://";
+/// Maximum number of providers that are read concurrently.
+const MAX_IN_FLIGHT: usize = 16;
 
 /// An existing provider, or the one to register.
 pub(super) struct Provider {
@@ -169,8 +172,9 @@ async fn aliases(client: &Client, issuer: &str) -> Result<Vec<Registered>, clien
         listed => listed?.open_id_connect_provider_list,
     };
     let mut aliases = Vec::new();
-    for arn in arns {
-        match Registered::read(client, arn).await {
+    let mut reads = stream::iter(arns).map(|arn| Registered::read(client, arn)).buffered(MAX_IN_FLIGHT);
+    while let Some(read) = reads.next().await {
+        match read {
             Err(error) if is_denied(&error) => {}
             read => aliases.extend(read?.filter(|other| other.token_issuer() == issuer && other.url() != issuer)),
         }

@@ -51,6 +51,11 @@ impl Coverage {
         }
     }
 
+    /// Adds what another search of the same period has reported.
+    pub(crate) fn merge(&mut self, other: Self) {
+        self.add_since(other, Timestamp::ZERO);
+    }
+
     /// Adds the gaps of a longer search that do not end before `start`.
     pub(crate) fn add_since(&mut self, mut other: Self, start: Timestamp) {
         other.gaps.retain(|gap| gap.end_time.as_ref().and_then(from_wire_time).is_none_or(|end| end >= start));

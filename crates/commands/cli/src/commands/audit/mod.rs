@@ -11,7 +11,7 @@ mod tail;
 
 use self::args::EventCommand;
 pub(super) use self::coverage::{Coverage, ensure_complete};
-pub(super) use self::search::{ClusterTrail, SearchProgress, for_each_event, record_fields};
+pub(super) use self::search::{ClusterTrail, MAX_SEARCHES, SearchProgress, for_each_event, record_fields};
 use super::{block_on, connect};
 use crate::output::Output;
 use crate::period;

@@ -5,6 +5,8 @@ use std::time::{Duration, Instant};
 use access::trail::{Filter, Trail};
 use client::Client;
 use client::audit::{Event, LookupAttribute, SearchEventsRequest, SearchEventsResponse};
+use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
+use parking_lot::Mutex;
 use proto::from_wire_time;
 use serde_json::Value;
 use types::Timestamp;
@@ -17,6 +19,8 @@ use crate::output::format::format_timestamp;
 use crate::output::note;
 use crate::period;
 
+/// Maximum number of concurrent searches. A node runs only three of an account at a time, and the others wait.
+pub(crate) const MAX_SEARCHES: usize = 8;
 const PAGE_EVENTS: i32 = 1_000;
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(3);
 
@@ -46,12 +50,9 @@ impl<'a> ClusterTrail<'a> {
     pub(crate) fn new(client: &'a Client) -> Self {
         Self { client, scope: SearchEventsRequest::default(), coverage: Coverage::default() }
     }
-}
 
-impl Trail for ClusterTrail<'_> {
-    type Error = anyhow::Error;
-
-    async fn search(&mut self, filters: &[Filter<'_>], visit: &mut (dyn FnMut(&Value) + Send)) -> anyhow::Result<()> {
+    /// Runs one search, and returns what it has covered.
+    async fn run(&self, filters: &[Filter<'_>], mut visit: impl FnMut(&Value) + Send) -> anyhow::Result<Coverage> {
         let attribute = |&(key, value): &Filter<'_>| LookupAttribute {
             attribute_key: key.to_owned(),
             attribute_value: value.to_owned(),
@@ -59,10 +60,38 @@ impl Trail for ClusterTrail<'_> {
         let lookup_attributes = filters.iter().map(attribute).collect();
         let request = SearchEventsRequest { lookup_attributes, ..self.scope.clone() };
         let mut pages = Pages::new(self.client, request, usize::MAX);
-        while let Some(page) = pages.next(&mut self.coverage).await? {
+        let mut coverage = Coverage::default();
+        while let Some(page) = pages.next(&mut coverage).await? {
             for event in &page.events {
                 visit(&record_fields(event));
             }
+        }
+        Ok(coverage)
+    }
+}
+
+impl Trail for ClusterTrail<'_> {
+    type Error = anyhow::Error;
+
+    async fn search(&mut self, filters: &[Filter<'_>], visit: &mut (dyn FnMut(&Value) + Send)) -> anyhow::Result<()> {
+        let coverage = self.run(filters, |event| visit(event)).await?;
+        self.coverage.merge(coverage);
+        Ok(())
+    }
+
+    async fn search_each(
+        &mut self,
+        searches: &[Vec<Filter<'_>>],
+        visit: &mut (dyn FnMut(usize, &Value) + Send),
+    ) -> anyhow::Result<()> {
+        let visit = &Mutex::new(visit);
+        let mut runs = Vec::new();
+        for (position, filters) in searches.iter().enumerate() {
+            runs.push(self.run(filters, move |event| visit.lock()(position, event)).boxed());
+        }
+        let coverages: Vec<Coverage> = stream::iter(runs).buffered(MAX_SEARCHES).try_collect().await?;
+        for coverage in coverages {
+            self.coverage.merge(coverage);
         }
         Ok(())
     }

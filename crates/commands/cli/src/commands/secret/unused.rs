@@ -4,15 +4,16 @@ use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
 use client::{Client, SecretDescription};
+use futures_util::{StreamExt, TryStreamExt, stream};
 use inject::listing::{Filter, describe_all, predict_denial};
 use serde_json::json;
 
 use super::access::readers;
 use crate::commands::audit::args::EventArgs;
-use crate::commands::audit::{Coverage, ensure_complete, for_each_event};
+use crate::commands::audit::{Coverage, MAX_SEARCHES, ensure_complete, for_each_event};
 use crate::error::Incomplete;
 use crate::output::format::{date, format_seconds};
-use crate::output::{Output, Table, note};
+use crate::output::{Output, Table, note, progress};
 use crate::period::AgeOrTime;
 
 /// Lists secrets that have not been read in any region for `days` days. Secrets created more recently count as used,
@@ -69,11 +70,16 @@ async fn confirm(
     for_each_event(client, &losses, coverage, |_| may_lack_dates = true).await?;
     if may_lack_dates && !unused.is_empty() {
         note("the cluster lost data in this period, so each secret is also looked up in the audit trail");
+        let searches = stream::iter(unused.iter()).map(|secret| async move {
+            let mut searched = Coverage::default();
+            let is_used = !readers(client, &secret.arn, since, &mut searched).await?.is_empty();
+            anyhow::Ok((is_used.then(|| secret.arn.clone()), searched))
+        });
+        let searches = progress::tracked("Searching", " secrets", searches.buffered(MAX_SEARCHES));
         let mut used = BTreeSet::new();
-        for secret in unused.iter() {
-            if !readers(client, &secret.arn, since, coverage).await?.is_empty() {
-                used.insert(secret.arn.clone());
-            }
+        for (arn, searched) in searches.try_collect::<Vec<_>>().await? {
+            used.extend(arn);
+            coverage.merge(searched);
         }
         unused.retain(|secret| !used.contains(&secret.arn));
     }
