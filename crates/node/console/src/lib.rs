@@ -16,6 +16,7 @@
 
 mod assets;
 mod chart;
+mod concurrent;
 mod confirmation;
 mod cookies;
 mod expiry_badge;

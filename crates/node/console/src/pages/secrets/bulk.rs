@@ -6,6 +6,7 @@ use api::console::SearchSecretsInput;
 use api::secrets::{DeleteSecretInput, TagInput, TagResourceInput, UntagResourceInput};
 use askama::Template;
 use axum::response::{IntoResponse, Redirect, Response};
+use futures_util::future::join_all;
 use http::StatusCode;
 use service::Action;
 use types::{ApiError, ErrorCode};
@@ -13,6 +14,7 @@ use types::{ApiError, ErrorCode};
 use super::filters::Filters;
 use super::list::count_secrets;
 use super::receipt::{BulkAction, MAX_SELECTED, Receipt, TaggedName, decode_names, form_fields};
+use crate::concurrent;
 use crate::confirmation::{AffectedSecret, Confirmation};
 use crate::layout::{render_page, status_of};
 use crate::pages::secret::tabs::restore;
@@ -134,39 +136,47 @@ impl Plan {
     }
 
     async fn warn_about_dependents(&self, visit: &Visit<'_>, mut page: Confirmation) -> Result<Confirmation, ApiError> {
-        for step in &self.steps {
-            if self.action == BulkAction::Delete && step.secret["HasDependents"].is_present() {
-                let described = visit.secret_in_region(&step.name, &visit.region).await?;
-                page = match described.is_present() {
-                    true => page.dependents_of(&described),
-                    false => page.warning(format!("{} is needed by a rotator or backup schedule.", step.name)),
-                };
-            }
+        let is_needed = |step: &&Step| self.action == BulkAction::Delete && step.secret["HasDependents"].is_present();
+        let needed: Vec<&Step> = self.steps.iter().filter(is_needed).collect();
+        let descriptions = needed.iter().map(|step| visit.secret_in_region(&step.name, &visit.region)).collect();
+        let descriptions = concurrent::try_all(descriptions).await?;
+        for (step, described) in needed.into_iter().zip(descriptions) {
+            page = match described.is_present() {
+                true => page.dependents_of(&described),
+                false => page.warning(format!("{} is needed by a rotator or backup schedule.", step.name)),
+            };
         }
         Ok(page)
     }
 
     async fn run(self, visit: &Visit<'_>) -> (Receipt, Vec<Failure>) {
+        let results = self.run_steps(visit).await;
         let mut changed = Vec::new();
         let mut failures = Vec::new();
-        let mut fatal: Option<ErrorCode> = None;
-        for step in self.steps {
-            let result = match fatal {
-                Some(code) => Err(ApiError::new(code, NOT_ATTEMPTED)),
-                None => step.run(visit, self.action, &self.tag_key).await,
-            };
+        for (step, result) in self.steps.into_iter().zip(results) {
             match result {
                 Ok(_) => changed.push((step.name, step.old_tag)),
-                Err(error) => {
-                    // Without a quorum, each remaining request would wait for its own timeout.
-                    if is_signed_out(&error) || status_of(&error).is_server_error() {
-                        fatal = Some(error.code);
-                    }
-                    failures.push(Failure { name: step.name, new_tag: step.new_tag, error });
-                }
+                Err(error) => failures.push(Failure { name: step.name, new_tag: step.new_tag, error }),
             }
         }
         (Receipt { action: self.action, tag_key: self.tag_key, changed }, failures)
+    }
+
+    /// Returns the result of each step.
+    async fn run_steps(&self, visit: &Visit<'_>) -> Vec<Result<Doc, ApiError>> {
+        let mut results = Vec::new();
+        for batch in self.steps.chunks(concurrent::MAX_IN_FLIGHT) {
+            let writes: Vec<_> = batch.iter().map(|step| step.run(visit, self.action, &self.tag_key)).collect();
+            results.extend(join_all(writes).await);
+            // Without a quorum, each remaining batch would wait for its own timeout.
+            let mut errors = results.iter().filter_map(|result| result.as_ref().err());
+            if let Some(fatal) = errors.find(|error| is_signed_out(error) || status_of(error).is_server_error()) {
+                let code = fatal.code;
+                results.resize_with(self.steps.len(), || Err(ApiError::new(code, NOT_ATTEMPTED)));
+                break;
+            }
+        }
+        results
     }
 }
 

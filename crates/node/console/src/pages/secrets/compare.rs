@@ -8,11 +8,13 @@ use api::secrets::DescribeSecretInput;
 use askama::Template;
 use axum::response::Response;
 use diff::Outline;
+use futures_util::TryStreamExt;
 use service::{Action, EnvironmentQuery};
 use types::shell::quoted;
 use types::{ApiError, ErrorCode, SecretName};
 
 use super::comparison::{Cell, Comparison, Content, Tally};
+use crate::concurrent;
 use crate::request::{Visit, call, form_error, is_signed_out};
 use crate::response_tree::Doc;
 
@@ -85,21 +87,16 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let mut tallies = vec![Tally::default(); environments.len()];
     let mut secrets = Vec::<Comparison>::new();
     let started = Instant::now();
-    for shared in listed["Secrets"].list().iter().take_while(|_| environments.len() > 1) {
-        let name = shared["Name"].to_string();
-        let mut cells = Vec::new();
-        for folder in environments {
-            let is_listed = shared["Environments"].has(folder.text());
-            // Absence from a limited listing proves nothing.
-            let exists = (is_listed || lists_all).then_some(is_listed);
-            cells.push(read_cell(visit, format!("{folder}/{name}"), exists).await?);
-            tokio::task::yield_now().await;
-        }
+    let compared = if environments.len() > 1 { listed["Secrets"].list() } else { &[] };
+    let rows = compared.iter().map(|shared| Box::pin(read_row(visit, shared, environments, lists_all))).collect();
+    let mut rows = concurrent::in_order(rows);
+    while let Some((name, cells)) = rows.try_next().await? {
         secrets.push(Comparison::new(name, cells, !visit.query.has("all"), &mut tallies));
         if secrets.iter().map(|secret| secret.keys.len()).sum::<usize>() >= MAX_ROWS || started.elapsed() >= MAX_TIME {
             break;
         }
     }
+    drop(rows);
     let last = secrets.last().filter(|_| listed["Remaining"].integer() > secrets.len() as u64);
     let next = last.map_or(Doc::Absent, |secret| Doc::Text(secret.name.clone().into()));
     secrets.sort_by_key(|secret| secret.is_complete);
@@ -119,6 +116,25 @@ fn parse(visit: &Visit<'_>) -> Result<EnvironmentQuery, ApiError> {
         after: visit.query.get("after").to_owned(),
         accessible_only: visit.searches_accessible_only(),
     })
+}
+
+/// Returns the name of a listed secret, and its cell in each environment.
+async fn read_row(
+    visit: &Visit<'_>,
+    shared: &Doc,
+    environments: &[Doc],
+    lists_all: bool,
+) -> Result<(String, Vec<Cell>), ApiError> {
+    let name = shared["Name"].to_string();
+    let mut cells = Vec::new();
+    for folder in environments {
+        let is_listed = shared["Environments"].has(folder.text());
+        // Absence from a limited listing proves nothing.
+        let exists = (is_listed || lists_all).then_some(is_listed);
+        cells.push(read_cell(visit, format!("{folder}/{name}"), exists).await?);
+        tokio::task::yield_now().await;
+    }
+    Ok((name, cells))
 }
 
 async fn read_cell(visit: &Visit<'_>, secret: String, exists: Option<bool>) -> Result<Cell, ApiError> {

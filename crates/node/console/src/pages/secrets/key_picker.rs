@@ -1,12 +1,13 @@
 //! The choice of encryption keys that pages offer for a secret.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use api::keys::ListAliasesInput;
 use service::Action;
 use types::ApiError;
 
 use super::key::may_encrypt;
+use crate::concurrent;
 use crate::request::{Visit, call, inline_error};
 use crate::response_tree::Doc;
 
@@ -20,20 +21,12 @@ pub(crate) async fn encryption_aliases(visit: &Visit<'_>) -> Result<Doc, ApiErro
 
 async fn list(visit: &Visit<'_>) -> Result<Doc, ApiError> {
     let listed = call!(visit, ListAliasesInput { limit: MAX_ALIASES })?;
-    let mut names = Vec::new();
-    let mut encrypts = HashMap::new();
-    for alias in listed["Aliases"].list() {
-        let name = &alias["AliasName"];
-        let key = alias["TargetKeyId"].text();
-        if name.text().starts_with("alias/aws/") {
-            continue;
-        }
-        if !encrypts.contains_key(key) {
-            encrypts.insert(key, may_encrypt(visit, key).await?);
-        }
-        if encrypts[key] {
-            names.push(name.clone());
-        }
-    }
-    Ok(Doc::List(names))
+    let is_customer_managed = |alias: &&Doc| !alias["AliasName"].text().starts_with("alias/aws/");
+    let aliases: Vec<&Doc> = listed["Aliases"].list().iter().filter(is_customer_managed).collect();
+    let keys: BTreeSet<&str> = aliases.iter().map(|alias| alias["TargetKeyId"].text()).collect();
+    let checks = keys.iter().map(|key| may_encrypt(visit, key)).collect();
+    let encrypts = concurrent::try_all(checks).await?;
+    let encrypts: BTreeMap<&str, bool> = keys.iter().copied().zip(encrypts).collect();
+    let offered = aliases.into_iter().filter(|alias| encrypts[alias["TargetKeyId"].text()]);
+    Ok(Doc::List(offered.map(|alias| alias["AliasName"].clone()).collect()))
 }

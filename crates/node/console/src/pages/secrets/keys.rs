@@ -7,6 +7,7 @@ use service::Action;
 use types::{AliasName, ApiError, ErrorCode, KeySpec, KeyUsage};
 
 use super::key::{alias_names, can_open, find_alias};
+use crate::concurrent;
 use crate::request::{Visit, call, call_optional, form_error, partial_failure, redirect_to, unknown_action};
 use crate::response_tree::Doc;
 
@@ -62,10 +63,8 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     } else {
         Doc::Failed("Showing aliases requires the kms:ListAliases permission.".to_owned())
     };
-    let mut rows = Vec::new();
-    for key in listed["Keys"].list() {
-        rows.push(load_row(visit, key["KeyId"].text(), &aliases).await?);
-    }
+    let rows = listed["Keys"].list().iter().map(|key| load_row(visit, key["KeyId"].text(), &aliases)).collect();
+    let rows = concurrent::try_all(rows).await?;
     visit.show(&Page { visit, listed, rows, alias_error: aliases.error().map(str::to_owned) })
 }
 
