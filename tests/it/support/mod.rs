@@ -4,6 +4,7 @@ pub(crate) mod agent;
 pub(crate) mod bulk;
 pub(crate) mod client_ca;
 pub(crate) mod frontends;
+pub(crate) mod gate;
 pub(crate) mod github_runner;
 pub(crate) mod health;
 pub(crate) mod joined_cluster;
