@@ -1,14 +1,15 @@
-//! Reading multiple secret values in one request.
+//! Reading the values or the metadata of multiple secrets in one request.
 
 use std::fmt;
 
+use proto::console::v1::DescribeSecretsRequest;
 use proto::secrets::v1 as pb;
 use types::ErrorCode;
 
 use crate::client::Client;
 use crate::error::Error;
 use crate::retry::RetryPolicy;
-use crate::secrets::{Secret, filter, secret};
+use crate::secrets::{Secret, SecretDescription, description, filter, secret};
 
 /// A request for the current values of 1 to 20 named secrets, or of all secrets that match a set of filters.
 #[derive(Clone, Debug, Default)]
@@ -66,7 +67,28 @@ impl fmt::Display for UnreadSecret {
 
 impl std::error::Error for UnreadSecret {}
 
+/// The result of [`Client::describe_secrets`].
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct DescribedSecrets {
+    /// The secrets that were found, in order of their names.
+    pub secrets: Vec<SecretDescription>,
+    /// The names that no secret has.
+    pub missing_names: Vec<String>,
+}
+
 impl Client {
+    /// Returns the metadata of up to 500 named secrets. A name is left out of the result if the caller may not describe
+    /// it, or if the response is full. Call [`describe_secret`](Self::describe_secret) for those.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the request fails, as it does if a policy explicitly denies `ListSecrets`.
+    pub async fn describe_secrets(&self, names: Vec<String>) -> Result<DescribedSecrets, Error> {
+        let response = self.cluster.call(RetryPolicy::Read, DescribeSecretsRequest { names }).await?;
+        let secrets = response.secrets.into_iter().map(description).collect::<Result<_, _>>()?;
+        Ok(DescribedSecrets { secrets, missing_names: response.missing_names })
+    }
+
     /// Returns the current values of multiple secrets, as in
     /// `client.batch_get_secret_value(BatchGetSecretValue::new(["a", "b"]))`. An unreadable secret does not fail the
     /// rest of the batch.

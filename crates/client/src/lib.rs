@@ -115,7 +115,7 @@ pub mod usage;
 mod value;
 mod watch;
 
-pub use batch::{BatchGetSecretValue, SecretBatch, UnreadSecret};
+pub use batch::{BatchGetSecretValue, DescribedSecrets, SecretBatch, UnreadSecret};
 pub use builder::{Builder, ConfigError};
 pub use cache::{Cache, Cached};
 pub use certificates::{AuthorityStatus, ClientAuthority, ClusterCertificates, EndingClient, NodeCertificate};

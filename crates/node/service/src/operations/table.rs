@@ -464,6 +464,7 @@ operations! {
 
     // Console
     read secrets::SearchSecrets;
+    read secrets::DescribeSecrets;
     read iam::ListAllowedPrincipals;
     read iam::GetLoginProfile;
     write iam::DeleteLoginProfile;

@@ -22,15 +22,19 @@ impl Read for DescribeSecret {
     const SHOWS_ACCESS_DATES: bool = true;
 
     async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
-        let secret = ctx.secret(&request.secret)?;
-        let mut description = describe(secret, ctx.state());
-        description.replication_status = replication::describe(&secret.name, ctx.state().replication(secret));
-        description.usage.dependents = usage::describe_dependents(secret, ctx);
-        let policy = ctx.state().resource_policy_of(secret);
-        description.usage.has_deny_statement =
-            policy.is_some_and(|policy| policy.statements().iter().any(|statement| statement.effect == Effect::Deny));
-        Ok(description)
+        Ok(describe_fully(ctx.secret(&request.secret)?, ctx))
     }
+}
+
+/// Describes a secret as DescribeSecret does.
+pub(super) fn describe_fully(secret: &Secret, ctx: &RequestContext<'_>) -> SecretDescription {
+    let mut description = describe(secret, ctx.state());
+    description.replication_status = replication::describe(&secret.name, ctx.state().replication(secret));
+    description.usage.dependents = usage::describe_dependents(secret, ctx);
+    let policy = ctx.state().resource_policy_of(secret);
+    description.usage.has_deny_statement =
+        policy.is_some_and(|policy| policy.statements().iter().any(|statement| statement.effect == Effect::Deny));
+    description
 }
 
 /// Describes a secret as listings do, without its replication status and the names of its dependents.

@@ -2,6 +2,7 @@
 
 pub(crate) mod access;
 pub(crate) mod backup_targets;
+mod batch_describe;
 mod batch_get;
 pub(crate) mod changed_keys;
 mod create;
@@ -38,6 +39,7 @@ mod walk;
 pub(crate) mod watch;
 
 pub(crate) use access::{BatchExplainOwnAccess, ExplainOwnAccess};
+pub(crate) use batch_describe::DescribeSecrets;
 pub(crate) use batch_get::BatchGetSecretValue;
 pub(crate) use create::CreateSecret;
 pub(crate) use date_index::DateOrders;

@@ -114,6 +114,12 @@ pub struct ListSecretsOutput {
     pub next_token: Option<String>,
 }
 
+#[derive(Clone, Debug, Default)]
+pub struct DescribeSecretsOutput {
+    pub secrets: Vec<SecretDescription>,
+    pub missing_names: Vec<String>,
+}
+
 #[derive(Clone, Debug)]
 pub struct DeleteSecretOutput {
     pub arn: String,
@@ -198,6 +204,10 @@ responses! {
         "Name": put.name,
         "VersionId": put.version_id,
         "VersionStages": omit_if_empty(&put.version_stages),
+    }
+    DescribeSecretsOutput: |batch| {
+        "Secrets": Entries(&batch.secrets, |secret, to| to(Value::Object(&SecretFields { secret, is_listed: true }))),
+        "MissingNames": batch.missing_names,
     }
     ListSecretsOutput: |page| {
         "SecretList": Entries(&page.secrets, |secret, to| to(Value::Object(&SecretFields { secret, is_listed: true }))),

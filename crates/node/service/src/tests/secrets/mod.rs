@@ -1,6 +1,7 @@
 //! Tests of the Secrets Manager operations.
 
 mod accessible_search;
+mod batch_describe;
 mod batch_get;
 mod folder_cost;
 pub(crate) mod key_permissions;

@@ -6,13 +6,14 @@ use service::Action;
 use types::ErrorCode;
 
 /// Events that are not named after an action.
-const SERVICE_EVENTS: [&str; 14] = [
+const SERVICE_EVENTS: [&str; 15] = [
     "CheckMfa",
     "RepeatRevocation",
     "SwitchRole",
     "SsoRedirect",
     "SsoCallback",
     "ApproveDeviceSignIn",
+    "DescribeSecrets",
     "ListSecretFields",
     "RotationStarted",
     "RotationSucceeded",
