@@ -11,7 +11,7 @@ use types::SecretName;
 use types::shell::quoted;
 
 use crate::listing::{Filter, Listed, Listing, covers, ensure_access, predict_denial};
-use crate::{Source, Version};
+use crate::{Source, Version, batches};
 
 /// Maximum number of concurrent reads.
 pub(crate) const MAX_IN_FLIGHT: usize = 64;
@@ -105,7 +105,15 @@ pub async fn read_path(client: &Client, path: &str) -> anyhow::Result<PathConten
         let folder = if may_be_name { format!("{path}/") } else { path.to_owned() };
         contents.is_limited = !covers(client, &folder).await;
     }
-    let reads = stream::iter(listed).map(|secret| async move { (read_listed(client, &secret).await, secret) });
+    let names: Vec<&str> = listed.iter().filter(|secret| secret.may_have_value()).map(Listed::name).collect();
+    let mut batched = Box::pin(batches::current_values(client, &names)).await;
+    let reads = stream::iter(listed).map(|secret| {
+        let value = batched.remove(secret.name());
+        async move {
+            let result = if value.is_some() { Ok(value) } else { read_listed(client, &secret).await };
+            (result, secret)
+        }
+    });
     let mut reads = reads.buffered(MAX_IN_FLIGHT);
     while let Some((result, listed)) = reads.next().await {
         match result.with_context(|| format!("cannot read {}", listed.name()))? {

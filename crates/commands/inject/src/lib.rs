@@ -3,6 +3,7 @@
 //! The crate resolves references to secrets, derives variables from them, renders templates, replaces files atomically
 //! and follows changes to the secrets. It does not print anything, and its errors never quote a value.
 
+pub mod batches;
 mod changes;
 mod denials;
 pub mod fetch;

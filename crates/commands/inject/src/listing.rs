@@ -5,6 +5,7 @@ use client::{Client, Error, ErrorCode, ListSecrets, Reason, SecretDescription, W
 use futures_util::{StreamExt, TryStreamExt, stream};
 use types::reason::MissingAllow;
 
+use crate::batches;
 use crate::fetch::MAX_IN_FLIGHT;
 
 /// Tells the user that a [limited](Listing::is_limited) listing has a prefix that is not [covered](covers).
@@ -14,7 +15,7 @@ const PAGE_SIZE: i32 = 100;
 /// The largest page of a search.
 const SEARCH_PAGE_SIZE: i32 = 10_000;
 /// `ListSecrets` has no resource, but a question about a permission must name one.
-const ANY_SECRET: &str = "any";
+pub(crate) const ANY_SECRET: &str = "any";
 
 /// Selects the secrets to list.
 #[derive(Clone, Debug, Default)]
@@ -179,8 +180,15 @@ async fn lacks_list_permission(client: &Client) -> Result<bool, Error> {
     Ok(denial.is_some_and(|message| MissingAllow::from_message(&message).is_some()))
 }
 
-/// Returns the full metadata of listed secrets. That takes a request for each secret of a limited listing.
-pub async fn describe_all(client: &Client, secrets: Vec<Listed>) -> Result<Vec<SecretDescription>, Error> {
+/// Returns the full metadata of listed secrets. That takes further requests for a limited listing.
+pub async fn describe_all(client: &Client, mut secrets: Vec<Listed>) -> Result<Vec<SecretDescription>, Error> {
+    let names: Vec<&str> = secrets.iter().filter(|it| matches!(it, Listed::Found(_))).map(Listed::name).collect();
+    let mut batched = batches::descriptions(client, &names).await;
+    for secret in &mut secrets {
+        if let Some(Some(description)) = batched.remove(secret.name()) {
+            *secret = Listed::Described(Box::new(description));
+        }
+    }
     let descriptions = stream::iter(secrets).map(|secret| async move {
         match secret {
             Listed::Described(secret) => Ok(*secret),
