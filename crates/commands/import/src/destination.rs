@@ -11,6 +11,7 @@ use inject::Denials;
 
 use crate::backoff::{Retry, THROTTLE_TIMEOUT};
 use crate::decide::{Existing, Step, Versions, may_be_unfinished};
+use crate::prefetch::{Metadata, Prefetched};
 use crate::secret::{Lineage, Secret, Version};
 use crate::value::are_equivalent;
 
@@ -26,15 +27,19 @@ pub(crate) struct Destination<'a> {
 impl Destination<'_> {
     /// Returns the secret's state in the cluster, or `None` if it does not exist. Reads only what the comparison
     /// requires, so that a first import needs no permission to read values.
-    pub(crate) async fn inspect(&self, denials: &Denials) -> Result<Option<Existing>, Error> {
-        let mut existing = match retry_throttled(|| self.client.describe_secret(self.name)).await {
-            Err(error) if error.code() == Some(ErrorCode::ResourceNotFound) => return Ok(None),
-            described => from_description(described?),
+    pub(crate) async fn inspect(&self, prefetched: Prefetched, denials: &Denials) -> Result<Option<Existing>, Error> {
+        let mut existing = match prefetched.metadata {
+            Metadata::Found(described) => from_description(*described),
+            Metadata::Missing => return Ok(None),
+            Metadata::Unknown => match retry_throttled(|| self.client.describe_secret(self.name)).await {
+                Err(error) if error.code() == Some(ErrorCode::ResourceNotFound) => return Ok(None),
+                described => from_description(described?),
+            },
         };
         if existing.is_deleted {
             return Ok(Some(existing));
         }
-        existing.is_current = self.compare_current(&mut existing, denials).await?;
+        existing.is_current = self.compare_current(&mut existing, prefetched.current, denials).await?;
         let is_complete = self.secret.versions().all(|version| existing.versions.ids.contains(&version.id));
         if self.secret.lineage.has_stable_ids() && !is_complete {
             let request = ListSecretVersionIds::new(&existing.arn).include_deprecated();
@@ -50,7 +55,12 @@ impl Destination<'_> {
     }
 
     /// Returns whether the current version matches the source's. If not, records its value.
-    async fn compare_current(&self, existing: &mut Existing, denials: &Denials) -> Result<bool, Error> {
+    async fn compare_current(
+        &self,
+        existing: &mut Existing,
+        prefetched: Option<client::Secret>,
+        denials: &Denials,
+    ) -> Result<bool, Error> {
         let (id, wanted) = match (existing.versions.current(), self.secret.current()) {
             (Some(id), Some(wanted)) => (id, wanted),
             (id, wanted) => return Ok(id.is_none() && wanted.is_none()),
@@ -66,7 +76,12 @@ impl Destination<'_> {
             return Ok(true);
         }
         let request = GetSecretValue::new(&existing.arn).version_id(id);
-        match retry_throttled(|| self.client.get_secret_value(request.clone())).await {
+        // The secret may have changed between the two batches.
+        let read = match prefetched.filter(|current| current.arn == existing.arn && current.version_id == *id) {
+            Some(current) => Ok(current),
+            None => retry_throttled(|| self.client.get_secret_value(request.clone())).await,
+        };
+        match read {
             Err(error) if has_same_id && error.code() == Some(ErrorCode::AccessDenied) => Ok(true),
             read => {
                 let value = read?.value;
@@ -163,6 +178,17 @@ impl Destination<'_> {
             }
         }
     }
+}
+
+/// Returns whether [`Destination::inspect`] must read the current value to compare it with the source's.
+pub(crate) fn needs_current_value(secret: &Secret, described: &SecretDescription) -> bool {
+    let existing = from_description(described.clone());
+    let (Some(id), Some(wanted)) = (existing.versions.current(), secret.current()) else { return false };
+    let is_decided_by_id = match *id == wanted.id {
+        true => matches!(secret.lineage, Lineage::Versioned(_)),
+        false => secret.lineage.has_stable_ids() && secret.lineage.contains(id),
+    };
+    !existing.is_deleted && !is_decided_by_id
 }
 
 /// Returns whether an error would also affect all other secrets, so that continuing is pointless.

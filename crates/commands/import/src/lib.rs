@@ -12,6 +12,7 @@ mod decide;
 mod destination;
 mod merge;
 mod plan;
+mod prefetch;
 mod prepare;
 mod progress;
 mod report;

@@ -13,6 +13,7 @@ use inject::json::JsonObject;
 use crate::decide::{Decision, Existing, OnConflict, Step, decide};
 use crate::destination::{Destination, READ_VALUE, is_fatal, retry_throttled};
 use crate::merge::{keep_types, merge};
+use crate::prefetch::{Prefetched, prefetch};
 use crate::prepare::{Naming, prepare};
 use crate::progress::Progress;
 use crate::report::{Action, Outcome, Report};
@@ -22,6 +23,8 @@ use crate::variables::{Layout, VariableCheck};
 
 /// Maximum number of secrets that are compared or written concurrently. Concurrent writes share a disk sync.
 const MAX_IN_FLIGHT: usize = 64;
+/// Maximum number of secrets whose metadata and values are fetched ahead of their comparison, which bounds the memory.
+const PREFETCHED_SECRETS: usize = 4_000;
 
 /// Settings that apply to all sources.
 #[derive(Clone, Debug, Default)]
@@ -69,10 +72,17 @@ impl Plan {
         warn_about_policies(client, &mut entries).await?;
         progress.start(entries.len());
         let denials = &Denials::new(client, &[READ_VALUE], entries.iter().map(|(name, _)| name.clone()).collect());
-        let items =
-            stream::iter(entries).map(|(name, entry)| Item::new(client, denials, name, entry, options.on_conflict));
-        let items = items.buffer_unordered(MAX_IN_FLIGHT).inspect(|_| progress.advance(1));
-        let mut items: Vec<Item> = items.try_collect().await?;
+        let mut items = Vec::with_capacity(entries.len());
+        let mut entries = entries.into_iter();
+        while entries.len() > 0 {
+            let chunk: Vec<_> = entries.by_ref().take(PREFETCHED_SECRETS).collect();
+            let prefetched = Box::pin(prefetch(client, &chunk)).await;
+            let comparisons = stream::iter(chunk.into_iter().zip(prefetched)).map(|((name, entry), prefetched)| {
+                Item::new(client, denials, name, entry, prefetched, options.on_conflict)
+            });
+            let compared = comparisons.buffer_unordered(MAX_IN_FLIGHT).inspect(|_| progress.advance(1));
+            items.extend(compared.try_collect::<Vec<Item>>().await?);
+        }
         items.sort_by(|a, b| a.outcome.source.cmp(&b.outcome.source));
         if let Some(layout) = options.layout {
             let mut check = VariableCheck::new(layout, options.naming.folder());
@@ -131,6 +141,7 @@ impl Item {
         denials: &Denials,
         name: String,
         entry: Entry,
+        prefetched: Prefetched,
         on_conflict: OnConflict,
     ) -> Result<Self, Error> {
         let Entry { source, content, mut warnings } = entry;
@@ -139,7 +150,8 @@ impl Item {
             Content::Skipped(reason) => (Box::default(), None, Decision::leave(Action::Skip, reason)),
             Content::Failed(reason) => (Box::default(), None, Decision::leave(Action::Fail, reason)),
             Content::Secret(mut secret) => {
-                let mut inspected = Destination { client, name: &name, secret: &secret }.inspect(denials).await;
+                let mut inspected =
+                    Destination { client, name: &name, secret: &secret }.inspect(prefetched, denials).await;
                 let decision = match &mut inspected {
                     Ok(Some(existing)) if on_conflict == OnConflict::Merge => decide_merge(&mut secret, existing),
                     Ok(Some(existing)) if on_conflict == OnConflict::Update => {
