@@ -21,6 +21,7 @@ mod import;
 mod interop;
 mod kms_tools;
 pub(crate) mod kubernetes;
+mod large_folders;
 mod libraries;
 mod login;
 mod named_cluster;
