@@ -1,5 +1,6 @@
 //! A proxy that withholds a node's responses, to prove that a command sends requests without waiting for earlier ones.
 
+use std::fs;
 use std::sync::{Arc, Mutex};
 
 use anyhow::Result;
@@ -9,6 +10,9 @@ use tokio::net::TcpStream;
 use tokio::sync::watch;
 
 use super::proxy::listen;
+
+/// The setting that a cluster needs for [`requests`] and [`Gate`].
+pub(crate) const LOG_REQUESTS: (&str, &str) = ("CONCLAVE_LOG_FILTER", "info,service::record=debug");
 
 /// A proxy for node 1. It passes no response until [`Self::wait_for_concurrent`] is called.
 pub(crate) struct Gate<'a> {
@@ -41,13 +45,13 @@ impl<'a> Gate<'a> {
         [("CONCLAVE_ENDPOINTS", &self.address)]
     }
 
-    /// Passes responses until the node's count for `operation` exceeds `before`. Then passes none, and waits for `count`
+    /// Passes responses until the node's count for `action` exceeds `before`. Then passes none, and waits for `count`
     /// such requests in all.
-    pub(crate) async fn wait_for_concurrent(&self, operation: &str, before: u64, count: u64) -> Result<()> {
-        until_async(&format!("{count} concurrent {operation} requests"), WAIT_TIMEOUT, async || {
+    pub(crate) async fn wait_for_concurrent(&self, action: &str, before: usize, count: usize) -> Result<()> {
+        until_async(&format!("{count} concurrent {action} requests"), WAIT_TIMEOUT, async || {
             // In this order, the chunks cannot include a response that the count lacks.
             let received = *self.received.lock().unwrap();
-            let completed = requests(self.cluster, operation).await? - before;
+            let completed = requests(self.cluster, action)? - before;
             if completed == 0 {
                 self.released.send_replace(received);
             }
@@ -62,15 +66,11 @@ impl<'a> Gate<'a> {
     }
 }
 
-/// Returns how many requests node 1 has completed for the operations whose name ends with `operation`.
-pub(crate) async fn requests(cluster: &Cluster, operation: &str) -> Result<u64> {
-    let (_, metrics) = cluster.get(1, "/metrics").await?;
-    let label = format!("{operation}\"");
-    let mut total = 0;
-    for line in metrics.lines().filter(|line| line.starts_with("conclave_requests_total{") && line.contains(&label)) {
-        total += line.rsplit(' ').next().unwrap_or_default().parse::<u64>()?;
-    }
-    Ok(total)
+/// Returns how many requests for an action node 1 has completed. It logs each before it responds, whereas its metrics
+/// are cached.
+pub(crate) fn requests(cluster: &Cluster, action: &str) -> Result<usize> {
+    let log = fs::read_to_string(cluster.node(1)?.log)?;
+    Ok(log.matches(&format!(":{action}\"")).count())
 }
 
 async fn relay(
