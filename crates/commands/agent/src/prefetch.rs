@@ -6,6 +6,7 @@ use std::time::Duration;
 use client::ErrorCode;
 use futures_util::{StreamExt, stream};
 use inject::listing::{Filter, Listing};
+use tokio::sync::Semaphore;
 use tokio::time::sleep;
 
 use crate::cache::{Cache, Failure, FailureKind, Key, with_jitter};
@@ -16,6 +17,7 @@ const INTERVAL: Duration = Duration::from_mins(5);
 /// Interval after a round in which a secret was missing or denied.
 const REFUSED_INTERVAL: Duration = Duration::from_mins(1);
 const RETRY_DELAY: Duration = Duration::from_secs(2);
+/// Maximum number of concurrent reads of all targets together, which leaves room for the programs' reads.
 const MAX_IN_FLIGHT: usize = 16;
 
 /// Each target is a secret ID, or a prefix that ends in a slash. `step` completes once the cluster has responded for
@@ -39,9 +41,12 @@ pub(crate) async fn run(cache: Arc<Cache>, targets: Vec<String>, step: Step) {
 
 /// Describes the targets that the cluster refuses. Returns `None` if it is unavailable or rejects the agent.
 async fn load_all(cache: &Arc<Cache>, targets: &[String]) -> Option<Vec<String>> {
+    let permits = Semaphore::new(MAX_IN_FLIGHT);
+    let loads: Vec<_> = targets.iter().map(|target| Box::pin(load(cache, target, &permits))).collect();
+    let mut results = stream::iter(loads).buffered(MAX_IN_FLIGHT);
     let mut problems = Vec::new();
-    for (position, target) in (1..).zip(targets) {
-        match load(cache, target).await {
+    for position in 1..=targets.len() {
+        match results.next().await? {
             Ok(None) => {}
             Err(failure) if failure.kind != FailureKind::Refused => return None,
             Ok(Some(failure)) | Err(failure) => {
@@ -54,12 +59,15 @@ async fn load_all(cache: &Arc<Cache>, targets: &[String]) -> Option<Vec<String>>
 }
 
 /// Returns one of the refusals, if some secrets cannot be read.
-async fn load(cache: &Arc<Cache>, target: &str) -> Result<Option<Failure>, Failure> {
+async fn load(cache: &Arc<Cache>, target: &str, permits: &Semaphore) -> Result<Option<Failure>, Failure> {
     let is_prefix = target.ends_with('/');
     let names = if is_prefix { list(cache, target).await? } else { vec![target.to_owned()] };
     let read = |name| {
         let cache = cache.clone();
-        async move { cache.read(Key::current(name)).await }
+        async move {
+            let _permit = permits.acquire().await;
+            cache.read(Key::current(name)).await
+        }
     };
     let mut reads = stream::iter(names).map(read).buffer_unordered(MAX_IN_FLIGHT);
     let mut refusal = None;
@@ -87,4 +95,35 @@ async fn list(cache: &Cache, prefix: &str) -> Result<Vec<String>, Failure> {
     }
     names.truncate(max_entries);
     Ok(names)
+}
+
+#[cfg(test)]
+mod tests {
+    use client::testing::TestCluster;
+    use futures_util::FutureExt;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn targets_are_loaded_concurrently() {
+        let cluster = TestCluster::default();
+        let targets: Vec<String> = (0..2 * MAX_IN_FLIGHT).map(|number| number.to_string()).collect();
+        for name in &targets[1..] {
+            cluster.put(name, "value");
+        }
+        let limits = crate::Config::default().cache_limits();
+        let cache = Cache::start(cluster.client(), limits, &tasks::Supervisor::default().critical());
+
+        // No other task runs between these polls, so they start only the fetches that need not wait for a response.
+        let mut loading = Box::pin(load_all(&cache, &targets));
+        for _ in &targets {
+            assert_eq!(loading.as_mut().now_or_never(), None);
+        }
+        drop(loading);
+        sleep(RETRY_DELAY).await;
+        assert_eq!(cache.request_count(), MAX_IN_FLIGHT as u64);
+
+        let problems = load_all(&cache, &targets).await.unwrap();
+        assert_eq!(problems, ["cannot load entry 1 of `prefetch`: ResourceNotFoundException"]);
+    }
 }
