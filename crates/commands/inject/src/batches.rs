@@ -10,7 +10,7 @@ use futures_util::{StreamExt, stream};
 use types::limits::BATCH_SECRETS;
 use types::reason::MissingAllow;
 
-use crate::fetch::MAX_IN_FLIGHT;
+use crate::MAX_IN_FLIGHT;
 use crate::listing::{ANY_SECRET, predict_denial};
 
 /// The most names that `DescribeSecrets` accepts.

@@ -11,10 +11,8 @@ use types::SecretName;
 use types::shell::quoted;
 
 use crate::listing::{Filter, Listed, Listing, covers, ensure_access, predict_denial};
-use crate::{Source, Version, batches};
+use crate::{MAX_IN_FLIGHT, Source, Version, batches};
 
-/// Maximum number of concurrent reads.
-pub(crate) const MAX_IN_FLIGHT: usize = 64;
 /// Maximum number of paths that are read concurrently.
 const MAX_PATHS_IN_FLIGHT: usize = 8;
 

@@ -12,9 +12,8 @@ use anyhow::Context;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use tokio::task::spawn_blocking;
 
-use crate::fetch::MAX_IN_FLIGHT;
 use crate::file::{self, Compare, FileOptions, Written};
-use crate::{Reload, Rendered, Snapshot, Template};
+use crate::{MAX_IN_FLIGHT, Reload, Rendered, Snapshot, Template};
 
 /// A file and the template that produces it.
 #[derive(Debug)]

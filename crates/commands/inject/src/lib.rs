@@ -22,3 +22,6 @@ pub use crate::denials::Denials;
 pub use crate::reference::{Reference, SCHEME, Source, Version};
 pub use crate::reload::Reload;
 pub use crate::template::{Rendered, Snapshot, Template};
+
+/// Maximum number of concurrent reads.
+const MAX_IN_FLIGHT: usize = 64;

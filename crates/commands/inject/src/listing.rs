@@ -5,8 +5,7 @@ use client::{Client, Error, ErrorCode, ListSecrets, Reason, SecretDescription, W
 use futures_util::{StreamExt, TryStreamExt, stream};
 use types::reason::MissingAllow;
 
-use crate::batches;
-use crate::fetch::MAX_IN_FLIGHT;
+use crate::{MAX_IN_FLIGHT, batches};
 
 /// Tells the user that a [limited](Listing::is_limited) listing has a prefix that is not [covered](covers).
 pub const LIMITED: &str = "note: the listing is limited to the secrets that you have access to";

@@ -9,8 +9,7 @@ use futures_util::{StreamExt, stream};
 use parking_lot::Mutex;
 use tokio::sync::{OnceCell, Semaphore};
 
-use crate::Source;
-use crate::fetch::{self, MAX_IN_FLIGHT};
+use crate::{MAX_IN_FLIGHT, Source, fetch};
 
 /// Reads secrets for several templates. Each secret keeps the value that was read first, so that a certificate and its
 /// key come from the same version even if they are in different files.
