@@ -8,7 +8,7 @@ use futures_util::future::join_all;
 use rustix::process::Signal;
 use serde::Deserialize;
 use testkit::Cluster;
-use testkit::process::signal;
+use testkit::process::{cpu_ticks, signal};
 use tokio::runtime::Runtime;
 use tokio_util::sync::CancellationToken;
 
@@ -16,8 +16,9 @@ use super::reader::{Read, Reader};
 use super::{secret_name, start_cluster};
 use crate::support::languages::Languages;
 
-/// The nodes run once in each period.
-const CPU_PERIOD: Duration = Duration::from_millis(50);
+const CPU_CHECK_INTERVAL: Duration = Duration::from_millis(10);
+/// How much unused CPU time the nodes can save up.
+const MAX_SAVED_TICKS: f64 = 5.0;
 const CAPACITY_TIME: Duration = Duration::from_secs(10);
 /// The number of reads that each node has in flight while the capacity is measured.
 const CAPACITY_CONCURRENCY: usize = 64;
@@ -28,7 +29,8 @@ const PROMPT: Duration = Duration::from_secs(1);
 #[serde(deny_unknown_fields)]
 pub(super) struct Scenario {
     clients: usize,
-    cpu_percent: u32,
+    /// The share of one CPU for all nodes together.
+    cpu_percent: f64,
     factor: f64,
     seconds: u64,
     recovery_factor: f64,
@@ -59,16 +61,23 @@ impl Scenario {
         }
     }
 
+    /// Pauses the nodes whenever they have used their share. Counting their CPU time keeps the capacity the same however
+    /// busy the readers are.
     fn confine_nodes(&self, cluster: &Cluster, end: &CancellationToken) {
         let nodes = cluster.nodes().unwrap();
-        let running = CPU_PERIOD * self.cpu_percent / 100;
+        let mut allowed = f64::INFINITY;
         while !end.is_cancelled() {
-            for (state, time) in [(Signal::STOP, CPU_PERIOD.saturating_sub(running)), (Signal::CONT, running)] {
-                for node in &nodes {
-                    signal(node.pid, state);
-                }
-                thread::sleep(time);
+            let start = Instant::now();
+            let used = nodes.iter().map(|node| cpu_ticks(node.pid).unwrap()).sum::<u64>() as f64;
+            for node in &nodes {
+                signal(node.pid, if used > allowed { Signal::STOP } else { Signal::CONT });
             }
+            thread::sleep(CPU_CHECK_INTERVAL);
+            // A tick is a hundredth of a second.
+            allowed = (allowed + self.cpu_percent * start.elapsed().as_secs_f64()).min(used + MAX_SAVED_TICKS);
+        }
+        for node in &nodes {
+            signal(node.pid, Signal::CONT);
         }
     }
 
