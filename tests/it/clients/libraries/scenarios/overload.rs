@@ -20,8 +20,8 @@ const CPU_CHECK_INTERVAL: Duration = Duration::from_millis(10);
 /// How much unused CPU time the nodes can save up.
 const MAX_SAVED_TICKS: f64 = 5.0;
 const CAPACITY_TIME: Duration = Duration::from_secs(10);
-/// The number of reads that each node has in flight while the capacity is measured.
-const CAPACITY_CONCURRENCY: usize = 64;
+/// The number of reads that each client has in flight while the capacity is measured.
+const CAPACITY_CONCURRENCY: usize = 8;
 /// Service is normal once every read succeeds within this time.
 const PROMPT: Duration = Duration::from_secs(1);
 
@@ -49,7 +49,7 @@ impl Scenario {
         thread::scope(|scope| {
             let _frees_nodes = end.drop_guard_ref();
             scope.spawn(|| self.confine_nodes(&cluster, &end));
-            let capacity = runtime.block_on(measure_capacity(&cluster));
+            let capacity = runtime.block_on(measure_capacity(&cluster, self.clients));
             println!("| overload, {capacity:.0} reads/s | Goodput | Succeeded afterwards | Normal after (s) |");
             println!("|---|--:|--:|--:|");
             for reader in &readers {
@@ -109,9 +109,13 @@ fn success_latency(read: &Read) -> Option<Duration> {
     read.latency.filter(|_| read.failure.is_none())
 }
 
-/// Returns the reads per second of clients that wait for their responses.
-async fn measure_capacity(cluster: &Cluster) -> f64 {
-    let clients: Vec<_> = cluster.ids().unwrap().into_iter().map(|node| cluster.client_at(node).unwrap()).collect();
+/// Returns the reads per second of `count` clients that wait for their responses. Fewer clients would get more, because
+/// the reads of one connection share work.
+async fn measure_capacity(cluster: &Cluster, count: usize) -> f64 {
+    let clients: Vec<_> = (0..count).map(|_| cluster.client().unwrap()).collect();
+    for client in &clients {
+        client.get_secret_value(secret_name(0)).await.unwrap();
+    }
     let start = Instant::now();
     let workers = clients.iter().cycle().take(clients.len() * CAPACITY_CONCURRENCY).map(async |client| {
         let mut reads = 0;
