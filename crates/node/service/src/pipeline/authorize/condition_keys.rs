@@ -147,23 +147,31 @@ pub(super) fn date(at: Timestamp) -> Option<String> {
     Date::from_second(seconds).ok().map(|date| date.to_string())
 }
 
-/// Returns whether a key may be one that [`set_secret_keys`] sets. Listings assume that all others are the same for
-/// every secret.
+/// The keys that [`set_secret_keys`] sets, or their prefixes. Listings assume that all others are the same for every secret.
+const SECRET_KEYS: [&str; 5] = [
+    "secretsmanager:SecretId",
+    "secretsmanager:ResourceTag/",
+    "aws:ResourceTag/",
+    "secretsmanager:SecretPrimaryRegion",
+    "secretsmanager:resource/AllowRotationLambdaArn",
+];
+
+/// Returns whether a key can differ between secrets.
 pub(super) fn describes_secret(key: &str) -> bool {
-    let has_prefix = |prefix: &str| key.get(..prefix.len()).is_some_and(|start| start.eq_ignore_ascii_case(prefix));
-    has_prefix("secretsmanager:") || has_prefix("aws:ResourceTag/")
+    SECRET_KEYS.iter().any(|prefix| key.get(..prefix.len()).is_some_and(|start| start.eq_ignore_ascii_case(prefix)))
 }
 
 fn set_secret_keys<'v>(conditions: &mut Conditions<'_, 'v>, object: &'v SecretObject<'v>, ctx: &'v RequestContext<'_>) {
-    conditions.set("secretsmanager:SecretId", &*object.arn);
+    let [id, service_tag, global_tag, primary_region, rotation_function] = SECRET_KEYS;
+    conditions.set(id, &*object.arn);
     let Some(secret) = object.secret else { return };
     let tags = secret.tags.as_deref().unwrap_or_default();
-    conditions.tags("secretsmanager:ResourceTag/", tags);
-    conditions.tags("aws:ResourceTag/", tags);
+    conditions.tags(service_tag, tags);
+    conditions.tags(global_tag, tags);
     let primary = ctx.state().primary_region(secret).unwrap_or(&secret.namespace.region);
-    conditions.set("secretsmanager:SecretPrimaryRegion", primary.as_str());
+    conditions.set(primary_region, primary.as_str());
     let function = secret.rotation.as_ref().map(|rotation| &*rotation.function);
-    conditions.set_some("secretsmanager:resource/AllowRotationLambdaArn", function);
+    conditions.set_some(rotation_function, function);
 }
 
 fn set_kms_keys<'v>(conditions: &mut Conditions<'_, 'v>, object: &'v KeyObject<'v>, ctx: &'v RequestContext<'_>) {

@@ -86,6 +86,18 @@ async fn other_folders_cost_nothing() {
 }
 
 #[tokio::test]
+async fn condition_of_a_write_grant_costs_nothing_per_secret() {
+    let people = People::new();
+    let recoverable = r#","Condition":{"BoolIfExists":{"secretsmanager:ForceDeleteWithoutRecovery":"false"}}"#;
+    people.allow_all(&statement("Allow", "shop/*", recoverable));
+    create(&people, "shop/small/", 0..5).await;
+    let alone = costs(&people, "shop/small/").await;
+
+    create(&people, "shop/large/", 0..20).await;
+    assert_eq!(costs(&people, "shop/small/").await, alone);
+}
+
+#[tokio::test]
 async fn hidden_secrets_in_a_folder_do_not_change_its_cost() {
     let people = People::new();
     people.allow_all(&[allow("shop/*"), statement("Deny", "shop/hidden/*", "")].join(","));
