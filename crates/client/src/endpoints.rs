@@ -50,7 +50,8 @@ impl Endpoints {
 
     /// Makes the next endpoint the preferred one, unless a concurrent call has already changed the preference.
     pub(crate) fn avoid(&self, position: usize) {
-        let (position, next) = (position % self.all.len(), (position + 1) % self.all.len());
+        let position = position % self.all.len();
+        let next = (position + 1) % self.all.len();
         // A failure means that another call won the race.
         let _ = self.preferred.compare_exchange(position, next, Ordering::Relaxed, Ordering::Relaxed);
     }

@@ -225,7 +225,7 @@ impl<'a> Attempts<'a> {
         endpoints.at(winner.position)
     }
 
-    /// Decides how to continue. Fails if the call has ended.
+    /// Plans the next attempt after a failed one. Returns the error of the call if the failure is final.
     async fn handle_failure(&mut self, position: usize, status: &Status) -> Result<(), Error> {
         let Call { cluster, repeat, .. } = self.call;
         let endpoint = cluster.endpoints.at(position);
