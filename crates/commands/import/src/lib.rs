@@ -10,6 +10,7 @@
 mod backoff;
 mod decide;
 mod destination;
+mod gone;
 mod merge;
 mod plan;
 mod prefetch;

@@ -12,6 +12,7 @@ use inject::json::JsonObject;
 
 use crate::decide::{Decision, Existing, OnConflict, Step, decide};
 use crate::destination::{Destination, READ_VALUE, is_fatal, retry_throttled};
+use crate::gone;
 use crate::merge::{keep_types, merge};
 use crate::prefetch::{Prefetched, prefetch};
 use crate::prepare::{Naming, prepare};
@@ -19,6 +20,7 @@ use crate::progress::Progress;
 use crate::report::{Action, Outcome, Report};
 use crate::resource_policy::{check_denials, expected_arn, only_allows};
 use crate::secret::{Content, Entry, Secret};
+use crate::source::vault::Origin;
 use crate::variables::{Layout, VariableCheck};
 
 /// Maximum number of secrets that are compared or written concurrently. Concurrent writes share a disk sync.
@@ -43,6 +45,7 @@ pub struct Options {
 #[derive(Debug)]
 pub struct Plan {
     items: Vec<Item>,
+    naming: Naming,
     kms_key_id: Option<String>,
 }
 
@@ -90,7 +93,51 @@ impl Plan {
                 item.check_variables(&mut check);
             }
         }
-        Ok(Self { items, kms_key_id: options.kms_key_id })
+        Ok(Self { items, naming: options.naming, kms_key_id: options.kms_key_id })
+    }
+
+    /// Adds the secrets that have gone from `origin` to the report. `delete_command` returns the command that deletes a
+    /// secret, given its name or ARN.
+    ///
+    /// # Errors
+    /// Fails if the cluster is unavailable or rejects the caller.
+    pub async fn report_gone(
+        &mut self,
+        client: &Client,
+        origin: &Origin,
+        delete_command: impl Fn(&str) -> String,
+    ) -> Result<(), Error> {
+        let outcomes: Vec<_> = self.items.iter().map(|item| &item.outcome).collect();
+        for (source, secret) in gone::find(client, origin, &self.naming, &outcomes).await? {
+            // A command would take such a name for an option.
+            let id = if secret.name.starts_with('-') { &secret.arn } else { &secret.name };
+            let reason = format!("it is no longer in the source; to delete the copy, run `{}`", delete_command(id));
+            let outcome = Outcome {
+                source,
+                name: secret.name,
+                action: Action::Gone,
+                versions: 0,
+                keys: KeyChanges::default(),
+                reason: Some(reason),
+                warnings: Vec::new(),
+                error: None,
+                replaced: None,
+            };
+            self.items.push(Item {
+                outcome,
+                secret: Box::default(),
+                arn: secret.arn,
+                current: None,
+                steps: Vec::new(),
+            });
+        }
+        self.items.sort_by(|a, b| a.outcome.source.cmp(&b.outcome.source));
+        Ok(())
+    }
+
+    /// Returns whether there is nothing to report.
+    pub const fn is_empty(&self) -> bool {
+        self.items.is_empty()
     }
 
     /// Returns whether every secret was compared with itself, because the source is the cluster.

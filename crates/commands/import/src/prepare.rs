@@ -24,7 +24,7 @@ impl Naming {
         prefix
     }
 
-    fn name(&self, source: &str) -> String {
+    pub(crate) fn name(&self, source: &str) -> String {
         let separator = if self.prefix.ends_with(|c: char| c.is_ascii_alphanumeric()) { "/" } else { "" };
         let path = source.chars().map(|c| if self.replaces_invalid && !is_name_char(c) { '-' } else { c });
         self.prefix.chars().chain(separator.chars()).chain(path).collect()

@@ -16,6 +16,8 @@ pub enum Action {
     Fail,
     /// The import stopped before it reached the secret.
     Pending,
+    /// An earlier import copied the secret, and the source no longer has it. The copy is left alone.
+    Gone,
 }
 
 impl Action {
@@ -28,6 +30,7 @@ impl Action {
             Self::Skip => "skip",
             Self::Fail => "fail",
             Self::Pending => "pending",
+            Self::Gone => "gone",
         }
     }
 }
@@ -46,7 +49,7 @@ pub struct Outcome {
     /// The JSON keys that were, or would be, added, changed and removed.
     #[serde(skip_serializing_if = "KeyChanges::is_empty")]
     pub keys: KeyChanges,
-    /// Why the secret was skipped or failed.
+    /// Why the secret was skipped, failed or is gone.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// The parts that were not imported, and the variables that a program would not get as they were.
@@ -60,7 +63,7 @@ pub struct Outcome {
     pub replaced: Option<(String, String)>,
 }
 
-/// The outcome for every secret in the source.
+/// The outcome for every secret in the source, and for those that have gone from it.
 #[derive(Debug)]
 pub struct Report {
     /// Sorted by source.

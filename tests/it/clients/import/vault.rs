@@ -229,6 +229,34 @@ async fn later_changes_are_imported_with_least_privilege() {
 
 #[ignore = "cluster, vault, on-change=import"]
 #[tokio::test]
+async fn secrets_that_left_the_source_are_reported() {
+    let cluster = Cluster::start(1).unwrap();
+    let vault = VaultServer::start().await.unwrap();
+    for name in ["app/db", "app/leaked", "app/hidden/key", "mail/key"] {
+        vault.put(name, json!({ "v": 1 })).await.unwrap();
+    }
+    Imported::run(&import(&cluster, &vault, "--to old")).expect(0, [4, 0, 0, 0, 0]);
+    write(&cluster, "secret create old/app/own", "local");
+    for name in ["app/leaked", "mail/key"] {
+        vault.call("DELETE", &format!("secret/metadata/{name}"), &Value::Null).await.unwrap();
+    }
+
+    let policy = r#"path "secret/*" { capabilities = ["list", "read"] }
+        path "secret/metadata/app/hidden*" { capabilities = ["deny"] }"#;
+    let token = [("VAULT_TOKEN", vault.token(policy).await.unwrap())];
+    let partial = Imported::run(&import(&cluster, &vault, "--prefix app/ --to old").envs(token));
+    partial.reports("app/leaked", "gone", "conclave secret delete old/app/leaked");
+    assert_eq!(partial.expect(1, [0, 0, 1, 0, 1]).report["Counts"]["Gone"], 1);
+    assert_eq!(get(&cluster, "old/app/leaked"), r#"{"v":1}"#);
+
+    let emptied = import(&cluster, &vault, "--mount secret/mail --to old/mail");
+    Imported::run(&emptied).expect(0, [0; 5]).reports("key", "gone", "old/mail/key");
+    write(&cluster, "secret delete old/mail/key", "");
+    Imported::run(&emptied).fails(1, "there are no secrets in secret/mail/");
+}
+
+#[ignore = "cluster, vault, on-change=import"]
+#[tokio::test]
 async fn vault_settings_and_rate_limits_are_honored() {
     let limits = [("CONCLAVE_LIMITS_REQUESTS_PER_SECOND", "20"), ("CONCLAVE_LIMITS_REQUEST_BURST", "5")];
     let cluster = Cluster::start_with(1, &limits).unwrap();

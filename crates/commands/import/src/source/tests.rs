@@ -48,7 +48,8 @@ impl Mock {
 
     async fn read_vault(&self, mount: &str, namespace: Option<&str>) -> anyhow::Result<Vec<Entry>> {
         let selection = vault::Selection { mount, prefix: "", versions: 1 };
-        Vault::new(&self.server, TOKEN, namespace)?.read(selection, &Progress::default()).await
+        let (entries, _) = Vault::new(&self.server, TOKEN, namespace)?.read(selection, &Progress::default()).await?;
+        Ok(entries)
     }
 
     async fn read_aws(&self) -> anyhow::Result<Vec<Entry>> {

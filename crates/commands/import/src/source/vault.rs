@@ -7,7 +7,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, anyhow, ensure};
+use anyhow::{Context, anyhow};
 use bytes::Bytes;
 use expiry::ExpiryDate;
 use futures_util::{StreamExt, stream};
@@ -46,6 +46,32 @@ pub struct Selection<'a> {
     pub versions: usize,
 }
 
+/// The part of an engine that was read. It is displayed as a path.
+#[derive(Debug)]
+pub struct Origin {
+    mount: String,
+    accessor: String,
+    root: String,
+    prefix: String,
+}
+
+impl Origin {
+    pub(crate) fn prefix(&self) -> &str {
+        &self.prefix
+    }
+
+    /// Returns whether a version in the cluster was copied from the secret `name` in this selection.
+    pub(crate) fn has_version(&self, name: &str, version_id: &str) -> bool {
+        name.starts_with(&self.prefix) && version_id.starts_with(&id_prefix(&self.accessor, &self.root, name))
+    }
+}
+
+impl fmt::Display for Origin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}{}{}", self.mount, self.root, self.prefix)
+    }
+}
+
 /// A Vault or OpenBao server.
 pub struct Vault {
     connection: Connection,
@@ -78,8 +104,8 @@ impl Vault {
     /// meanwhile.
     ///
     /// # Errors
-    /// Fails if the server or the mount is unusable, if the token expires, or if nothing matches.
-    pub async fn read(&self, selection: Selection<'_>, progress: &Progress) -> anyhow::Result<Vec<Entry>> {
+    /// Fails if the server or the mount is unusable, or if the token expires.
+    pub async fn read(&self, selection: Selection<'_>, progress: &Progress) -> anyhow::Result<(Vec<Entry>, Origin)> {
         let mount = selection.mount.trim_matches('/');
         let engine = Engine::find(self, mount).await.map_err(|error| match error {
             ReadError::Secret(reason) => anyhow!(
@@ -99,8 +125,8 @@ impl Vault {
             entries = Box::pin(read) => entries?,
             Some(expired) = Box::pin(self.keep_token_valid(token)) => return Err(expired),
         };
-        ensure!(!entries.is_empty(), "there are no secrets in {mount}/{prefix}");
-        Ok(entries)
+        let Engine { mount, root, accessor, .. } = engine;
+        Ok((entries, Origin { mount, accessor, root, prefix: prefix.to_owned() }))
     }
 
     /// Renews the token after each half of its remaining lifetime, and returns an error once it has expired. Returns
@@ -271,7 +297,7 @@ impl<'v> Engine<'v> {
     }
 
     async fn read(&self, name: &str, versions: usize) -> Result<Entry, ReadError> {
-        let prefix = id_prefix(&self.accessor, &format!("{}{name}", self.root));
+        let prefix = id_prefix(&self.accessor, &self.root, name);
         let response = self.vault.get(&self.path("data/", name), "").await?;
         if !self.is_versioned {
             let Some(object) = data::<&RawValue>(&response)? else { return Ok(Entry::skipped(name, NO_VALUE)) };
@@ -341,8 +367,8 @@ const EMPTY_NAME: &str = "this directory contains a secret with an empty name, w
 const NO_VALUE: &str = "it has no value in Vault";
 
 /// Returns the first two groups of the UUID-shaped IDs of a secret's versions.
-fn id_prefix(accessor: &str, path: &str) -> String {
-    let digest = Sha256::digest(format!("{accessor}\0{path}"));
+fn id_prefix(accessor: &str, root: &str, name: &str) -> String {
+    let digest = Sha256::digest(format!("{accessor}\0{root}{name}"));
     format!("{}-{}-", hex::encode(&digest[..4]), hex::encode(&digest[4..6]))
 }
 

@@ -10,10 +10,11 @@ use std::path::Path;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use anyhow::{Context, anyhow};
+use anyhow::{Context, anyhow, ensure};
 use client::Client;
 use import::source::Server;
 use import::source::file::Document;
+use import::source::vault::Origin;
 use import::{Action, Entry, Layout, Naming, Options, Plan, Report};
 use platform::stop;
 use types::report::Usage;
@@ -27,7 +28,7 @@ use crate::error::with_hint;
 use crate::input::diagnose_json;
 use crate::output::progress::Progress;
 use crate::output::{Output, warn};
-use crate::prompt;
+use crate::{prompt, repeat};
 
 /// Maximum size of standard input, the same as for a file.
 const MAX_INPUT_BYTES: usize = 16 << 20;
@@ -41,13 +42,16 @@ pub fn run(command: &ImportCommand, output: Output) -> anyhow::Result<()> {
     };
     block_on(async {
         let client = connect(&common.connection)?;
-        let entries = match command {
-            ImportCommand::Vault(args) => Box::pin(vault::read(args)).await?,
-            ImportCommand::Aws(args) => Box::pin(aws::read(args)).await?,
-            ImportCommand::Env(args) => read_file(args, Document::from_dotenv)?,
-            ImportCommand::Json(args) => read_file(args, parse_json)?,
+        let (entries, origin) = match command {
+            ImportCommand::Vault(args) => {
+                let (entries, origin) = Box::pin(vault::read(args)).await?;
+                (entries, Some(origin))
+            }
+            ImportCommand::Aws(args) => (Box::pin(aws::read(args)).await?, None),
+            ImportCommand::Env(args) => (read_file(args, Document::from_dotenv)?, None),
+            ImportCommand::Json(args) => (read_file(args, parse_json)?, None),
         };
-        Box::pin(import_entries(&client, entries, options, common, output)).await
+        Box::pin(import_entries(&client, entries, origin, options, common, output)).await
     })
 }
 
@@ -73,6 +77,7 @@ fn server_options(args: &CommonArgs, scope: &ScopeArgs) -> Options {
 async fn import_entries(
     client: &Client,
     entries: Vec<Entry>,
+    origin: Option<Origin>,
     options: Options,
     args: &CommonArgs,
     output: Output,
@@ -83,6 +88,11 @@ async fn import_entries(
     if plan.is_circular() {
         let problem = "the source is the destination cluster itself: select the source with --profile";
         return Err(Usage(problem.to_owned()).into());
+    }
+    if let Some(origin) = origin {
+        let delete_command = |id: &str| repeat::with_connection(&format!("secret delete {id}"));
+        Box::pin(plan.report_gone(client, &origin, delete_command)).await?;
+        ensure!(!plan.is_empty(), "there are no secrets in {origin}");
     }
     if args.dry_run {
         Box::pin(plan.validate_policies(client)).await?;

@@ -133,8 +133,10 @@ fn summary(report: &Report, is_preview: bool) -> String {
         (Action::Skip, "to skip", "skipped"),
         (Action::Fail, "failing", "failed"),
         (Action::Pending, "not attempted", "not attempted"),
+        (Action::Gone, "gone from the source", "gone from the source"),
     ];
-    let counts = words.into_iter().filter(|(action, ..)| *action != Action::Pending || report.count(*action) > 0);
+    let is_rare = |action| matches!(action, Action::Pending | Action::Gone);
+    let counts = words.into_iter().filter(|(action, ..)| !is_rare(*action) || report.count(*action) > 0);
     let counts: Vec<String> = counts
         .map(|(action, future, past)| format!("{} {}", report.count(action), if is_preview { future } else { past }))
         .collect();
@@ -160,6 +162,7 @@ fn to_json(report: &Report, is_dry_run: bool, region: Option<&str>, undo: &[Stri
             "Skip": report.count(Action::Skip),
             "Fail": report.count(Action::Fail),
             "Pending": report.count(Action::Pending),
+            "Gone": report.count(Action::Gone),
         },
         "Versions": report.versions(),
         "Secrets": report.secrets,

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, ensure};
 use import::Entry;
 use import::source::Server;
-use import::source::vault::{Selection, Vault};
+use import::source::vault::{Origin, Selection, Vault};
 use net::Proxies;
 use types::report::Usage;
 use zeroize::Zeroizing;
@@ -25,7 +25,7 @@ const HINTS: [(&str, &str); 2] = [
     ("received fatal alert", "if the server requires a client certificate, set VAULT_CLIENT_CERT and VAULT_CLIENT_KEY"),
 ];
 
-pub(super) async fn read(args: &VaultArgs) -> anyhow::Result<Vec<Entry>> {
+pub(super) async fn read(args: &VaultArgs) -> anyhow::Result<(Vec<Entry>, Origin)> {
     let environment = Environment::from_process();
     let variables = Variables::new(args.address.as_deref(), &|name| environment.text(name));
     let server = variables.server(args.address.as_deref())?;
