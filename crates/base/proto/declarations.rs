@@ -38,6 +38,7 @@ pub(crate) const SECRET_MESSAGES: &[(&str, &[&str])] = &[
     ("conclave.secrets.v1.PutSecretValueRequest", &["secret_string", "secret_binary", "rotation_token"]),
     ("conclave.secrets.v1.UpdateSecretRequest", &["secret_string", "secret_binary"]),
     ("conclave.secrets.v1.GetRandomPasswordResponse", &["random_password"]),
+    ("conclave.rotations.v1.CompleteRotationStepRequest", &[]),
     ("conclave.keys.v1.EncryptRequest", &["plaintext"]),
     ("conclave.keys.v1.DecryptResponse", &["plaintext"]),
     ("conclave.keys.v1.GenerateDataKeyResponse", &["plaintext"]),
@@ -87,6 +88,8 @@ pub(crate) const SECRET_MESSAGES: &[(&str, &[&str])] = &[
     ("conclave.raft.v1.Applied", &[]),
     ("conclave.raft.v1.TrailParcel", &[]),
     ("conclave.raft.v1.BackupResponse", &[]),
+    ("conclave.raft.v1.RelayWorkerResponse", &[]),
+    ("conclave.raft.v1.CompleteStep", &[]),
 ];
 
 /// Request fields that hold secrets, in any message. `api` decodes them into a type that is zeroized after use.

@@ -38,7 +38,8 @@ async fn main() -> Result<(), Failure> {
     loop {
         tokio::select! {
             _ = end.recv() => return Ok(()),
-            () = login.changed() => is_old = true,
+            // Waiting again tells the cluster that the old password is no longer in use.
+            () = login.changed(), if !is_old => is_old = true,
             _ = due.tick() => {
                 if (is_old || pool.has_lost_a_connection())
                     && let Ok(new) = Pool::connect(&login).await

@@ -4,13 +4,17 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::time::Instant;
 
 use crate::cache_entry::CacheEntry;
 use crate::cache_refresh::SecretCache;
 use crate::client::Client;
 use crate::error::Error;
+use crate::holdings::{HeldVersion, Holder};
+use crate::rotation_gap::{self, POLL_INTERVAL};
 use crate::secrets::{GetSecretValue, Secret};
 
 /// Minimum interval between requests made by [`Cached::refresh`].
@@ -49,14 +53,23 @@ impl Cache {
 /// * During an outage, the last good value is served for up to [`Cache::max_stale`], and [`Self::is_stale`] returns
 ///   true.
 /// * The value is evicted an hour after its last handle is dropped, so that unused secrets are not polled.
+/// * The cluster learns which version the client holds, so that a rotation can tell when the old credential is unused.
+///   See [`Self::changed`].
 ///
 /// Each clone receives change notifications independently.
 pub struct Cached {
     /// Keeps the refresh task alive while a handle exists.
     cache: Arc<SecretCache>,
     entry: Arc<CacheEntry>,
-    /// The last change that [`Self::changed`] reported.
-    seen: AtomicU64,
+    progress: Mutex<Progress>,
+}
+
+/// How far a handle has followed the changes of its entry.
+struct Progress {
+    /// The last change that [`Cached::changed`] reported, and its version.
+    seen: (u64, Option<HeldVersion>),
+    /// Present once the handle has waited for a change. Until then, it is assumed to read the value for each use.
+    holder: Option<Holder>,
 }
 
 impl Cached {
@@ -67,6 +80,18 @@ impl Cached {
     /// confirmed it within [`Cache::max_stale`].
     pub fn current(&self) -> Result<Arc<Secret>, Error> {
         self.entry.current(self.cache.options().max_stale)
+    }
+
+    /// Returns the versions that a verifier should accept: the current one and, until it is retired, the previous one.
+    /// A pending version that [`Self::refresh`] has just returned comes last. Call that before rejecting a token.
+    ///
+    /// The first call reads AWSPREVIOUS, and later calls use the cache. A version that the caller may not read is left
+    /// out. If the request selects a version other than AWSCURRENT, the list has only that one.
+    ///
+    /// # Errors
+    /// Fails like [`Self::current`], or if the first call reaches no node.
+    pub async fn accepted(&self) -> Result<Vec<Arc<Secret>>, Error> {
+        self.entry.accepted(self.cache.cluster(), self.cache.options().max_stale).await
     }
 
     /// Returns the time since the value was last known to be current.
@@ -82,33 +107,91 @@ impl Cached {
 
     /// Waits until the value has changed since the previous call, or since this handle was created. This method is
     /// cancel safe.
+    ///
+    /// Calling it again confirms that the application has applied the new value. Until every handle that has ever waited
+    /// does so or is dropped, the cluster lists this client as a consumer of the old version.
     pub async fn changed(&self) {
-        let latest = self.entry.wait_for_change(self.seen.load(Ordering::Relaxed)).await;
-        self.seen.store(latest, Ordering::Relaxed);
+        self.entry.wait_for_change(self.confirm_applied()).await;
+        let change = self.entry.last_change();
+        let mut progress = self.progress.lock();
+        if let Some(holder) = &mut progress.holder {
+            holder.start_applying(change.1.iter().cloned().collect());
+        }
+        progress.seen = change;
     }
 
     /// Fetches the value now, for example after a database has rejected the password. Concurrent callers share one
     /// request, and at most one request is sent per second.
     ///
+    /// While a rotation is changing the password in the database, this polls for up to five seconds. Once it has
+    /// changed, this returns the pending version, although [`Self::current`] does so only when the rotation finishes.
+    ///
     /// # Errors
     /// Returns an [`Error`] if the request fails. If the cause is an outage, [`Self::current`] still returns the last
     /// good value.
     pub async fn refresh(&self) -> Result<Arc<Secret>, Error> {
-        self.entry.fetch(self.cache.cluster(), MIN_REFRESH_INTERVAL).await?;
+        let called = Instant::now();
+        let current = self.fetch(MIN_REFRESH_INTERVAL).await?;
+        if !self.entry.follows_current() {
+            return Ok(current);
+        }
+        rotation_gap::cross(&Refresh(self), current, called).await
+    }
+
+    async fn fetch(&self, pause: Duration) -> Result<Arc<Secret>, Error> {
+        self.entry.fetch(self.cache.cluster(), pause).await?;
         self.current()
+    }
+
+    /// Records that the last reported change has been applied, and returns its number.
+    fn confirm_applied(&self) -> u64 {
+        let mut progress = self.progress.lock();
+        let (change, version) = progress.seen.clone();
+        let is_first = progress.holder.is_none();
+        let holder = progress.holder.get_or_insert_with(|| self.cache.cluster().instance.holdings.holder());
+        holder.hold(version.into_iter().collect());
+        if is_first {
+            self.entry.set_abandoned(None);
+        }
+        change
+    }
+}
+
+/// The reads of [`Cached::refresh`].
+struct Refresh<'a>(&'a Cached);
+
+impl rotation_gap::Reads for Refresh<'_> {
+    type Value = Arc<Secret>;
+    type Error = Error;
+
+    fn secret(value: &Arc<Secret>) -> Option<&Secret> {
+        Some(value)
+    }
+
+    async fn poll_current(&self) -> Result<Arc<Secret>, Error> {
+        self.0.fetch(POLL_INTERVAL).await
+    }
+
+    async fn pending(&self) -> Result<Option<Arc<Secret>>, Error> {
+        self.0.entry.fetch_pending(self.0.cache.cluster()).await
     }
 }
 
 impl Clone for Cached {
     fn clone(&self) -> Self {
-        let seen = AtomicU64::new(self.seen.load(Ordering::Relaxed));
-        Self { cache: self.cache.clone(), entry: self.entry.clone(), seen }
+        let progress = Mutex::new(Progress { seen: self.progress.lock().seen.clone(), holder: None });
+        Self { cache: self.cache.clone(), entry: self.entry.clone(), progress }
     }
 }
 
 impl Drop for Cached {
     fn drop(&mut self) {
         self.entry.on_handle_dropped();
+        if std::thread::panicking()
+            && let Some(holder) = self.progress.get_mut().holder.take()
+        {
+            self.entry.set_abandoned(Some(holder));
+        }
     }
 }
 
@@ -132,7 +215,7 @@ impl Client {
             cache.restart_watch();
         }
         cache.ensure_task_running();
-        let seen = AtomicU64::new(entry.changes());
-        Ok(Cached { cache, entry, seen })
+        let progress = Mutex::new(Progress { seen: entry.last_change(), holder: None });
+        Ok(Cached { cache, entry, progress })
     }
 }

@@ -1,22 +1,24 @@
 //! A cache entry: its value, freshness and refresh schedule.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use proto::secrets::v1 as pb;
-use tokio::sync::{Mutex, MutexGuard, watch};
-use tokio::time::{Instant, sleep_until};
+use tokio::sync::watch;
+use tokio::time::Instant;
 use types::ErrorCode;
 
+use crate::cache_accepted::OtherVersions;
 use crate::error::{Error, Refusal};
 use crate::failover::{Cluster, with_jitter};
+use crate::holdings::{HeldVersion, Holder, Holdings};
 use crate::moment::Moment;
 use crate::retry::RetryPolicy;
-use crate::secrets::{Secret, secret};
+use crate::rotation_gap::{POLL_INTERVAL, Phase};
+use crate::secrets::{CURRENT, PENDING, PREVIOUS, Secret, secret};
+use crate::shared_read::SharedRead;
 use crate::watch::{STREAM_IDLE_TIMEOUT, WatchedSecret, partial_arn};
 
-const CURRENT: &str = "AWSCURRENT";
 const NOT_READABLE: &str = "The watch reported that the value is no longer readable.";
 /// Poll interval for a watched value. Polling is still needed: the watch reports whether the current version is
 /// accessible, but does not track the keys that encrypt other versions.
@@ -39,6 +41,12 @@ enum Value {
 
 struct EntryState {
     value: Value,
+    others: OtherVersions,
+    /// The last version that was read. The application may still use it after access was refused.
+    version: Option<HeldVersion>,
+    holder: Holder,
+    /// What a handle held when its task panicked.
+    abandoned: Option<Holder>,
     /// The ARN that the request last resolved to.
     arn: Option<String>,
     /// When the value was last known to be current.
@@ -50,6 +58,8 @@ struct EntryState {
     /// True if the watch has reported a version that has not been fetched yet.
     is_outdated: bool,
     is_watched: bool,
+    /// True once it is known that the watch does not cover this secret. Reads then show the cluster what is held.
+    is_unwatchable: bool,
     /// True if the current watch has reported this secret.
     is_reported: bool,
     /// When to fetch next.
@@ -61,7 +71,11 @@ struct EntryState {
 impl EntryState {
     /// Stores the response to a request that was sent at `began`. Returns true if the value changed.
     fn store_response(&mut self, secret: Secret, began: Moment) -> bool {
-        let is_same = matches!(&self.value, Value::Found(old) if old.version_id == secret.version_id);
+        let is_same = self.found().is_some_and(|old| old.version_id == secret.version_id);
+        self.others.on_current(&secret, self.found().filter(|_| !is_same).cloned());
+        let version = HeldVersion::of(&secret);
+        self.holder.hold(vec![version.clone()]);
+        self.version = Some(version);
         self.arn = Some(secret.arn.clone());
         self.value = Value::Found(Arc::new(secret));
         self.at = began;
@@ -70,46 +84,68 @@ impl EntryState {
         !is_same
     }
 
+    const fn found(&self) -> Option<&Arc<Secret>> {
+        match &self.value {
+            Value::Found(secret) => Some(secret),
+            Value::Unread | Value::Refused(_) => None,
+        }
+    }
+
+    fn refuse(&mut self, refusal: Refusal) {
+        self.value = Value::Refused(refusal);
+        self.others.clear();
+    }
+
+    fn current(&self, max_stale: Duration) -> Result<Arc<Secret>, Error> {
+        match &self.value {
+            Value::Found(secret) if self.at.elapsed() <= max_stale => Ok(secret.clone()),
+            Value::Found(_) | Value::Unread => Err(Error::Stale(self.at.elapsed())),
+            Value::Refused(refusal) => Err(Error::Refused(refusal.clone())),
+        }
+    }
+
     fn schedule_fetch(&mut self, pause: Duration) {
         self.due = Instant::now() + with_jitter(pause);
     }
 }
 
-struct LastFetch {
-    turn: u64,
-    began: Moment,
-    result: Result<(), Error>,
-}
-
 pub(crate) struct CacheEntry {
     request: pb::GetSecretValueRequest,
     known: watch::Sender<EntryState>,
-    /// Number of fetches started.
-    turns: AtomicU64,
-    /// The last fetch. Locked while one is in flight.
-    last: Mutex<Option<LastFetch>>,
+    fetches: SharedRead<Result<(), Error>>,
+    pending_reads: SharedRead<Result<(), Error>>,
 }
 
 impl CacheEntry {
-    pub(crate) fn new(request: pb::GetSecretValueRequest) -> Self {
+    pub(crate) fn new(request: pb::GetSecretValueRequest, holdings: &Holdings) -> Self {
         let now = Instant::now();
         let known = EntryState {
             value: Value::Unread,
+            others: OtherVersions::default(),
+            version: None,
+            holder: holdings.holder(),
+            abandoned: None,
             arn: None,
             at: Moment::new(now),
             changes: 0,
             denials: 0,
             is_outdated: false,
             is_watched: false,
+            is_unwatchable: false,
             is_reported: false,
             due: now + UNWATCHED_POLL_INTERVAL,
             left: now,
         };
-        Self { request, known: watch::Sender::new(known), turns: AtomicU64::new(0), last: Mutex::new(None) }
+        Self { request, known: watch::Sender::new(known), fetches: SharedRead::new(), pending_reads: SharedRead::new() }
     }
 
     pub(crate) fn secret_id(&self) -> &str {
         &self.request.secret_id
+    }
+
+    /// Returns true unless the request selects a version other than AWSCURRENT.
+    pub(crate) fn follows_current(&self) -> bool {
+        self.request.version_id.is_none() && self.request.version_stage.as_ref().is_none_or(|label| label == CURRENT)
     }
 
     /// Returns whether an event for `arn` concerns this entry. A name would also match the secrets of other accounts.
@@ -124,12 +160,22 @@ impl CacheEntry {
     }
 
     pub(crate) fn current(&self, max_stale: Duration) -> Result<Arc<Secret>, Error> {
-        let known = self.known.borrow();
-        match &known.value {
-            Value::Found(secret) if known.at.elapsed() <= max_stale => Ok(secret.clone()),
-            Value::Found(_) | Value::Unread => Err(Error::Stale(known.at.elapsed())),
-            Value::Refused(refusal) => Err(Error::Refused(refusal.clone())),
+        self.known.borrow().current(max_stale)
+    }
+
+    /// Returns the current version and the others that are valid. The first call makes fetches include AWSPREVIOUS.
+    pub(crate) async fn accepted(&self, cluster: &Cluster, max_stale: Duration) -> Result<Vec<Arc<Secret>>, Error> {
+        self.current(max_stale)?;
+        if self.follows_current() && !self.known.borrow().others.is_known {
+            self.modify_silently(|known| known.others.is_wanted = true);
+            self.fetch(cluster, Duration::ZERO).await?;
         }
+        let known = self.known.borrow();
+        Ok(known.others.after(known.current(max_stale)?))
+    }
+
+    pub(crate) fn is_unwatchable(&self) -> bool {
+        self.known.borrow().is_unwatchable
     }
 
     pub(crate) fn is_refused(&self) -> bool {
@@ -150,53 +196,84 @@ impl CacheEntry {
         self.known.borrow().changes
     }
 
-    /// Waits until the change count differs from `seen`, and returns it.
-    pub(crate) async fn wait_for_change(&self, seen: u64) -> u64 {
-        let mut known = self.known.subscribe();
-        // This fails only if the sender is dropped, and `self` owns it.
-        known.wait_for(|known| known.changes != seen).await.map_or(seen, |known| known.changes)
+    /// Returns the change count and the version that it refers to.
+    pub(crate) fn last_change(&self) -> (u64, Option<HeldVersion>) {
+        let known = self.known.borrow();
+        (known.changes, known.version.clone())
     }
 
-    /// Fetches the value, at most once per `pause`. Concurrent callers that are waiting for the same fetch share its
-    /// result. A rejection drops the cached value.
+    /// Waits until the change count differs from `seen`.
+    pub(crate) async fn wait_for_change(&self, seen: u64) {
+        // This fails only if the sender is dropped, and `self` owns it.
+        let _is_open = self.known.subscribe().wait_for(|known| known.changes != seen).await.is_ok();
+    }
+
+    /// Fetches the value, at most once per `pause`, or more often while a rotation is changing its target. Concurrent
+    /// callers share a fetch that starts after they called. A rejection drops the cached value.
     pub(crate) async fn fetch(&self, cluster: &Cluster, pause: Duration) -> Result<(), Error> {
-        let seen_turn = self.turns.load(Ordering::Relaxed);
-        let last = self.last.lock().await;
-        self.fetch_locked(cluster, pause, seen_turn, last).await
+        let turn = self.fetches.turn().await;
+        let is_changing = self.known.borrow().found().is_some_and(|secret| Phase::of(secret) == Phase::Changing);
+        let pause = if is_changing && self.follows_current() { pause.min(POLL_INTERVAL) } else { pause };
+        turn.read(pause, Box::pin(self.read(cluster))).await
     }
 
     /// Fetches the value unless it can be served from the cache. Concurrent callers share one fetch.
     pub(crate) async fn fetch_missing(&self, cluster: &Cluster, max_stale: Duration) -> Result<(), Error> {
-        let seen_turn = self.turns.load(Ordering::Relaxed);
-        let last = self.last.lock().await;
+        let turn = self.fetches.turn().await;
         if self.current(max_stale).is_ok() {
             return Ok(());
         }
-        self.fetch_locked(cluster, Duration::ZERO, seen_turn, last).await
+        turn.read(Duration::ZERO, Box::pin(self.read(cluster))).await
     }
 
-    /// Fetches the value. `seen_turn` is the fetch count when the caller started waiting; if another fetch has started
-    /// since then, its result is reused.
-    async fn fetch_locked(
-        &self,
-        cluster: &Cluster,
-        pause: Duration,
-        seen_turn: u64,
-        mut last: MutexGuard<'_, Option<LastFetch>>,
-    ) -> Result<(), Error> {
-        if let Some(last) = &*last {
-            if last.turn > seen_turn {
-                return last.result.clone();
-            }
-            sleep_until(last.began.monotonic + pause).await;
-        }
-        let turn = self.turns.fetch_add(1, Ordering::Relaxed) + 1;
+    /// Reads AWSPENDING, and returns it if the rotation's target has that value.
+    pub(crate) async fn fetch_pending(&self, cluster: &Cluster) -> Result<Option<Arc<Secret>>, Error> {
+        let read = async {
+            let pending = self.read_label(cluster, PENDING).await?;
+            self.modify_silently(|known| {
+                let is_valid = |pending: &Arc<Secret>| Phase::of(pending) == Phase::Changed && known.found().is_some();
+                let pending = pending.filter(is_valid);
+                known.others.on_pending(pending);
+            });
+            Ok(())
+        };
+        self.pending_reads.turn().await.read(Duration::ZERO, Box::pin(read)).await?;
+        Ok(self.known.borrow().others.pending().cloned())
+    }
+
+    async fn read(&self, cluster: &Cluster) -> Result<(), Error> {
         let began = Moment::now();
         let denials = self.known.borrow().denials;
-        let response = cluster.call(RetryPolicy::Read, self.request.clone()).await.and_then(secret);
-        let result = self.store_response(response, began, denials);
-        *last = Some(LastFetch { turn, began, result: result.clone() });
-        result
+        let response = self.send(cluster, self.request.clone()).await;
+        let is_retired = response.as_ref().is_ok_and(|secret| secret.has_label(PREVIOUS));
+        self.store_response(response, began, denials)?;
+        if is_retired || !self.known.borrow().others.is_wanted {
+            return Ok(());
+        }
+        let previous = self.read_label(cluster, PREVIOUS).await;
+        self.modify_silently(|known| match &previous {
+            Ok(previous) if known.found().is_some() => known.others.on_previous(previous.clone()),
+            Ok(_) => {}
+            Err(_) => {
+                known.is_outdated = true;
+                known.schedule_fetch(OUTAGE_RETRY_INTERVAL);
+            }
+        });
+        previous.map(drop)
+    }
+
+    /// Reads the version with another label. Returns `None` if it is missing or denied.
+    async fn read_label(&self, cluster: &Cluster, label: &str) -> Result<Option<Arc<Secret>>, Error> {
+        let request = pb::GetSecretValueRequest { version_stage: Some(label.to_owned()), ..self.request.clone() };
+        match self.send(cluster, request).await {
+            Err(error) if refusal(&error).is_some() => Ok(None),
+            result => result.map(|secret| Some(Arc::new(secret))),
+        }
+    }
+
+    async fn send(&self, cluster: &Cluster, request: pb::GetSecretValueRequest) -> Result<Secret, Error> {
+        let cluster = cluster.with_watching(!self.is_unwatchable());
+        cluster.call(RetryPolicy::Read, request).await.and_then(secret)
     }
 
     /// `denials` is the denial count when the request was sent.
@@ -205,7 +282,7 @@ impl CacheEntry {
         self.known.send_if_modified(|known| match response {
             // The response may predate the denial. The watch event has started another fetch, which decides.
             Ok(_) if known.denials != denials => {
-                known.value = Value::Refused(not_readable());
+                known.refuse(not_readable());
                 result = Err(Error::Refused(not_readable()));
                 false
             }
@@ -216,7 +293,7 @@ impl CacheEntry {
             Err(error) => {
                 match refusal(&error) {
                     Some(refusal) => {
-                        known.value = Value::Refused(refusal);
+                        known.refuse(refusal);
                         known.schedule_fetch(UNWATCHED_POLL_INTERVAL);
                     }
                     None => known.schedule_fetch(OUTAGE_RETRY_INTERVAL),
@@ -244,6 +321,11 @@ impl CacheEntry {
         self.modify_silently(|known| known.left = Instant::now());
     }
 
+    /// Keeps the versions of a handle that panicked while it applied one, until another handle takes over with `None`.
+    pub(crate) fn set_abandoned(&self, holder: Option<Holder>) {
+        self.modify_silently(|known| known.abandoned = holder);
+    }
+
     /// Postpones the next fetch. It is rescheduled when the in-flight fetch completes.
     pub(crate) fn postpone(&self) {
         self.modify_silently(|known| known.schedule_fetch(UNWATCHED_POLL_INTERVAL));
@@ -253,11 +335,14 @@ impl CacheEntry {
     /// dropped immediately.
     pub(crate) fn apply_change(&self, changed: &WatchedSecret) -> bool {
         let label = self.request.version_stage.as_deref().unwrap_or(CURRENT);
-        let mut labelled = changed.secret.version_ids_to_stages.iter();
+        let labelled = |label: &str| {
+            let mut versions = changed.secret.version_ids_to_stages.iter();
+            versions.find(|(_, labels)| labels.iter().any(|other| other == label)).map(|(version, _)| version)
+        };
         let version = match &self.request.version_id {
             Some(version) => Some(version),
             None if label == CURRENT => Some(&changed.current_version_id),
-            None => labelled.find(|(_, labels)| labels.iter().any(|other| other == label)).map(|(version, _)| version),
+            None => labelled(label),
         };
         // The watch checks access without specifying a version or label. Policies may decide differently for a request
         // that specifies one.
@@ -266,13 +351,15 @@ impl CacheEntry {
         self.modify_silently(|known| {
             let is_same = matches!(&known.value, Value::Found(secret) if Some(&secret.version_id) == version);
             is_changed = !is_same || changed.is_refused || changed.secret.deleted_date.is_some();
+            is_changed |= known.others.is_outdated_by(labelled(PREVIOUS), !known.is_reported);
             if changed.is_refused && is_as_watched {
                 known.denials += 1;
                 if matches!(known.value, Value::Found(_)) {
-                    known.value = Value::Refused(not_readable());
+                    known.refuse(not_readable());
                 }
             }
             known.is_watched = true;
+            known.is_unwatchable = false;
             known.is_reported = true;
             known.is_outdated = is_changed;
             known.schedule_fetch(WATCHED_POLL_INTERVAL);
@@ -293,6 +380,8 @@ impl CacheEntry {
     pub(crate) fn unwatch(&self) {
         self.modify_silently(|known| {
             known.is_watched = false;
+            // No watch names a secret before it has been read.
+            known.is_unwatchable = known.changes > 0;
             known.schedule_fetch(UNWATCHED_POLL_INTERVAL);
         });
     }
@@ -356,11 +445,16 @@ mod tests {
     use crate::testing::TestCluster;
     use crate::watch::WatchEvent;
 
+    fn entry(secret_id: &str) -> CacheEntry {
+        let request = pb::GetSecretValueRequest { secret_id: secret_id.to_owned(), ..Default::default() };
+        CacheEntry::new(request, &Holdings::default())
+    }
+
     #[tokio::test]
     async fn rejected_certificate_drops_the_value_and_an_outage_does_not() {
         let cluster = TestCluster::default();
         cluster.put("db", "one");
-        let entry = CacheEntry::new(pb::GetSecretValueRequest::default());
+        let entry = entry("");
         entry.store_response(cluster.client().get_secret_value("db").await, Moment::now(), 0).unwrap();
         let fail = |why| {
             let error = Error::Unavailable(AttemptError { endpoint: "node:7400".to_owned(), why });
@@ -376,7 +470,7 @@ mod tests {
         let cluster = TestCluster::default();
         cluster.put("db", "one");
         let client = cluster.client();
-        let entry = CacheEntry::new(pb::GetSecretValueRequest { secret_id: "db".to_owned(), ..Default::default() });
+        let entry = entry("db");
         let response = client.get_secret_value("db").await;
         let sent = Moment::now();
         cluster.refuse_value("db", Some(ErrorCode::AccessDenied));
@@ -390,7 +484,7 @@ mod tests {
     async fn suspension_counts_toward_max_stale() {
         let cluster = TestCluster::default();
         cluster.put("db", "one");
-        let entry = CacheEntry::new(pb::GetSecretValueRequest::default());
+        let entry = entry("");
         let mut sent = Moment::now();
         sent.wall -= Duration::from_hours(2);
         entry.store_response(cluster.client().get_secret_value("db").await, sent, 0).unwrap();
@@ -406,7 +500,7 @@ mod tests {
         let client = cluster.client();
         let arn = client.get_secret_value("db").await.unwrap().arn;
         for id in ["db", partial_arn(&arn), &arn] {
-            let entry = CacheEntry::new(pb::GetSecretValueRequest { secret_id: id.to_owned(), ..Default::default() });
+            let entry = entry(id);
             entry.store_response(client.get_secret_value("db").await, Moment::now(), 0).unwrap();
             assert!(entry.matches(&arn), "{id}");
             assert!(!entry.matches(&arn.replace("123456789012", "210987654321")), "{id}");

@@ -43,8 +43,8 @@ struct CacheShared {
 
 impl SecretCache {
     pub(crate) fn new(cluster: &Cluster, options: Cache) -> Self {
-        let shared =
-            CacheShared { cluster: cluster.linearizable(), options, entries: Mutex::default(), added: Notify::new() };
+        let cluster = cluster.linearizable().with_watching(true);
+        let shared = CacheShared { cluster, options, entries: Mutex::default(), added: Notify::new() };
         Self { shared: Arc::new(shared), task: Mutex::new(None) }
     }
 
@@ -66,7 +66,7 @@ impl SecretCache {
         if all.len() >= MAX_CACHE_ENTRIES {
             all.retain(|_, entry| Arc::strong_count(entry) > 1);
         }
-        let entry = Arc::new(CacheEntry::new(request));
+        let entry = Arc::new(CacheEntry::new(request, &self.shared.cluster.instance.holdings));
         all.insert(key, entry.clone());
         entry
     }
@@ -214,8 +214,11 @@ impl RefreshTask {
         }
         for entry in self.shared.all() {
             if is_first && !entry.is_reported() {
-                entry.unwatch();
-                self.spawn_fetch(entry);
+                // An entry that an earlier watch lacked too is already being polled.
+                if !entry.is_unwatchable() {
+                    entry.unwatch();
+                    self.spawn_fetch(entry);
+                }
             } else if !is_first && entry.is_refused() {
                 // The watch has resumed, so a rejected credential has been renewed.
                 self.spawn_fetch(entry);
@@ -237,9 +240,12 @@ impl RefreshTask {
 
     fn refresh_due_entries(&mut self) {
         // Each fetch counts as a read of the secret, so evict unused entries first.
-        self.shared.lock_entries().retain(|_, entry| Arc::strong_count(entry) > 1 || entry.should_retain());
-        if self.shared.lock_entries().is_empty() {
-            self.watch = None;
+        let is_unused =
+            |_: &CacheKey, entry: &mut Arc<CacheEntry>| Arc::strong_count(entry) == 1 && !entry.should_retain();
+        let evicted: Vec<_> = self.shared.lock_entries().extract_if(is_unused).collect();
+        // The cluster lists this client as a consumer of every secret that its watch names.
+        if self.watch.is_some() && evicted.iter().any(|(_, entry)| entry.changes() > 0) {
+            self.start_watch();
         }
         let now = Instant::now();
         self.shared.all().into_iter().filter(|entry| entry.due() <= now).for_each(|entry| self.spawn_fetch(entry));
@@ -247,6 +253,10 @@ impl RefreshTask {
 
     fn spawn_fetch(&mut self, entry: Arc<CacheEntry>) {
         entry.postpone();
+        // The first read is left to `Client::cached`, which then adds the secret to the watch.
+        if entry.changes() == 0 {
+            return;
+        }
         let shared = self.shared.clone();
         self.fetches.spawn(async move {
             // The entry stores the result.

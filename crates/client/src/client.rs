@@ -52,6 +52,13 @@ impl Client {
         Self { cluster: Arc::new(self.cluster.with_consistency(consistency)), cache: self.cache.clone() }
     }
 
+    /// Returns a client for a rotator, which reads values only to replace them. Its requests are marked `rotating`, so
+    /// that the cluster does not count it as a consumer of those values.
+    #[must_use]
+    pub fn for_rotation(&self) -> Self {
+        self.with_separate_cache(self.cluster.for_rotation())
+    }
+
     /// Returns a client for another region, with a separate cache.
     pub fn with_region(&self, region: &str) -> Result<Self, ConfigError> {
         let region = Region::parse(region).map_err(|_| ConfigError::Region(region.to_owned()))?;
@@ -121,9 +128,10 @@ impl Client {
         self.with_separate_cache(self.cluster.with_caller(Caller::Renewed(renewer)))
     }
 
-    /// Derives a client with a separate cache, because it sees different secrets or has different permissions.
+    /// Derives a client with a separate cache, because it sees different secrets or has different permissions. The
+    /// cluster lists it as a separate consumer.
     fn with_separate_cache(&self, cluster: Cluster) -> Self {
-        Self::new(cluster, self.cache.options())
+        Self::new(cluster.with_new_instance(), self.cache.options())
     }
 }
 

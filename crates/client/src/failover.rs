@@ -14,6 +14,7 @@ use tonic::metadata::{Ascii, MetadataValue};
 use tonic::{Request, Status};
 use types::backoff::{Backoff, jitter, spread};
 use types::consistency::CONSISTENCY_HEADER;
+use types::user_agent::{ROTATING, WATCHING};
 use types::{Consistency, Region};
 use zeroize::Zeroizing;
 
@@ -22,6 +23,7 @@ use crate::caller::{CallCredential, Caller, Credential};
 use crate::credential_source::RenewalError;
 use crate::endpoints::{Endpoint, Endpoints};
 use crate::error::{Error, Why};
+use crate::instance::Instance;
 use crate::link::unary;
 use crate::retry::{AttemptOutcome, RetryPolicy, final_error};
 
@@ -50,6 +52,10 @@ pub(crate) struct Cluster {
     consistency: Option<MetadataValue<Ascii>>,
     caller: Caller,
     deadline: Duration,
+    pub(crate) instance: Arc<Instance>,
+    /// True if reads are marked as covered by a watch, and watches report the versions that the instance holds.
+    pub(crate) is_watching: bool,
+    is_rotating: bool,
 }
 
 impl Cluster {
@@ -63,7 +69,16 @@ impl Cluster {
         let first = if in_order { 0 } else { random_below(endpoints.len()) };
         let endpoints = Arc::new(Endpoints::new(endpoints, first));
         let caller = Caller::Fixed(Credential::Certificate);
-        let cluster = Self { endpoints, region: None, consistency: None, caller, deadline };
+        let cluster = Self {
+            endpoints,
+            region: None,
+            consistency: None,
+            caller,
+            deadline,
+            instance: Arc::default(),
+            is_watching: false,
+            is_rotating: false,
+        };
         let cluster = cluster.with_consistency(consistency);
         match region {
             Some(region) => cluster.in_region(region),
@@ -86,6 +101,18 @@ impl Cluster {
     pub(crate) fn with_consistency(&self, consistency: Consistency) -> Self {
         let relaxed = Some(consistency).filter(|consistency| *consistency != Consistency::Linearizable);
         Self { consistency: relaxed.and_then(|consistency| consistency.to_string().parse().ok()), ..self.clone() }
+    }
+
+    pub(crate) fn with_new_instance(&self) -> Self {
+        Self { instance: Arc::default(), ..self.clone() }
+    }
+
+    pub(crate) fn with_watching(&self, is_watching: bool) -> Self {
+        Self { is_watching, ..self.clone() }
+    }
+
+    pub(crate) fn for_rotation(&self) -> Self {
+        Self { is_rotating: true, ..self.clone() }
     }
 
     pub(crate) fn linearizable(&self) -> Self {
@@ -204,7 +231,22 @@ impl Cluster {
             }
             Credential::Signature(signer) => signer.sign(&mut request, &endpoint.address, path, Timestamp::now()),
         }
+        // This follows the signature, because tonic appends its own name.
+        if let Ok(user_agent) = self.user_agent().parse() {
+            request.metadata_mut().insert("user-agent", user_agent);
+        }
         request
+    }
+
+    fn user_agent(&self) -> String {
+        let mut user_agent = self.instance.user_agent();
+        for (word, applies) in [(WATCHING, self.is_watching), (ROTATING, self.is_rotating)] {
+            if applies {
+                user_agent.push(' ');
+                user_agent.push_str(word);
+            }
+        }
+        user_agent
     }
 }
 

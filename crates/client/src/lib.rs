@@ -66,6 +66,7 @@ pub mod backups;
 mod batch;
 mod builder;
 mod cache;
+mod cache_accepted;
 mod cache_entry;
 mod cache_refresh;
 #[doc(hidden)]
@@ -77,6 +78,7 @@ mod client;
 mod cluster;
 mod connect;
 pub mod console;
+pub mod consumers;
 mod credential_source;
 mod endpoints;
 mod error;
@@ -84,7 +86,10 @@ mod failover;
 mod handshake;
 pub mod health;
 mod hedge_budget;
+#[doc(hidden)]
+pub mod holdings;
 pub mod identity;
+mod instance;
 pub mod join_tokens;
 pub mod keys;
 mod link;
@@ -104,10 +109,14 @@ mod resource_policies;
 mod resume;
 mod retry;
 mod rotation;
+#[doc(hidden)]
+pub mod rotation_gap;
+mod rotation_worker;
 mod rotators;
 mod secrets;
 pub mod sessions;
 pub mod settings;
+mod shared_read;
 mod signer;
 pub mod testing;
 mod tls;
@@ -132,8 +141,10 @@ pub use replication::{ReplicateSecretToRegions, ReplicatedSecret, ReplicationSta
 pub use resource_policies::{PolicyFinding, PutResourcePolicy, ResourcePolicy};
 pub use resume::{ClusterHold, DueDeletion, RotationTrial};
 pub use rotation::{RotateSecret, RotatedSecret, RotationDescription, RotationRules};
+pub use rotation_worker::ClaimedStep;
 pub use rotators::{
-    CreateRotator, RotationFailure, RotationProgress, RotationReport, RotationStep, RotatorDescription, RotatorKind,
+    CreateRotator, Generator, Retirement, RotationFailure, RotationProgress, RotationReport, RotationStep,
+    RotatorDescription, RotatorKind,
 };
 pub use secrets::{
     ChangedSecret, CreateSecret, CreatedSecret, DeleteSecret, DeletedSecret, GetRandomPassword, GetSecretValue,

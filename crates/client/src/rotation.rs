@@ -1,6 +1,6 @@
 //! Configuring, starting and cancelling secret rotation.
 
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use proto::secrets::v1 as pb;
 
@@ -52,6 +52,13 @@ impl RotateSecret {
     /// Sets the length of the rotation window in hours, such as `3h`.
     pub fn duration(mut self, duration: impl Into<String>) -> Self {
         self.0.rotation_rules.get_or_insert_default().duration = Some(duration.into());
+        self
+    }
+
+    /// Sets how long this and later rotations keep the previous credential valid at most, from 10 seconds to 30 days.
+    /// A node before 0.8.0 ignores it, which [`RotationReport::retire_after`](crate::RotationReport::retire_after) shows.
+    pub fn retire_after(mut self, limit: Duration) -> Self {
+        self.0.retire_after_seconds = Some(i64::try_from(limit.as_secs()).unwrap_or(i64::MAX));
         self
     }
 

@@ -29,6 +29,32 @@ pub struct RotationReport {
     pub pending_version_id: Option<String>,
     /// The latest rotation, if any.
     pub progress: Option<RotationProgress>,
+    /// The credential that the last rotation left valid, if any.
+    pub retirement: Option<Retirement>,
+    /// The limit that [`RotateSecret::retire_after`](crate::RotateSecret::retire_after) has set, if any.
+    pub retire_after: Option<Duration>,
+    /// See [`SecretDescription::statuses`](crate::SecretDescription::statuses).
+    pub statuses: Vec<String>,
+}
+
+/// The revocation of the credential that a rotation has replaced.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Retirement {
+    /// The version that holds the credential.
+    pub version_id: String,
+    /// When the credential is retired at the latest, or `None` if it stays valid until the next rotation.
+    pub deadline: Option<SystemTime>,
+    /// When the credential was retired.
+    pub retired_at: Option<SystemTime>,
+    /// Why it was retired: `consumers`, `deadline` or `requested`.
+    pub reason: Option<String>,
+    /// The most recent failed attempt, until the credential is retired or its retirement is requested again.
+    pub last_failure: Option<RotationFailure>,
+    /// The rotator's own explanation of that failure, if the caller may read the secret.
+    pub rotator_message: Option<String>,
+    /// When the next attempt after a failure is due.
+    pub retry_at: Option<SystemTime>,
 }
 
 /// The progress of a rotation, rotation test or rollback.
@@ -53,6 +79,8 @@ pub struct RotationProgress {
     pub done: Vec<RotationStep>,
     /// The most recent failed attempt.
     pub last_failure: Option<RotationFailure>,
+    /// The rotator's own explanation of that failure, if the caller may read the secret.
+    pub rotator_message: Option<String>,
     /// When the rotation finished, and its result: `succeeded`, `failed`, `cancelled`, `superseded` or `rolled back`.
     pub ended: Option<(SystemTime, String)>,
 }
@@ -82,7 +110,7 @@ pub struct RotationFailure {
 pub enum RotatorKind {
     /// A rotator built into Conclave. It only connects to the hosts and networks allowed here.
     BuiltIn {
-        /// `postgres`, `mysql` or `mongodb`.
+        /// `postgres`, `mysql`, `mongodb` or `redis`.
         database: String,
         /// The hosts that it may connect to.
         allow_hosts: Vec<String>,
@@ -105,6 +133,25 @@ pub enum RotatorKind {
     },
 }
 
+/// The settings of a rotator that generates random values, and changes nothing outside the cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Generator {
+    /// `password`, `hex`, `base64` or `ed25519`.
+    pub format: String,
+    /// In characters, 16 to 4,096. Defaults to 64, and does not apply to `ed25519`.
+    pub length: Option<u32>,
+    /// The key of a JSON object to replace. Defaults to the whole value.
+    pub key: Option<String>,
+}
+
+impl Generator {
+    /// Returns the default settings for a format.
+    pub fn new(format: impl Into<String>) -> Self {
+        Self { format: format.into(), length: None, key: None }
+    }
+}
+
 /// A request to register a rotator.
 #[derive(Clone, Debug)]
 #[must_use]
@@ -116,7 +163,21 @@ pub struct CreateRotator {
 impl CreateRotator {
     /// Creates a request. `name` follows the rules for Lambda function names.
     pub fn new(name: impl Into<String>, kind: RotatorKind) -> Self {
-        let rotator = pb::Rotator { name: name.into(), kind: Some(wire_kind(kind)), ..pb::Rotator::default() };
+        Self::with_kind(name.into(), wire_kind(kind))
+    }
+
+    /// Creates a request for a rotator that generates random values.
+    pub fn generator(name: impl Into<String>, generator: Generator) -> Self {
+        Self::with_kind(name.into(), wire_generator(generator))
+    }
+
+    /// Creates a request for a rotator whose steps a user or role takes with [`Client::claim_rotation_step`].
+    pub fn worker(name: impl Into<String>, identity: impl Into<String>) -> Self {
+        Self::with_kind(name.into(), pb::rotator::Kind::Worker(identity.into()))
+    }
+
+    fn with_kind(name: String, kind: pb::rotator::Kind) -> Self {
+        let rotator = pb::Rotator { name, kind: Some(kind), ..pb::Rotator::default() };
         Self { rotator, account_id: None }
     }
 
@@ -160,8 +221,12 @@ pub struct RotatorDescription {
     pub name: String,
     /// The ARN to pass as RotationLambdaARN.
     pub arn: String,
-    /// The rotator's type, or `None` if the node does not support it.
+    /// The rotator's type, or `None` if it has a `generator` or a `worker`, or if the node does not support it.
     pub kind: Option<RotatorKind>,
+    /// The settings of a rotator that generates random values.
+    pub generator: Option<Generator>,
+    /// The identity that runs the steps, as `user/NAME` or `role/NAME`.
+    pub worker: Option<String>,
     /// The PEM-encoded CAs that the rotator trusts.
     pub ca: Option<String>,
     /// The minimum TLS mode, if one was set.
@@ -193,7 +258,21 @@ impl Client {
             next_rotation_date: optional_time(response.next_rotation_date.as_ref()),
             pending_version_id: response.pending_version_id,
             progress: response.progress.map(progress).transpose()?,
+            retirement: response.retirement.map(retirement).transpose()?,
+            retire_after: response.retire_after_seconds.map(Duration::from_secs),
+            statuses: response.statuses,
         })
+    }
+
+    /// Requests the revocation of the credential that the last rotation left valid, without waiting for its consumers or
+    /// its deadline. Returns the ID of the version that holds it. [`Self::describe_rotation`] reports the outcome.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the request fails. It is rejected if the rotator cannot retire a credential.
+    pub async fn retire_credential(&self, secret_id: impl Into<String>) -> Result<String, Error> {
+        let message = pb::RetireCredentialRequest { secret_id: secret_id.into() };
+        let response = self.cluster.call(RetryPolicy::Idempotent, message).await?;
+        Ok(response.version_id)
     }
 
     /// Immediately retries a rotation that has failed or is waiting for its next attempt. Returns the ID of the version
@@ -244,7 +323,7 @@ impl Client {
     ) -> Result<(), Error> {
         let settings = |rotator: &RotatorDescription| pb::Rotator {
             name: current.name.clone(),
-            kind: rotator.kind.clone().map(wire_kind),
+            kind: described_kind(rotator),
             ca: rotator.ca.clone(),
             timeout_ms: u64::try_from(rotator.timeout.as_millis()).unwrap_or(u64::MAX),
             at_once: rotator.at_once,
@@ -294,10 +373,6 @@ impl Client {
 
 fn progress(progress: pb::Progress) -> Result<RotationProgress, Error> {
     let done = |step: pb::Step| Ok(RotationStep { at: time("at", step.at.as_ref())?, step: step.step });
-    let failure = |failure: pb::Failure| {
-        let at = time("at", failure.at.as_ref())?;
-        Ok(RotationFailure { step: failure.step, at, reason: failure.reason })
-    };
     Ok(RotationProgress {
         version_id: progress.version_id,
         task: progress.task,
@@ -307,9 +382,36 @@ fn progress(progress: pb::Progress) -> Result<RotationProgress, Error> {
         failures: progress.failures,
         retry_at: optional_time(progress.retry_at.as_ref()),
         done: progress.done.into_iter().map(done).collect::<Result<_, Error>>()?,
+        rotator_message: progress.last_failure.as_ref().and_then(|failure| failure.rotator_message.clone()),
         last_failure: progress.last_failure.map(failure).transpose()?,
         ended: optional_time(progress.ended.as_ref()).map(|at| (at, progress.result)),
     })
+}
+
+fn retirement(retirement: pb::Retirement) -> Result<Retirement, Error> {
+    Ok(Retirement {
+        version_id: retirement.version_id,
+        deadline: optional_time(retirement.deadline.as_ref()),
+        retired_at: optional_time(retirement.retired_at.as_ref()),
+        reason: retirement.reason,
+        rotator_message: retirement.last_failure.as_ref().and_then(|failure| failure.rotator_message.clone()),
+        last_failure: retirement.last_failure.map(failure).transpose()?,
+        retry_at: optional_time(retirement.retry_at.as_ref()),
+    })
+}
+
+fn failure(failure: pb::Failure) -> Result<RotationFailure, Error> {
+    Ok(RotationFailure { at: time("at", failure.at.as_ref())?, step: failure.step, reason: failure.reason })
+}
+
+fn described_kind(rotator: &RotatorDescription) -> Option<pb::rotator::Kind> {
+    let kind = rotator.kind.clone().map(wire_kind);
+    kind.or_else(|| rotator.generator.clone().map(wire_generator))
+        .or_else(|| rotator.worker.clone().map(pb::rotator::Kind::Worker))
+}
+
+fn wire_generator(Generator { format, length, key }: Generator) -> pb::rotator::Kind {
+    pb::rotator::Kind::Generator(pb::Generator { format, length, key })
 }
 
 fn wire_kind(kind: RotatorKind) -> pb::rotator::Kind {
@@ -326,22 +428,31 @@ fn wire_kind(kind: RotatorKind) -> pb::rotator::Kind {
 fn rotator_description(listed: pb::ListedRotator) -> Result<RotatorDescription, Error> {
     use pb::rotator::Kind;
     let rotator = listed.rotator.ok_or(Error::Incomplete("rotator"))?;
-    let kind = rotator.kind.map(|kind| match kind {
-        Kind::BuiltIn(pb::BuiltIn { database, allow_hosts, allow_cidrs, allow_users, master_secrets }) => {
-            RotatorKind::BuiltIn { database, allow_hosts, allow_cidrs, allow_users, master_secrets }
-        }
-        Kind::LambdaUrl(url) => RotatorKind::Lambda { url },
-        Kind::GrpcUrl(url) => RotatorKind::Grpc { url },
-    });
-    Ok(RotatorDescription {
+    let mut description = RotatorDescription {
         name: rotator.name,
         arn: listed.arn,
-        kind,
+        kind: None,
+        generator: None,
+        worker: None,
         ca: rotator.ca,
         tls_mode: rotator.tls_mode,
         timeout: Duration::from_millis(rotator.timeout_ms),
         at_once: rotator.at_once,
         created: time("created", listed.created.as_ref())?,
         secret_count: listed.secret_count,
-    })
+    };
+    match rotator.kind {
+        Some(Kind::BuiltIn(pb::BuiltIn { database, allow_hosts, allow_cidrs, allow_users, master_secrets })) => {
+            description.kind =
+                Some(RotatorKind::BuiltIn { database, allow_hosts, allow_cidrs, allow_users, master_secrets });
+        }
+        Some(Kind::LambdaUrl(url)) => description.kind = Some(RotatorKind::Lambda { url }),
+        Some(Kind::GrpcUrl(url)) => description.kind = Some(RotatorKind::Grpc { url }),
+        Some(Kind::Generator(pb::Generator { format, length, key })) => {
+            description.generator = Some(Generator { format, length, key });
+        }
+        Some(Kind::Worker(identity)) => description.worker = Some(identity),
+        None => {}
+    }
+    Ok(description)
 }

@@ -17,6 +17,10 @@ use crate::retry::RetryPolicy;
 use crate::rotation::{RotationDescription, rotation};
 use crate::value::SecretValue;
 
+pub(crate) const CURRENT: &str = "AWSCURRENT";
+pub(crate) const PENDING: &str = "AWSPENDING";
+pub(crate) const PREVIOUS: &str = "AWSPREVIOUS";
+
 /// A request to read a secret value. It reads the AWSCURRENT version unless another is selected.
 #[derive(Clone, Debug, Default)]
 #[must_use]
@@ -63,8 +67,16 @@ pub struct Secret {
     pub created_date: SystemTime,
     /// The secret value.
     pub value: SecretValue,
+    /// The step that an unfinished rotation had reached at the time of the read, such as `setSecret`.
+    pub rotation_step: Option<String>,
     /// The log index of the state that was read, or a later index.
     pub applied_index: u64,
+}
+
+impl Secret {
+    pub(crate) fn has_label(&self, label: &str) -> bool {
+        self.version_stages.iter().any(|other| other == label)
+    }
 }
 
 /// A request to create a secret.
@@ -258,6 +270,11 @@ pub struct SecretDescription {
     pub dependents: Vec<String>,
     /// True if the resource policy has a Deny statement. Not included in listings.
     pub has_deny_statement: bool,
+    /// Those that apply, in this order: `failing`, `half-applied`, `overdue`, `never-rotated`, `expiring` and `retiring`.
+    /// A node before 0.8.0 reports none.
+    pub statuses: Vec<String>,
+    /// When the current version was created. A node before 0.8.0 does not report it.
+    pub value_date: Option<SystemTime>,
 }
 
 /// A request to list secrets.
@@ -774,6 +791,7 @@ pub(crate) fn secret(mut response: pb::GetSecretValueResponse) -> Result<Secret,
         version_stages: std::mem::take(&mut response.version_stages),
         created_date: time("created_date", response.created_date.as_ref())?,
         value,
+        rotation_step: response.rotation_step.take(),
         applied_index: response.applied_index,
     })
 }
@@ -800,6 +818,8 @@ pub(crate) fn description(mut entry: pb::SecretEntry) -> Result<SecretDescriptio
         has_dependents: entry.has_dependents.unwrap_or_default(),
         dependents: entry.dependents,
         has_deny_statement: entry.has_deny_statement.unwrap_or_default(),
+        statuses: entry.statuses,
+        value_date: optional_time(entry.value_date.as_ref()),
         deleted_date: optional_time(entry.deleted_date.as_ref()),
         arn: entry.arn,
         name: entry.name,

@@ -22,6 +22,7 @@ use crate::caller::{CallCredential, unresolved_rejection};
 use crate::client::Client;
 use crate::error::{AttemptError, Error, Why};
 use crate::failover::{BACKOFF, Cluster, jittered_backoff};
+use crate::holdings::Reporter;
 use crate::link::{MessageStream, streaming};
 use crate::liveness::Liveness;
 use crate::retry::{AttemptOutcome, BestFailure, RetryPolicy, final_error};
@@ -174,7 +175,9 @@ impl Watch {
             node: 0,
             held: None,
             stream: None,
+            reporter: cluster.is_watching.then(|| Reporter::new(&cluster.instance.holdings)),
             has_reported: false,
+            is_synced: false,
             failures: 0,
             rejection: None,
             is_interrupted: false,
@@ -281,8 +284,12 @@ struct WatchDriver {
     /// The credential that opened the stream.
     held: Option<CallCredential>,
     stream: Option<NodeStream>,
+    /// Present if the watch tells the cluster which versions the client holds.
+    reporter: Option<Reporter>,
     /// True if the current stream has delivered a message.
     has_reported: bool,
+    /// True if the current stream has delivered its initial state.
+    is_synced: bool,
     /// Number of failed streams since the last progress event.
     failures: usize,
     /// The most informative failure since the last progress event.
@@ -312,23 +319,43 @@ impl WatchDriver {
 
     /// Receives the next message, opening a stream if necessary.
     async fn receive(&mut self) -> Result<pb::WatchSecretsResponse, StreamEnd> {
-        let stream = match self.stream.take() {
-            Some(stream) => stream,
-            None => self.open().await?,
+        if self.stream.is_none() {
+            sleep(jittered_backoff(self.failures, self.cluster.endpoints.count(), WATCH_BACKOFF)).await;
+        }
+        let message = loop {
+            let stream = match self.stream.take() {
+                Some(stream) => stream,
+                None => self.open().await?,
+            };
+            let stream = self.stream.insert(stream);
+            // A stream that is still starting continues, or frequent reports could keep any from completing.
+            let Some(reporter) = self.reporter.as_mut().filter(|_| self.is_synced) else {
+                break stream.next(&self.cluster).await?;
+            };
+            tokio::select! {
+                biased;
+                () = reporter.wait_until_due(&self.request) => {}
+                message = stream.next(&self.cluster) => break message?,
+            }
+            // The next stream carries the report. There is no backoff, because a client without a watch counts as gone.
+            self.stream = None;
+            self.held = None;
         };
-        let message = self.stream.insert(stream).next(&self.cluster).await?;
         pb::WatchSecretsResponse::decode(message)
             .map_err(|error| StreamEnd::Status(Status::data_loss(format!("Cannot decode the message: {error}"))))
     }
 
     async fn open(&mut self) -> Result<NodeStream, StreamEnd> {
         self.has_reported = false;
-        sleep(jittered_backoff(self.failures, self.cluster.endpoints.count(), WATCH_BACKOFF)).await;
+        self.is_synced = false;
         let deadline = Instant::now() + OPEN_TIMEOUT;
         let held = self.cluster.credential(self.held.take().as_ref(), deadline).await.map_err(StreamEnd::Session)?;
         self.rejection = None;
         self.node = self.cluster.endpoints.preferred();
         let endpoint = self.cluster.endpoints.at(self.node);
+        if let Some(reporter) = &mut self.reporter {
+            self.request.held_versions = reporter.report(&self.request).into_iter().collect();
+        }
         let message = Bytes::from(self.request.encode_to_vec());
         let request = self.cluster.request(endpoint, PATH, message, RetryPolicy::Read, &held);
         self.held = Some(held);
@@ -344,6 +371,11 @@ impl WatchDriver {
 
     fn handle_message(&mut self, message: pb::WatchSecretsResponse) -> Option<Result<WatchEvent, Error>> {
         self.has_reported = true;
+        match message.event {
+            Some(Event::Synced(_)) => self.is_synced = true,
+            Some(Event::Reset(_)) => self.is_synced = false,
+            _ => {}
+        }
         // Only a progress event resets the backoff: a node that closes each stream right after the first message is not
         // healthy.
         if matches!(message.event, Some(Event::Progress(_))) {

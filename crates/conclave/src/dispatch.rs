@@ -24,7 +24,11 @@ pub(crate) fn run() -> ExitCode {
         return refusal;
     }
     let cli = aliases::parse();
-    let output = match Output::resolve(cli.output, matches!(cli.command, Command::Usage(_))) {
+    let has_csv = match &cli.command {
+        Command::Secret(group) => group.command.has_csv(),
+        command => matches!(command, Command::Usage(_)),
+    };
+    let output = match Output::resolve(cli.output, has_csv) {
         Ok(output) => output,
         // An invalid output format must not prevent a node from starting.
         #[cfg(feature = "server")]
@@ -82,7 +86,7 @@ pub(crate) fn run() -> ExitCode {
         Command::Audit(AuditCommand::Trail(command)) => cli_admin::audit::run(command, output),
         Command::Alarm(group) => commands::alarm::run(group.command, &group.connection, output),
         Command::Usage(command) => commands::usage::run(command, output),
-        Command::Rotator(group) => commands::rotator::run(group.command, &group.connection, output),
+        Command::Rotator(args) => commands::rotator::run(*args, output),
         Command::Access(group) => commands::access::run(group.command, &group.connection, output),
         Command::Iam(group) => commands::iam::run(group.command, &group.connection, output),
         Command::Policy(command) => commands::policy::run(command, output),

@@ -53,7 +53,14 @@ pub(super) const README: &[Page] = &[
         ],
         ..Page::new("deploy/docs/getting-started/clients.md")
     },
-    Page::new("deploy/docs/guides/secrets.md"),
+    Page {
+        // The report is incomplete while clients may be reconnecting to the node that the quickstart has restarted.
+        before: &[(
+            "conclave secret access prod/db",
+            "for _ in $(seq 90); do conclave secret consumers prod/db && break; sleep 1; done",
+        )],
+        ..Page::new("deploy/docs/guides/secrets.md")
+    },
     Page {
         // The quickstart's project file lists other secrets.
         before: &[("conclave run --secret shop/db -- printenv host", "rm .conclave.toml")],
@@ -95,7 +102,9 @@ pub(super) const README: &[Page] = &[
         left: &[Skipped {
             heading: "Rotate a database password",
             why: "the database is fictional; `rotation/rotators.rs` uses real ones",
-            commands: &["conclave secret rotate prod/app --rotator pg --automatically-after-days 30 --wait"],
+            commands: &[
+                "conclave secret rotate prod/app --rotator pg --automatically-after-days 30 --retire-after 1d --wait",
+            ],
         }],
         ..Page::new("deploy/docs/guides/rotation.md")
     },

@@ -48,6 +48,7 @@ const VALUES: &[(&str, &str)] = &[
     ("{}", "99"),
     ("remove-node 99", "remove-node 99 --yes"),
     ("NAME", "prod/db"),
+    ("prod/app", "prod/db"),
     ("my-twitter-api-key", "prod/db"),
     ("DIR", "$HOME"),
     ("KEY_ID", "AKIAIOSFODNN7EXAMPLE"),

@@ -75,6 +75,7 @@ const JOBS: &[(&str, Schedule)] = &[
     ("disk monitor", Undated),
     ("space monitor", Undated),
     ("election", Undated),
+    ("ended watches", Undated),
     ("epoch check", Undated),
     ("eviction check", Undated),
     ("fencing", Undated),

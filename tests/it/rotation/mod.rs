@@ -1,7 +1,8 @@
 //! Secret rotation, from the scheduler to real databases and the applications that use them.
 
 mod applications;
-mod rotators;
+pub(crate) mod rotators;
 mod scheduler;
+mod scripts;
 mod under_chaos;
 mod unknown_function;

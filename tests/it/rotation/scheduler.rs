@@ -355,9 +355,7 @@ async fn failed_rotation_is_a_health_problem_until_retried() {
 
     let failed = Health::of(&cluster).expect("rotation", "1 secret in");
     assert!(failed.json["severity"] == "problem" && !failed.json.to_string().contains("private"), "{}", failed.json);
-    let lookup = failed.printed("rotations", "conclave audit lookup --event RotationFailed --region {}").program();
-    let names_secret = || Ok(lookup.run()?.success()?.contains("private").then_some(()));
-    testkit::until("the audit record", testkit::WAIT_TIMEOUT, names_secret).unwrap();
+    assert_eq!(failed.printed("rotations", "conclave secret list --status {} --region {}").run(), "private\n");
     let shown = failed.printed("rotations", "conclave secret rotation NAME --region {}").with("NAME", "private").run();
     assert!(shown.contains("failed") && shown.contains("the connection was refused"), "{shown}");
 
@@ -391,8 +389,7 @@ async fn missed_window_and_ended_schedule_are_reported_until_rotated() {
 
     let overdue = Health::of(&cluster).expect("rotation", "is overdue");
     assert!(overdue.json["severity"] == "problem" && !overdue.json.to_string().contains("private"), "{}", overdue.json);
-    let listed = overdue.printed("rotations", "conclave secret list --output json --region {}").run();
-    assert!(listed.contains("NextRotationDate"), "{listed}");
+    assert_eq!(overdue.printed("rotations", "conclave secret list --status overdue --region {}").run(), "private\n");
     overdue.printed("rotations", "conclave secret rotate NAME --region {}").with("NAME", "private").run();
     overdue.clears();
 

@@ -28,12 +28,14 @@ pub mod reason;
 pub mod redact;
 pub mod report;
 pub mod rotation;
+pub mod secret_status;
 pub mod shell;
 pub mod sigv4;
 pub mod text;
 pub mod time;
 pub mod tls_details;
 pub mod tls_mode;
+pub mod user_agent;
 pub mod value_text;
 pub mod work_budget;
 
@@ -52,7 +54,8 @@ pub use crate::names::{
 pub use crate::plaintext::{Plaintext, SecretBytes};
 pub use crate::principal::{AccessKeyId, Principal, SessionPrincipal, UserPrincipal};
 pub use crate::reason::Reason;
-pub use crate::rotation::RotationStep;
+pub use crate::rotation::{GeneratedFormat, RotationStep};
+pub use crate::secret_status::SecretStatus;
 pub use crate::time::Timestamp;
 pub use crate::tls_details::TlsDetails;
 pub use crate::tls_mode::TlsMode;

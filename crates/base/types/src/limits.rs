@@ -340,6 +340,8 @@ pub const SECRET_TOMBSTONE_AGE: Duration = Duration::from_hours(30 * 24);
 pub const GC_ENTRIES_PER_COMMAND: usize = 1_024;
 /// Secret names and ARNs per watch.
 pub const WATCHED_IDS: usize = 1_000;
+/// Versions that a watch reports as held.
+pub const HELD_VERSIONS: usize = 10_000;
 /// Name prefixes per watch.
 pub const WATCHED_PREFIXES: usize = 10;
 /// Watches per node.
@@ -469,8 +471,21 @@ pub const ROTATOR_PROCESSES: usize = 32;
 pub const CONCURRENT_ROTATIONS: usize = 64;
 /// Rotations that the leader starts per second. Each costs as much as a few hundred reads.
 pub const ROTATIONS_PER_SECOND: u32 = 5;
-/// Length of a failed step's error message.
+/// Length of a failed step's error message, and of the rotator's own message.
 pub const ROTATION_FAILURE_CHARS: usize = 1_024;
+/// Allowed time for which a rotation keeps the previous credential valid.
+pub const RETIRE_AFTER_SECONDS: std::ops::RangeInclusive<i64> = 10..=30 * 86_400;
+/// Default of that time, which is the staleness limit of the libraries' caches. Affects the results of `apply`.
+pub const DEFAULT_RETIRE_AFTER: Duration = Duration::from_hours(24);
+/// Allowed length of a generated value.
+pub const GENERATED_CHARS: std::ops::RangeInclusive<u32> = 16..=4_096;
+pub const DEFAULT_GENERATED_CHARS: u32 = 64;
+/// Allowed length of the JSON key that a generated value replaces.
+pub const GENERATED_KEY_CHARS: std::ops::RangeInclusive<usize> = 1..=256;
+/// How long a worker's request waits for a rotation step.
+pub const WORKER_POLL: Duration = Duration::from_secs(10);
+/// Rows in a report of a secret's consumers.
+pub const CONSUMERS: usize = 10_000;
 
 /// Total source size of the parsed policies that a node caches. A parsed policy is 10 to 20 times larger than its
 /// source.

@@ -86,6 +86,8 @@ reasons! {
     SecretRotates,
     /// The request asked not to make a version current whose password a rotation has replaced.
     ReplacedByRotation,
+    /// A rotation would retire the previous credential before its deadline, although a consumer still holds it.
+    CredentialInUse,
 }
 
 /// The start of the message for [`Reason::AuditCopyPending`].

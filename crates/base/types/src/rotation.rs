@@ -1,4 +1,4 @@
-//! The steps of a secret rotation, which the replicated state tracks and rotators execute.
+//! The rotation steps and generated formats, which the replicated state stores and rotators implement.
 
 /// Hidden subcommand that runs one step of a built-in rotator in a child process.
 pub const ROTATOR_HELPER: &str = "rotator-helper";
@@ -14,9 +14,12 @@ pub enum RotationStep {
     TestSecret,
     /// Labels the new value AWSCURRENT.
     FinishSecret,
+    /// Revokes the credential that the rotation replaced. This step follows later, and is not part of a rotation job.
+    RetireSecret,
 }
 
 impl RotationStep {
+    /// The steps of a rotation job.
     pub const ALL: [Self; 4] = [Self::CreateSecret, Self::SetSecret, Self::TestSecret, Self::FinishSecret];
 
     /// Returns the step name that is passed to rotation functions.
@@ -26,7 +29,12 @@ impl RotationStep {
             Self::SetSecret => "setSecret",
             Self::TestSecret => "testSecret",
             Self::FinishSecret => "finishSecret",
+            Self::RetireSecret => "retireSecret",
         }
+    }
+
+    pub fn from_name(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().chain([Self::RetireSecret]).find(|step| step.name() == name)
     }
 
     pub const fn next(self) -> Option<Self> {
@@ -34,7 +42,35 @@ impl RotationStep {
             Self::CreateSecret => Some(Self::SetSecret),
             Self::SetSecret => Some(Self::TestSecret),
             Self::TestSecret => Some(Self::FinishSecret),
-            Self::FinishSecret => None,
+            Self::FinishSecret | Self::RetireSecret => None,
         }
+    }
+}
+
+/// The kind of value that a generating rotator creates.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum GeneratedFormat {
+    /// Letters and digits.
+    Password,
+    Hex,
+    Base64,
+    /// A private key, as PKCS#8 PEM.
+    Ed25519,
+}
+
+impl GeneratedFormat {
+    pub const ALL: [Self; 4] = [Self::Password, Self::Hex, Self::Base64, Self::Ed25519];
+
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Password => "password",
+            Self::Hex => "hex",
+            Self::Base64 => "base64",
+            Self::Ed25519 => "ed25519",
+        }
+    }
+
+    pub fn from_name(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|format| format.name() == name)
     }
 }

@@ -6,9 +6,13 @@ use client::testing::TestCluster;
 use client::{Cached, Error, ErrorCode};
 use futures_util::future::join_all;
 use tokio::time::{advance, sleep, timeout};
+use types::RotationStep;
+use types::user_agent::Instance;
 
 /// Longer than the longest poll interval.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(10 * 60);
+/// Long enough for a change to be read and reported.
+const SETTLE: Duration = Duration::from_secs(3);
 
 fn text(cached: &Cached) -> Result<String, Error> {
     Ok(cached.current()?.value.expose_str().unwrap().to_owned())
@@ -154,4 +158,135 @@ async fn refresh_is_coalesced_and_rate_limited() {
     let fresh = join_all((0..100).map(|_| db.refresh())).await;
     assert!(fresh.into_iter().all(|fresh| fresh.unwrap().value.expose_str() == Some("two")));
     assert!(cluster.reads() <= 3, "{}", cluster.reads());
+}
+
+async fn accepted(cached: &Cached) -> Vec<String> {
+    cached.accepted().await.unwrap().iter().map(|secret| secret.value.expose_str().unwrap().to_owned()).collect()
+}
+
+/// Returns a cluster and a watched handle to its secret `db`, whose value is `one`.
+async fn watched() -> (TestCluster, Cached) {
+    let cluster = TestCluster::default();
+    cluster.put("db", "one");
+    let db = cluster.client().cached("db").await.unwrap();
+    sleep(SETTLE).await;
+    (cluster, db)
+}
+
+#[tokio::test(start_paused = true)]
+async fn user_agent_says_who_reads_and_why() {
+    let cluster = TestCluster::default();
+    cluster.put("db", "one");
+    let client = cluster.client();
+    client.get_secret_value("db").await.unwrap();
+    let plain = cluster.last_reader();
+    assert_eq!(Instance::in_user_agent(&plain).unwrap().pid, std::process::id());
+
+    client.with_deadline(WAIT_TIMEOUT).cached("db").await.unwrap();
+    assert_eq!(cluster.last_reader(), format!("{plain} watching"));
+    client.for_rotation().get_secret_value("db").await.unwrap();
+    assert!(cluster.last_reader().ends_with(" rotating"));
+    cluster.client().get_secret_value("db").await.unwrap();
+    assert_ne!(cluster.last_reader(), plain);
+}
+
+#[tokio::test(start_paused = true)]
+async fn refused_watch_causes_a_plain_read() {
+    let cluster = TestCluster::default();
+    cluster.put("db", "one");
+    cluster.refuse_watches(Some(ErrorCode::AccessDenied));
+    let _db = cluster.client().cached("db").await.unwrap();
+    sleep(SETTLE).await;
+    assert_eq!(cluster.reads(), 2);
+    assert!(!cluster.last_read_was_watching());
+}
+
+#[tokio::test(start_paused = true)]
+async fn reports_cost_no_reads_and_at_most_one_watch_per_second() {
+    let (cluster, db) = watched().await;
+    assert_eq!(cluster.held_version("db"), cluster.version("db"));
+    assert_eq!(cluster.watches(), 1);
+
+    for _ in 0..30 {
+        cluster.put("db", "next");
+        sleep(Duration::from_millis(100)).await;
+        assert!(!db.is_stale());
+    }
+    sleep(Duration::from_mins(1)).await;
+    assert_eq!(cluster.held_version("db"), cluster.version("db"));
+    assert_eq!(cluster.reads(), 31);
+    assert!(cluster.watches() <= 5, "{}", cluster.watches());
+}
+
+#[tokio::test(start_paused = true)]
+async fn version_is_reported_once_every_waiting_handle_waits_again() {
+    let (cluster, db) = watched().await;
+    let first = cluster.version("db");
+    let other = db.clone();
+    tokio::join!(db.changed(), other.changed(), async { cluster.put("db", "two") });
+
+    timeout(SETTLE, db.changed()).await.unwrap_err();
+    assert_eq!(cluster.held_version("db"), first);
+    timeout(SETTLE, other.changed()).await.unwrap_err();
+    assert_eq!(cluster.held_version("db"), cluster.version("db"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn handle_that_panics_has_not_applied_the_version() {
+    let (cluster, db) = watched().await;
+    let first = cluster.version("db");
+    let listener = db.clone();
+    let task = tokio::spawn(async move {
+        listener.changed().await;
+        panic!("cannot apply the value");
+    });
+    sleep(SETTLE).await;
+    cluster.put("db", "two");
+    task.await.unwrap_err();
+    sleep(SETTLE).await;
+    assert_eq!(cluster.held_version("db"), first);
+}
+
+#[tokio::test(start_paused = true)]
+async fn refresh_crosses_the_gap_of_a_rotation() {
+    let (cluster, db) = watched().await;
+    cluster.rotate_until("db", "two", RotationStep::SetSecret);
+    assert_eq!(db.refresh().await.unwrap().value.expose_str(), Some("one"), "the step never finishes");
+
+    let reads = cluster.reads();
+    let refresh = async |delay: u64| {
+        sleep(Duration::from_millis(10 * delay)).await;
+        db.refresh().await.unwrap()
+    };
+    let (found, ()) = tokio::join!(join_all((0..100).map(refresh)), async {
+        sleep(Duration::from_secs(2)).await;
+        cluster.rotate_until("db", "two", RotationStep::TestSecret);
+    });
+    assert!(found.iter().all(|secret| secret.value.expose_str() == Some("two")));
+    assert!(cluster.reads() - reads <= 15, "{}", cluster.reads() - reads);
+    assert_eq!(text(&db).unwrap(), "one");
+    assert_eq!(accepted(&db).await, ["one", "two"]);
+    timeout(SETTLE, db.changed()).await.unwrap_err();
+}
+
+#[tokio::test(start_paused = true)]
+async fn previous_version_is_accepted_until_it_is_retired() {
+    let (cluster, db) = watched().await;
+    let rotate = async |value| {
+        cluster.rotate_until("db", value, RotationStep::FinishSecret);
+        cluster.finish_rotation("db");
+        sleep(SETTLE).await;
+    };
+    rotate("two").await;
+    assert_eq!(cluster.reads(), 2, "nobody has asked for the previous version");
+    assert_eq!(accepted(&db).await, ["two", "one"]);
+
+    rotate("three").await;
+    let reads = cluster.reads();
+    assert_eq!(accepted(&db).await, ["three", "two"]);
+    assert_eq!(cluster.reads(), reads);
+
+    cluster.retire("db");
+    sleep(SETTLE).await;
+    assert_eq!(accepted(&db).await, ["three"]);
 }

@@ -66,7 +66,7 @@ async fn load(cache: &Arc<Cache>, target: &str, permits: &Semaphore) -> Result<O
         let cache = cache.clone();
         async move {
             let _permit = permits.acquire().await;
-            cache.read(Key::current(name)).await
+            cache.load(Key::current(name)).await
         }
     };
     let mut reads = stream::iter(names).map(read).buffer_unordered(MAX_IN_FLIGHT);

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | 1 | the request was refused or failed |
 //! | 2 | invalid command line or configuration; nothing was attempted |
-//! | 3 | `secret diff --exit-code` found a difference, or `audit verify` found only known gaps |
+//! | 3 | `--exit-code` found a difference or a match, a consumer has an old version, or `audit verify` found only known gaps |
 //! | 4 | the secret, key or other resource does not exist |
 //! | 5 | the node is sealed |
 //! | 6 | a verification, comparison or rehearsal is inconclusive |
@@ -167,6 +167,17 @@ pub(crate) fn not_found(code: ErrorCode, message: String) -> client::Error {
 /// Returns the error with which the cluster would refuse a request that the CLI does not send.
 pub(crate) fn refused(code: ErrorCode, message: String) -> client::Error {
     client::Error::Refused(Refusal { code: Some(code), reason: code.aws_name().to_owned(), message, request_id: None })
+}
+
+/// Returns the error for a request that a node of the previous release would reject or misunderstand.
+pub(crate) fn node_too_old(task: &str) -> anyhow::Error {
+    let hint = "upgrade all nodes; `conclave cluster status` shows their versions";
+    with_hint(anyhow::anyhow!("the node is older than 0.8.0, and cannot {task}"), hint.to_owned())
+}
+
+/// Converts the failure of an operation that a node of the previous release lacks.
+pub(crate) fn from_new_operation(error: client::Error, task: &str) -> anyhow::Error {
+    if error.code() == Some(ErrorCode::UnknownOperation) { node_too_old(task) } else { error.into() }
 }
 
 /// Converts the failure of a call that does not go through the client library.

@@ -89,7 +89,7 @@ pub(crate) fn watch_signals() -> io::Result<()> {
 }
 
 /// Returns whether SIGHUP is ignored. A handler would override that.
-fn is_under_nohup() -> bool {
+pub(crate) fn is_under_nohup() -> bool {
     platform::signals::ignored().contains(&Signal::HUP)
 }
 

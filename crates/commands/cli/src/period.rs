@@ -48,10 +48,7 @@ impl AgeOrTime {
     /// Returns the instant, for an option that selects an earlier state of a running cluster. An age counts from the
     /// cluster's clock, because that clock has dated the changes.
     pub(crate) async fn cluster_instant(self, client: &Client) -> anyhow::Result<Timestamp> {
-        let request = ExplainOwnAccessRequest { secret_id: "any".to_owned(), action_names: Vec::new() };
-        let date = Box::pin(client.console().explain_own_access(request)).await?.cluster_date;
-        // A 0.7 node does not say what time it is.
-        let present = date.and_then(|date| SystemTime::try_from(date).ok()).map_or_else(now, timestamp);
+        let present = cluster_time(client).await?.unwrap_or_else(now);
         Ok(self.instant_before(present).map_err(|error| Usage(format!("invalid --at: {error}")))?)
     }
 
@@ -63,6 +60,13 @@ impl AgeOrTime {
         }
         Ok(instant)
     }
+}
+
+/// Returns the cluster's time, or `None` if the node is older than 0.8.0. This needs no permission.
+pub(crate) async fn cluster_time(client: &Client) -> Result<Option<Timestamp>, client::Error> {
+    let request = ExplainOwnAccessRequest { secret_id: "any".to_owned(), action_names: Vec::new() };
+    let date = Box::pin(client.console().explain_own_access(request)).await?.cluster_date;
+    Ok(date.and_then(|date| SystemTime::try_from(date).ok()).map(timestamp))
 }
 
 /// Rejects an empty period, in which every check would pass, and shows the period if the user gave a date or a time.

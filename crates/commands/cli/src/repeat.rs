@@ -12,19 +12,29 @@ const NO_PROJECT: &str = "--no-project";
 
 /// Returns a `conclave` command with the connection options of this process.
 pub(crate) fn with_connection(arguments: &str) -> String {
-    let mut command = format!("conclave {arguments}");
+    format!("conclave {arguments}{}", connection_options(true))
+}
+
+/// Returns the connection options of this process, for the end of a command that has its own region.
+pub(crate) fn cluster_options() -> String {
+    connection_options(false)
+}
+
+fn connection_options(includes_region: bool) -> String {
+    let mut options = String::new();
     let mut given = env::args_os().map(|argument| argument.to_string_lossy().into_owned());
     while let Some(argument) = given.next() {
         let (option, value) = argument.split_once('=').map_or((&*argument, None), |(key, value)| (key, Some(value)));
         if option == NO_PROJECT {
-            command = format!("{command} {option}");
+            options = format!("{options} {option}");
         } else if CONNECTION_OPTIONS.contains(&option)
             && let Some(value) = value.map(str::to_owned).or_else(|| given.next())
+            && (includes_region || option != "--region")
         {
-            command = format!("{command} {option} {}", quoted(&value));
+            options = format!("{options} {option} {}", quoted(&value));
         }
     }
-    command
+    options
 }
 
 /// Returns this process's command line without `preview_flag`. `fixed` replaces the value of an option that would

@@ -1,7 +1,8 @@
 //! Keeps rendered files up to date, and reloads their services.
 //!
 //! A round renders every outdated group from one snapshot of the secrets and writes it. Only then do the commands
-//! start. A group that fails, or whose command hangs, does not hold up the others.
+//! start. A group that fails, or whose command hangs, does not hold up the others. The cluster is told that a version is
+//! in use only after every file with that secret has been written, and its command has succeeded.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -9,6 +10,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use client::Client;
+use client::holdings::Holder;
 use futures_util::future::join_all;
 use platform::stop::Hangup;
 use tokio::task::JoinSet;
@@ -42,7 +44,8 @@ pub async fn follow(
     mut hangup: Hangup,
     mut report: impl FnMut(usize, Event),
 ) -> Infallible {
-    let mut groups: Vec<Followed> = groups.into_iter().map(Followed::new).collect();
+    let mut groups: Vec<Followed> =
+        groups.into_iter().map(|group| Followed::new(group, client.holdings().holder())).collect();
     let mut watched = BTreeSet::new();
     let mut changes = Changes::new(&client, BTreeSet::new(), Vec::new());
     let mut commands = JoinSet::new();
@@ -50,7 +53,7 @@ pub async fn follow(
     checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     checks.reset();
     loop {
-        write_outdated(&client, &mut groups, &mut report).await;
+        write_outdated(&changes.reader(), &mut groups, &mut report).await;
         for (position, followed) in groups.iter_mut().enumerate().filter(|(_, it)| it.state == State::Written) {
             match followed.group.due_reload() {
                 Some(reload) => {
@@ -88,6 +91,7 @@ async fn write_outdated(client: &Client, groups: &mut [Followed], report: &mut i
     let writes = outdated.map(|followed| async move { (followed.group.write(snapshot).await, followed) });
     for (result, followed) in join_all(writes.collect::<Vec<_>>()).await {
         followed.is_outdated = false;
+        followed.holder.start_applying(followed.group.versions.clone());
         match result {
             Ok(results) => {
                 followed.state = State::Written;
@@ -103,6 +107,7 @@ async fn write_outdated(client: &Client, groups: &mut [Followed], report: &mut i
 /// A group and the progress of its update.
 struct Followed {
     group: FileGroup,
+    holder: Holder,
     state: State,
     /// Whether the next round should render the files.
     is_outdated: bool,
@@ -122,12 +127,13 @@ enum State {
 }
 
 impl Followed {
-    const fn new(group: FileGroup) -> Self {
-        Self { group, state: State::Idle, is_outdated: true, last_failure: None, expected: Vec::new() }
+    const fn new(group: FileGroup, holder: Holder) -> Self {
+        Self { group, holder, state: State::Idle, is_outdated: true, last_failure: None, expected: Vec::new() }
     }
 
     async fn deliver(&mut self, report: &mut impl FnMut(usize, Event)) {
         self.state = State::Idle;
+        self.holder.finish_applying();
         self.last_failure = None;
         self.expected.clear();
         for file in &self.group.files {

@@ -9,6 +9,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
+use client::holdings::HeldVersion;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use tokio::task::spawn_blocking;
 
@@ -51,6 +52,8 @@ pub struct FileGroup {
     reload: Option<Reload>,
     /// The secrets that the last successful rendering read.
     secrets: BTreeSet<String>,
+    /// The versions of those secrets.
+    pub(crate) versions: Vec<HeldVersion>,
     compare: Compare,
     is_reload_due: bool,
 }
@@ -70,6 +73,7 @@ impl FileGroup {
             files: vec![file],
             reload,
             secrets: BTreeSet::new(),
+            versions: Vec::new(),
             compare: Compare::ContentsAndOptions,
             is_reload_due,
         }
@@ -100,6 +104,8 @@ impl FileGroup {
         let renderings: Vec<_> = self.files.iter().map(|file| render(file, snapshot)).collect();
         let outputs: Vec<Output> = stream::iter(renderings).buffered(MAX_IN_FLIGHT).try_collect().await?;
         self.secrets = outputs.iter().flat_map(|output| output.rendered.secret_ids()).collect();
+        let sources = outputs.iter().flat_map(|output| &output.rendered.sources);
+        self.versions = sources.filter_map(|source| snapshot.version(source)).collect();
         let compare = self.compare;
         let has_reload = self.reload.is_some();
         let task = spawn_blocking(move || {

@@ -1,8 +1,11 @@
 //! Lists secrets: all of them if the caller has `ListSecrets`, and otherwise those that it may describe.
 
+use std::collections::BTreeMap;
+
 use client::console::{ExplainOwnAccessRequest, FoundSecret, SearchSecretsRequest, SearchSecretsResponse};
 use client::{Client, Error, ErrorCode, ListSecrets, Reason, SecretDescription, WatchEvent, WatchSecrets};
 use futures_util::{StreamExt, TryStreamExt, stream};
+use types::SecretStatus;
 use types::reason::MissingAllow;
 
 use crate::{MAX_IN_FLIGHT, batches};
@@ -13,6 +16,10 @@ pub const LIMITED: &str = "note: the listing is limited to the secrets that you 
 const PAGE_SIZE: i32 = 100;
 /// The largest page of a search.
 const SEARCH_PAGE_SIZE: i32 = 10_000;
+/// The number of values that a filter of `ListSecrets` accepts.
+const FILTER_VALUES: usize = 10;
+/// For more secrets than this, listing their whole prefix is cheaper than asking for their names.
+const MAX_NAMED: usize = 200;
 /// `ListSecrets` has no resource, but a question about a permission must name one.
 pub(crate) const ANY_SECRET: &str = "any";
 
@@ -27,6 +34,9 @@ pub struct Filter {
     pub include_planned_deletion: bool,
     /// Limits the listing even if the caller may list all secrets.
     pub accessible_only: bool,
+    /// Lists only the secrets that have one of these statuses, or all if it is empty, always as [`Listed::Found`]. That
+    /// takes a hundredth of the requests.
+    pub statuses: Option<Vec<SecretStatus>>,
 }
 
 impl Filter {
@@ -44,7 +54,7 @@ impl Filter {
 #[derive(Debug)]
 pub enum Listed {
     Described(Box<SecretDescription>),
-    /// From a limited listing, which has fewer fields. See [`describe_all`].
+    /// From a limited listing or one by status, which has other fields. See [`describe_all`].
     Found(Box<FoundSecret>),
 }
 
@@ -122,8 +132,32 @@ impl Listing {
         self.fetch_page().await.map(Some)
     }
 
+    /// Returns the full metadata of secrets from this listing, with no permission other than the listing's own.
+    pub async fn describe(&self, secrets: Vec<Listed>) -> Result<Vec<SecretDescription>, Error> {
+        if self.is_limited() || self.filter.statuses.is_none() {
+            return describe_all(&self.client, secrets).await;
+        }
+        let names: Vec<&str> = secrets.iter().map(Listed::name).collect();
+        let requests = if names.len() > MAX_NAMED {
+            vec![list_request(&self.filter)]
+        } else {
+            let unfiltered = list_request(&Filter { prefix: String::new(), ..self.filter.clone() });
+            names.chunks(FILTER_VALUES).map(|names| unfiltered.clone().filter("name", names.iter().copied())).collect()
+        };
+        let mut listed = stream::iter(requests).map(|request| list_all(&self.client, request)).buffered(MAX_IN_FLIGHT);
+        let mut described = BTreeMap::new();
+        while let Some(secrets) = listed.try_next().await? {
+            described.extend(secrets.into_iter().map(|secret| (secret.name.clone(), secret)));
+        }
+        Ok(names.into_iter().filter_map(|name| described.remove(name)).collect())
+    }
+
     async fn fetch_page(&mut self) -> Result<Vec<Listed>, Error> {
-        if self.is_limited() { Box::pin(self.search()).await } else { Box::pin(self.list()).await }
+        if self.is_limited() || self.filter.statuses.is_some() {
+            Box::pin(self.search()).await
+        } else {
+            Box::pin(self.list()).await
+        }
     }
 
     async fn list(&mut self) -> Result<Vec<Listed>, Error> {
@@ -136,7 +170,10 @@ impl Listing {
     }
 
     async fn search(&mut self) -> Result<Vec<Listed>, Error> {
+        let statuses: Vec<&str> = self.filter.statuses.iter().flatten().map(|status| status.name()).collect();
         let request = SearchSecretsRequest {
+            state: (!statuses.is_empty()).then(|| statuses.join(",")),
+            accessible_only: self.is_limited().then_some(true),
             max_results: Some(SEARCH_PAGE_SIZE),
             next_token: self.next_token.clone(),
             ..search_request(&self.filter)
@@ -237,6 +274,15 @@ pub(crate) async fn ensure_access(client: &Client, prefix: &str) -> Result<(), E
 /// Returns whether `ListSecrets` itself lacks an Allow, as opposed to a consistency mode or the caller's role.
 fn may_search_instead(error: &Error) -> bool {
     error.reason() == Some(Reason::ListingNotAllowed)
+}
+
+async fn list_all(client: &Client, request: ListSecrets) -> Result<Vec<SecretDescription>, Error> {
+    let mut secrets = Vec::new();
+    let mut entries = client.list(request);
+    while let Some(secret) = Box::pin(entries.next()).await {
+        secrets.push(secret?);
+    }
+    Ok(secrets)
 }
 
 fn list_request(filter: &Filter) -> ListSecrets {

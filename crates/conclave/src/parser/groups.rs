@@ -37,7 +37,7 @@ const SECRET: Groups = &[
     ("Values", &["create", "get", "put", "set", "edit", "copy", "watch", "random-password"]),
     ("Metadata", &["list", "describe", "update", "tag", "untag"]),
     ("Versions", &["history", "diff", "rollback", "undo"]),
-    ("Access", &["access", "unused", "policy"]),
+    ("Access", &["access", "consumers", "unused", "policy"]),
     ("Rotation", &["rotate", "rotation", "cancel-rotate"]),
     ("Replication", &["replicate", "remove-regions", "stop-replication"]),
     ("Deletion and recovery", &["delete", "restore", "recover"]),

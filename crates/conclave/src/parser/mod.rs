@@ -33,7 +33,7 @@ use cli::commands::key::args::KeyCommand;
 use cli::commands::login::args::LoginArgs;
 use cli::commands::policy::args::IamPolicyCommand;
 use cli::commands::render::RenderArgs;
-use cli::commands::rotator::args::RotatorCommand;
+use cli::commands::rotator::args::RotatorArgs;
 use cli::commands::run::RunArgs;
 use cli::commands::secret::args::SecretCommand;
 use cli::commands::usage::args::UsageCommand;
@@ -178,8 +178,8 @@ pub(crate) enum Command {
     /// Report usage and cost.
     #[command(subcommand)]
     Usage(UsageCommand),
-    /// Manage rotators and their allowed hosts and users.
-    Rotator(Box<Group<RotatorCommand>>),
+    /// Manage rotators, or run one with your own program.
+    Rotator(Box<RotatorArgs>),
     /// Add and remove people and services, and grant them secrets and folders.
     Access(Box<Group<AccessCommand>>),
     /// Manage users, groups, roles and policies.

@@ -7,6 +7,7 @@ use serde::Serialize;
 use serde_json::Value;
 use types::Timestamp;
 use types::format::counted;
+use types::shell::quoted;
 
 use crate::activity::Activity;
 pub use crate::seen::SeenSecret;
@@ -19,6 +20,8 @@ const MAX_SUBJECTS: usize = 10;
 const SECRETS_PER_REQUEST: usize = 100;
 /// Maximum number of concurrent comparisons.
 const MAX_IN_FLIGHT: usize = 8;
+/// The number of rotations that a pending password of alternating users survives, which is the highest.
+const MAX_ROTATIONS: u64 = 3;
 
 /// The cluster, as the administrator may read it.
 pub trait Source: Trail {
@@ -42,6 +45,7 @@ pub struct Finding {
     pub doubt: Option<String>,
     pub known_keys: Vec<String>,
     pub rotations_remaining: u64,
+    pub retirable: bool,
 }
 
 /// A user or role as RemoveIdentity reports it.
@@ -82,6 +86,10 @@ pub struct ExposedSecret {
     pub known_keys: Vec<String>,
     /// The number of rotations after which the database rejects the known password.
     pub rotations_remaining: u64,
+    /// True if a rotation has left a known credential valid, which can be retired.
+    pub retirable: bool,
+    /// The commands that revoke the known credential, in order. Empty if no rotator can do that.
+    pub commands: Vec<String>,
 }
 
 impl ExposedSecret {
@@ -93,6 +101,8 @@ impl ExposedSecret {
         }
         if self.rotations_remaining > 0 {
             parts.push(format!("the password works for {}", counted(self.rotations_remaining, "more rotation")));
+        } else if self.retirable {
+            parts.push("the previous credential works until it is retired".to_owned());
         }
         parts.extend(self.doubt.clone());
         parts.join("; ")
@@ -114,13 +124,40 @@ impl ExposedSecret {
             deleted: finding.state == "deleted",
             known_keys: finding.known_keys,
             rotations_remaining: finding.rotations_remaining,
+            retirable: finding.retirable,
+            commands: Vec::new(),
             arn,
         }
+    }
+
+    fn revocation_commands(&self) -> Vec<String> {
+        // Such a name would be taken for an option.
+        let secret = quoted(if self.name.starts_with('-') { &self.arn } else { &self.name });
+        let options = format!("--wait --region {}", quoted(&self.region));
+        let rotate = format!("conclave secret rotate {secret} {options}");
+        let retire = format!("conclave secret rotation {secret} --retire-now {options}");
+        let mut commands = Vec::new();
+        if self.retirable {
+            commands.push(retire.clone());
+        }
+        match self.rotations_remaining {
+            0 => {}
+            1 if self.retirable => {}
+            1 => commands.push(rotate),
+            // The last rotation would only have revoked the credential, which a retirement does too.
+            remaining => {
+                for _ in 1..remaining.min(MAX_ROTATIONS) {
+                    commands.extend([rotate.clone(), retire.clone()]);
+                }
+            }
+        }
+        commands
     }
 
     fn merge(mut self, weaker: Self) -> Self {
         self.last_seen = self.last_seen.max(weaker.last_seen);
         self.rotations_remaining = self.rotations_remaining.max(weaker.rotations_remaining);
+        self.retirable |= weaker.retirable;
         self.known_keys.extend(weaker.known_keys);
         self.known_keys.sort();
         self.known_keys.dedup();
@@ -311,7 +348,8 @@ async fn classify(source: &impl Source, seen: &[SeenSecret], exposure: &mut Expo
         }
         merged.insert(key, (is_live || was_live, secret));
     }
-    for (is_live, secret) in merged.into_values() {
+    for (is_live, mut secret) in merged.into_values() {
+        secret.commands = secret.revocation_commands();
         if is_live { exposure.secrets.push(secret) } else { exposure.changed.push(secret) }
     }
 }
@@ -328,4 +366,26 @@ async fn compare_batch<'a, S: Source>(
         batch = &batch[comparison.examined.clamp(1, batch.len())..];
     }
     Ok(findings)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn commands(retirable: bool, rotations_remaining: u64) -> Vec<String> {
+        let name = "prod/db".to_owned();
+        let region = "eu-west-1".to_owned();
+        ExposedSecret { name, region, retirable, rotations_remaining, ..ExposedSecret::default() }.revocation_commands()
+    }
+
+    #[test]
+    fn commands_revoke_every_known_credential() {
+        let rotate = "conclave secret rotate prod/db --wait --region eu-west-1";
+        let retire = "conclave secret rotation prod/db --retire-now --wait --region eu-west-1";
+        assert_eq!(commands(false, 0), [""; 0]);
+        assert_eq!(commands(false, 1), [rotate]);
+        assert_eq!(commands(true, 1), [retire]);
+        assert_eq!(commands(false, 2), [rotate, retire]);
+        assert_eq!(commands(true, 2), [retire, rotate, retire]);
+    }
 }

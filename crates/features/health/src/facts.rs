@@ -568,22 +568,30 @@ pub struct AlarmFacts {
 /// The numbers of secrets whose rotation is failing, overdue or was ended by a deletion.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RotationFacts {
-    /// Those without retries left in the account that administers the cluster, by region.
-    pub failed: BTreeMap<String, u64>,
-    /// Those in that account whose connection test failed and was not followed by a rotation, by region.
-    pub failed_tests: BTreeMap<String, u64>,
-    /// Those that are still being retried in that account.
-    pub retrying: u64,
-    /// Those without retries left in all other accounts together.
+    /// Those whose target may have a value that applications do not get. They are not counted as failed or retrying.
+    pub half_applied: SecretCounts,
+    /// Those without retries left.
+    pub failed: SecretCounts,
+    /// Those whose connection test failed and was not followed by a rotation.
+    pub failed_tests: SecretCounts,
+    /// Those whose previous credential could not be revoked.
+    pub failed_retirements: SecretCounts,
+    /// Those whose rotator has been deleted.
+    pub without_rotator: SecretCounts,
+    /// Those that are still being retried.
+    pub retrying: SecretCounts,
+    /// Those that have missed a window without a failure.
+    pub overdue: SecretCounts,
+    /// Restored secrets whose schedule ended with their deletion.
+    pub restored: SecretCounts,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SecretCounts {
+    /// The secrets of the account that administers the cluster.
+    pub by_region: BTreeMap<String, u64>,
+    /// The secrets of all other accounts together.
     pub tenants: u64,
-    /// Those in the administering account that have missed a window without a failure, by region.
-    pub overdue: BTreeMap<String, u64>,
-    /// The same for all other accounts together.
-    pub overdue_tenants: u64,
-    /// Restored secrets in the administering account whose schedule ended with their deletion, by region.
-    pub restored: BTreeMap<String, u64>,
-    /// The same for all other accounts together.
-    pub restored_tenants: u64,
 }
 
 /// A sealed node's own explanation. Only root learns the details and the providers.

@@ -31,8 +31,8 @@ pub use crate::facts::{
     Certificate, CertificateKind, ClientCaFacts, ClientCertificate, ClockOffset, ClusterFacts, DestinationFault,
     DestinationProbe, Disk, Endpoint, EndpointFailure, HistoryConflict, JoinFacts, JoinStage, KeyFault,
     LostRevocations, Member, NextStart, NodeReport, NodeState, ProviderFailure, ProviderFailures, ReadOnlyFacts,
-    ReductionFacts, RepairFacts, RotationFacts, Running, SealFacts, SettingsFacts, SinkFacts, StorageFacts, Unsealing,
-    UnusableKey,
+    ReductionFacts, RepairFacts, RotationFacts, Running, SealFacts, SecretCounts, SettingsFacts, SinkFacts,
+    StorageFacts, Unsealing, UnusableKey,
 };
 pub use crate::finding::{Check, Finding, Severity, sort};
 pub use crate::key_setup::{Credential, KeySetup, KeyfileCopy};

@@ -30,6 +30,7 @@ const RESTRICTED: &[(&str, &str)] = &[
     ("operator unseal", ROOT),
     ("secret rotate", ADMINISTRATOR),
     ("secret rotation --dry-run", ADMINISTRATOR),
+    ("secret rotation --retire-now", ADMINISTRATOR),
     ("secret rotation --retry", ADMINISTRATOR),
 ];
 

@@ -43,17 +43,35 @@ pub enum Purpose {
 /// It must not include the secret value, a server's or function's own text, or a host or user named in the secret.
 ///
 /// Messages have the form "what failed: why (code); what to do".
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct Failure {
     pub message: String,
     /// True if a database checked a password and rejected it.
     pub is_password_rejected: bool,
+    /// The rotator's own explanation. It is stored encrypted, and shown only to callers who may read the secret.
+    pub rotator_message: Option<String>,
+}
+
+impl fmt::Debug for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Failure")
+            .field("message", &self.message)
+            .field("is_password_rejected", &self.is_password_rejected)
+            .finish_non_exhaustive()
+    }
 }
 
 impl Failure {
     pub fn new(message: impl fmt::Display) -> Self {
-        Self { message: message.to_string(), is_password_rejected: false }
+        Self { message: message.to_string(), is_password_rejected: false, rotator_message: None }
+    }
+
+    /// Adds the rotator's own explanation, unless it is blank.
+    #[must_use]
+    pub fn with_rotator_message(self, message: &str) -> Self {
+        let message = message.trim();
+        Self { rotator_message: (!message.is_empty()).then(|| message.to_owned()), ..self }
     }
 
     /// Reports that a database checked a password and rejected it.
@@ -83,7 +101,7 @@ pub enum SecretStage {
     Current,
     /// AWSPENDING, the version that the rotation creates.
     Pending,
-    /// AWSPREVIOUS.
+    /// AWSPREVIOUS or, in [`Step::RetireSecret`], the version whose credential must be revoked.
     Previous,
 }
 

@@ -91,7 +91,7 @@ impl ParsedAllowlist {
         Ok(allowed)
     }
 
-    fn allows_name(&self, host: &str) -> bool {
+    pub(crate) fn allows_name(&self, host: &str) -> bool {
         let host = canonical(host);
         self.hosts.iter().any(|allowed| match allowed.strip_prefix('*') {
             Some(end) => host.len() > end.len() && host.ends_with(end),
@@ -106,9 +106,9 @@ impl ParsedAllowlist {
     }
 
     /// Checks that the rotator may change a user, either directly or as the alternate of an allowed user.
-    pub(crate) fn check_user(&self, user: &str) -> Result<(), Failure> {
+    pub(crate) fn check_user(&self, user: &str, can_alternate: bool) -> Result<(), Failure> {
         let allowed = |user: &str| self.users.iter().any(|pattern| matches(pattern, user));
-        if allowed(user) || user.strip_suffix(CLONE_SUFFIX).is_some_and(allowed) {
+        if allowed(user) || can_alternate && user.strip_suffix(CLONE_SUFFIX).is_some_and(allowed) {
             return Ok(());
         }
         Err(Failure::new(
@@ -183,13 +183,14 @@ mod tests {
     fn user_allows_alternate_but_not_vice_versa() {
         let reach = granted(&["db"], &[], &["app", "job_*"]).unwrap();
         for user in ["app", "app_clone", "job_1", "job_1_clone"] {
-            assert!(reach.check_user(user).is_ok(), "{user}");
+            assert!(reach.check_user(user, true).is_ok(), "{user}");
         }
         for user in ["admin", "admin_clone", "app_clone_clone", "App", "app "] {
-            assert!(reach.check_user(user).is_err(), "{user}");
+            assert!(reach.check_user(user, true).is_err(), "{user}");
         }
         // Allowing all alternates must not allow `admin` itself.
-        assert!(granted(&["db"], &[], &["*_clone"]).unwrap().check_user("admin").is_err());
+        assert!(granted(&["db"], &[], &["*_clone"]).unwrap().check_user("admin", true).is_err());
+        assert!(reach.check_user("app_clone", false).is_err());
     }
 
     #[tokio::test]

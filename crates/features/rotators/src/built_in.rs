@@ -1,7 +1,8 @@
 //! Built-in database rotators, which follow the steps of AWS's rotation functions.
 //!
 //! A secret with a `masterarn` uses the alternating-users strategy: while `app` is in use, the master secret's user
-//! sets a new password for `app_clone`. Without a `masterarn`, a single user changes its own password.
+//! sets a new password for `app_clone`. Without a `masterarn`, a single user changes its own password. Redis
+//! has steps of its own, because its users can have several passwords.
 //!
 //! Any step can be repeated at any time, even after a partial attempt. Each step therefore checks the database first,
 //! and always applies the value from the same secret version.
@@ -10,6 +11,7 @@ mod endpoint;
 mod mongodb;
 mod mysql;
 mod postgres;
+mod redis;
 mod secret_value;
 
 use std::collections::VecDeque;
@@ -32,6 +34,7 @@ use secret_value::Login;
 use mongodb::MongoDb;
 use mysql::MySql;
 use postgres::Postgres;
+use redis::{Redis, RedisRotator};
 
 pub(crate) use mysql::handshake as mysql_login;
 
@@ -67,6 +70,10 @@ const OTHER_USER: &str = "cannot set the password: the new and current values na
      value with working credentials, which replaces this rotation";
 const OTHER_SERVER: &str =
     "cannot use the master secret: it names a different server; use the same \"host\" and \"port\" in both secrets";
+const RETIRES_MASTER: &str = "cannot retire the previous credential: the master secret uses it too; give the master \
+     secret a user of its own";
+const RETIRES_WITHOUT_MASTER: &str = "cannot retire the previous credential: it belongs to another user, and the secret \
+     has no \"masterarn\"; add one, or change that user's password in the database";
 const INVALID_HOST: &str = "cannot connect to the database: \"host\" in the secret is not a host name or IP address; \
      remove any scheme, port or path from it";
 
@@ -84,10 +91,12 @@ pub(crate) enum LoginError {
 /// The database-specific part of a rotator.
 pub(crate) trait Server: fmt::Debug + Send + Sync + 'static {
     /// An authenticated session.
-    type Session: Session;
+    type Session: Send;
 
     /// The values of a secret's `engine` that select this database.
     const ENGINES: &'static [&'static str];
+    /// Whether allowing a user also allows its alternate.
+    const CAN_ALTERNATE: bool = true;
 
     /// Returns the number of special characters that the server's password policy requires, or `None` if it cannot be
     /// read. `log_in` is awaited only if that needs a session.
@@ -149,6 +158,15 @@ pub(crate) trait Session: Send {
         like: &Login,
         store: &dyn Store,
     ) -> impl Future<Output = Result<(), Failure>> + Send;
+
+    /// Sets the password of the user that alternates with `other`, and changes nothing else. Does nothing if that user
+    /// does not exist.
+    fn reset_other_password(
+        self,
+        to: &Login,
+        other: &Login,
+        store: &dyn Store,
+    ) -> impl Future<Output = Result<(), Failure>> + Send;
 }
 
 /// Creates the rotator for a database.
@@ -165,6 +183,7 @@ pub(crate) fn rotator(config: &Config) -> Result<Box<dyn Rotator>, InvalidConfig
         Database::Postgres => Box::new(BuiltIn::new(Postgres, granted, authorities, *tls_mode)),
         Database::MySql => Box::new(BuiltIn::new(MySql, granted, authorities, *tls_mode)),
         Database::MongoDb => Box::new(BuiltIn::new(MongoDb, granted, authorities, *tls_mode)),
+        Database::Redis => Box::new(RedisRotator(BuiltIn::new(Redis, granted, authorities, *tls_mode))),
     })
 }
 
@@ -184,7 +203,7 @@ pub(crate) struct BuiltIn<S> {
     least: Option<TlsMode>,
 }
 
-impl<S: Server> Rotator for BuiltIn<S> {
+impl<S: Server<Session: Session>> Rotator for BuiltIn<S> {
     fn invoke<'a>(&'a self, invocation: &'a Invocation, store: &'a dyn Store) -> RotationFuture<'a, ()> {
         Box::pin(async move {
             match invocation.step {
@@ -192,18 +211,13 @@ impl<S: Server> Rotator for BuiltIn<S> {
                 Step::SetSecret => self.set(store, invocation).await,
                 Step::TestSecret => self.test(store, invocation.purpose).await,
                 Step::FinishSecret => store.finish().await,
+                Step::RetireSecret => self.retire(store, invocation.purpose).await,
             }
         })
     }
 }
 
-impl<S: Server> BuiltIn<S> {
-    pub(crate) fn new(server: S, granted: ParsedAllowlist, authorities: TrustAnchors, mode: Option<TlsMode>) -> Self {
-        // Configuring a CA implies that certificates should be verified.
-        let least = mode.or_else(|| authorities.is_configured().then_some(TlsMode::VerifyFull));
-        Self { server, granted, authorities, least }
-    }
-
+impl<S: Server<Session: Session>> BuiltIn<S> {
     async fn create(&self, store: &dyn Store, purpose: Purpose) -> Result<(), Failure> {
         if store.value(SecretStage::Pending).await?.is_some() {
             return Ok(());
@@ -275,6 +289,31 @@ impl<S: Server> BuiltIn<S> {
         Err(failure)
     }
 
+    /// Gives the previous version's user a password that nobody knows.
+    async fn retire(&self, store: &dyn Store, purpose: Purpose) -> Result<(), Failure> {
+        let Some(previous) = self.read_if_present(store, SecretStage::Previous, purpose).await? else { return Ok(()) };
+        let current = self.read(store, SecretStage::Current, purpose).await?;
+        let is_previous_user =
+            |login: &Login| login.user() == previous.user() && S::auth_database(login) == S::auth_database(&previous);
+        if is_previous_user(&current) {
+            return Ok(());
+        }
+        // After a restore, the user may have a newer password that applications use.
+        if matches!(self.log_in(&previous).await, Err(LoginError::Refused(why)) if why.is_password_rejected) {
+            return Ok(());
+        }
+        let location = retirement_location::<S>(&previous, &current);
+        let arn = location.master().ok_or_else(|| Failure::new(RETIRES_WITHOUT_MASTER))?;
+        let master = self.master(store, arn, location).await?;
+        if is_previous_user(&master) {
+            return Err(Failure::new(RETIRES_MASTER));
+        }
+        let special_characters = S::special_characters(async { self.log_in(&master).await.ok() }).await;
+        let password = new_password(store, special_characters).await?;
+        let retired = Login::parse(&previous.with_credentials(previous.user(), &password)?)?;
+        self.log_in_as_master(&master).await?.reset_other_password(&retired, &current, store).await
+    }
+
     /// Applies new credentials to the database, using the old ones to authorize the change.
     async fn apply_login(
         &self,
@@ -307,18 +346,19 @@ impl<S: Server> BuiltIn<S> {
                 if why.is_password_rejected && invocation.may_reset && old.which == SecretStage::Current => {}
             Err(denied) => return Err(denied.into_failure(name)),
         }
-        self.granted.check_master_secret(master)?;
-        let invalid = |failure: Failure| with_context("the master secret is invalid", &failure);
-        let master = Login::parse(&store.master(master).await?).map_err(invalid)?;
-        self.check_server(&master).map_err(invalid)?;
-        if !master.same_servers::<S>(new) {
-            return Err(Failure::new(OTHER_SERVER));
+        let session = self.log_in_as_master(&self.master(store, master, new).await?).await?;
+        if invocation.purpose == Purpose::RollBack {
+            // Copying from the abandoned user would undo what has been revoked from the active one since.
+            return session.reset_other_password(new, before, store).await;
         }
-        let session = self.log_in(&master).await.map_err(|denied| match denied {
+        session.change_other_password(new, before, store).await
+    }
+
+    async fn log_in_as_master(&self, master: &Login) -> Result<S::Session, Failure> {
+        self.log_in(master).await.map_err(|denied| match denied {
             LoginError::Failed(failure) => with_context("cannot log in with the master secret", &failure),
             denied => denied.into_failure(MASTER_SECRET),
-        })?;
-        session.change_other_password(new, before, store).await
+        })
     }
 
     /// Logs in with the old password. Falls back to the password before that, which is still in effect if no rotation
@@ -394,16 +434,46 @@ impl<S: Server> BuiltIn<S> {
         }
         Err(denied)
     }
+}
+
+impl<S: Server> BuiltIn<S> {
+    pub(crate) fn new(server: S, granted: ParsedAllowlist, authorities: TrustAnchors, mode: Option<TlsMode>) -> Self {
+        // Configuring a CA implies that certificates should be verified.
+        let least = mode.or_else(|| authorities.is_configured().then_some(TlsMode::VerifyFull));
+        Self { server, granted, authorities, least }
+    }
 
     async fn read(&self, store: &dyn Store, which: SecretStage, purpose: Purpose) -> Result<Login, Failure> {
         let name = value_name(which, purpose);
         let missing = || Failure::new(format_args!("{name} is missing; store the database credentials in the secret"));
-        let value = store.value(which).await?.ok_or_else(missing)?;
-        let invalid = |failure: Failure| with_context(&format!("{name} is invalid"), &failure);
+        self.read_if_present(store, which, purpose).await?.ok_or_else(missing)
+    }
+
+    async fn read_if_present(
+        &self,
+        store: &dyn Store,
+        which: SecretStage,
+        purpose: Purpose,
+    ) -> Result<Option<Login>, Failure> {
+        let Some(value) = store.value(which).await? else { return Ok(None) };
+        let invalid = |failure: Failure| with_context(&format!("{} is invalid", value_name(which, purpose)), &failure);
         let login = Login::parse(&value).map_err(invalid)?;
         self.check_server(&login).map_err(invalid)?;
         self.check(&login)?;
-        Ok(login)
+        Ok(Some(login))
+    }
+
+    /// Reads the master secret of `login`. Both must name the same servers, so that a writer of the secret cannot have
+    /// the master's password sent elsewhere.
+    async fn master(&self, store: &dyn Store, arn: &str, login: &Login) -> Result<Login, Failure> {
+        self.granted.check_master_secret(arn)?;
+        let invalid = |failure: Failure| with_context("the master secret is invalid", &failure);
+        let master = Login::parse(&store.master(arn).await?).map_err(invalid)?;
+        self.check_server(&master).map_err(invalid)?;
+        if !master.same_servers::<S>(login) {
+            return Err(Failure::new(OTHER_SERVER));
+        }
+        Ok(master)
     }
 
     fn check(&self, login: &Login) -> Result<(), Failure> {
@@ -414,7 +484,7 @@ impl<S: Server> BuiltIn<S> {
                  suffix of an alternate user; use a shorter name"
             )));
         }
-        self.granted.check_user(login.user())
+        self.granted.check_user(login.user(), S::CAN_ALTERNATE)
     }
 
     fn check_server(&self, login: &Login) -> Result<(), Failure> {
@@ -430,7 +500,7 @@ impl<S: Server> BuiltIn<S> {
 
 impl LoginError {
     fn refused(message: String, is_password_rejected: bool) -> Self {
-        Self::Refused(Failure { message, is_password_rejected })
+        Self::Refused(Failure { is_password_rejected, ..Failure::new(message) })
     }
 
     fn into_failure(self, login: &str) -> Failure {
@@ -440,6 +510,13 @@ impl LoginError {
             Self::NotPrimary(_) => Failure::new(NO_PRIMARY),
         }
     }
+}
+
+/// Returns the version that says where to revoke a credential. That is the current one unless it belongs to other
+/// servers with another master, because the hosts or the master may have been corrected since the rotation.
+fn retirement_location<'a, S: Server>(previous: &'a Login, current: &'a Login) -> &'a Login {
+    let is_same_place = current.master() == previous.master() || current.same_servers::<S>(previous);
+    if is_same_place && current.master().is_some() { current } else { previous }
 }
 
 /// If the server's policy is unknown, assumes the usual one, which requires one special character.

@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use http::Uri;
-use types::{TlsMode, limits};
+use types::{GeneratedFormat, TlsMode, limits};
 
 use crate::allowlist::ParsedAllowlist;
+use crate::connection::Roots;
 
 /// The configuration of a registered rotator.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,6 +39,20 @@ pub enum Kind {
     },
     /// A service that implements `conclave.rotator.v1`.
     Grpc { url: String },
+    /// Generates random values, and changes nothing outside the cluster.
+    Generator {
+        format: GeneratedFormat,
+        /// In characters. Defaults to [`limits::DEFAULT_GENERATED_CHARS`], and does not apply to a private key.
+        length: Option<u32>,
+        /// The key to replace in a JSON object, or `None` to replace the whole value.
+        key: Option<String>,
+    },
+    /// A program that the user runs with `conclave rotator serve`. Its steps wait in the rotation engine, so this crate
+    /// only validates the configuration.
+    Worker {
+        /// `user/NAME` or `role/NAME`.
+        identity: String,
+    },
 }
 
 /// The supported databases.
@@ -49,6 +64,8 @@ pub enum Database {
     MySql,
     /// MongoDB and the wire-compatible DocumentDB.
     MongoDb,
+    /// Redis and Valkey.
+    Redis,
 }
 
 /// The hosts, users and master secrets that a built-in rotator may use. A secret specifies its database, but the
@@ -102,11 +119,32 @@ pub enum InvalidConfig {
         limits::ROTATOR_CONCURRENCY.end()
     )]
     Concurrency,
+    #[error("a rotator that generates values or has a worker connects to no server, so it cannot have a CA")]
+    UnusedCa,
+    #[error(
+        "the length must be {} to {} characters",
+        limits::GENERATED_CHARS.start(),
+        limits::GENERATED_CHARS.end()
+    )]
+    Length,
+    #[error("an ed25519 key has a fixed length, so a length cannot be given")]
+    UnusedLength,
+    #[error(
+        "the JSON key must be {} to {} characters long, without control characters",
+        limits::GENERATED_KEY_CHARS.start(),
+        limits::GENERATED_KEY_CHARS.end()
+    )]
+    Key,
+    #[error("a worker's steps run only in `conclave rotator serve`")]
+    Worker,
 }
 
 impl Config {
-    /// Validates the configuration against its limits.
-    pub(crate) fn check(&self) -> Result<(), InvalidConfig> {
+    /// Validates the whole configuration, except for a worker's identity.
+    ///
+    /// # Errors
+    /// Returns the first fault, with a user-facing message.
+    pub fn check(&self) -> Result<(), InvalidConfig> {
         let (shortest, longest) = limits::ROTATION_STEP_SECONDS.into_inner();
         if self.timeout < Duration::from_secs(shortest) || self.timeout > Duration::from_secs(longest) {
             return Err(InvalidConfig::Timeout);
@@ -114,14 +152,40 @@ impl Config {
         if !limits::ROTATOR_CONCURRENCY.contains(&self.at_once) {
             return Err(InvalidConfig::Concurrency);
         }
-        if self.ca.as_ref().is_some_and(|ca| ca.len() > limits::ROTATOR_CA_BYTES) {
-            return Err(InvalidConfig::Ca);
+        if let Some(ca) = &self.ca {
+            if matches!(self.kind, Kind::Generator { .. } | Kind::Worker { .. }) {
+                return Err(InvalidConfig::UnusedCa);
+            }
+            if ca.len() > limits::ROTATOR_CA_BYTES {
+                return Err(InvalidConfig::Ca);
+            }
+            Roots::read(Some(ca))?;
         }
         match &self.kind {
-            Kind::BuiltIn { reach, .. } => ParsedAllowlist::parse(reach).map(drop),
+            Kind::BuiltIn { database, reach, .. } => {
+                ParsedAllowlist::parse(reach)?;
+                if *database == Database::Redis && reach.master_secrets.is_empty() {
+                    return Err(InvalidConfig::Missing("a master secret to change Redis users; pass --master-secret"));
+                }
+                Ok(())
+            }
             Kind::Lambda { url } | Kind::Grpc { url } => parse_url(url).map(drop),
+            Kind::Generator { format, length, key } => check_generator(*format, *length, key.as_deref()),
+            Kind::Worker { .. } => Ok(()),
         }
     }
+}
+
+fn check_generator(format: GeneratedFormat, length: Option<u32>, key: Option<&str>) -> Result<(), InvalidConfig> {
+    if format == GeneratedFormat::Ed25519 && length.is_some() {
+        return Err(InvalidConfig::UnusedLength);
+    }
+    if length.is_some_and(|length| !limits::GENERATED_CHARS.contains(&length)) {
+        return Err(InvalidConfig::Length);
+    }
+    let is_valid =
+        |key: &str| limits::GENERATED_KEY_CHARS.contains(&key.chars().count()) && !key.contains(char::is_control);
+    if key.is_none_or(is_valid) { Ok(()) } else { Err(InvalidConfig::Key) }
 }
 
 /// Parses an endpoint URL. It must be `http` or `https`, with a host and without user info or a query.

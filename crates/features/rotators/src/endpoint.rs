@@ -6,7 +6,7 @@ use http::Uri;
 use net::{ClientTls, Connector, FetchError, HttpClient, Route, Stream, Trust};
 
 use crate::config::{InvalidConfig, parse_url};
-use crate::connection::{CONNECT_TIMEOUT, Roots};
+use crate::connection::CONNECT_TIMEOUT;
 use crate::egress::RotatorEgress;
 
 #[derive(Clone, Debug)]
@@ -18,9 +18,6 @@ pub(crate) struct Endpoint {
 
 impl Endpoint {
     pub(crate) fn new(url: &str, ca: Option<&str>, egress: Arc<dyn RotatorEgress>) -> Result<Self, InvalidConfig> {
-        if ca.is_some() {
-            Roots::read(ca)?;
-        }
         Ok(Self { url: parse_url(url)?, ca: ca.map(Arc::from), egress })
     }
 

@@ -12,7 +12,7 @@ use tonic::transport::{Channel, Endpoint};
 
 use crate::config::InvalidConfig;
 use crate::diagnosis::Cause;
-use crate::lambda::rotation_token;
+use crate::lambda::{CANNOT_RETIRE, rotation_token};
 
 /// A rotator that calls a gRPC service.
 #[derive(Debug)]
@@ -36,7 +36,7 @@ impl Service {
         Ok(Self { url, channel })
     }
 
-    /// Describes an error without the status message, which may reveal what the service tried.
+    /// Describes an error. The status message may reveal what the service tried, so it is kept apart.
     fn failure(&self, status: &Status) -> Failure {
         // Only a status that was caused by a transport error has a source.
         if let Some(error) = status.source() {
@@ -47,29 +47,31 @@ impl Service {
             self.url,
             status.code()
         ))
+        .with_rotator_message(status.message())
     }
 }
 
 impl Rotator for Service {
     fn invoke<'a>(&'a self, invocation: &'a Invocation, _: &'a dyn Store) -> RotationFuture<'a, ()> {
-        let request = RotateRequest {
-            step: to_wire_step(invocation.step).into(),
-            secret_id: invocation.secret.to_string(),
-            client_request_token: invocation.token.to_string(),
-            rotation_token: rotation_token(invocation),
-        };
         Box::pin(async move {
+            let request = RotateRequest {
+                step: to_wire_step(invocation.step).ok_or_else(|| Failure::new(CANNOT_RETIRE))?.into(),
+                secret_id: invocation.secret.to_string(),
+                client_request_token: invocation.token.to_string(),
+                rotation_token: rotation_token(invocation),
+            };
             let response = RotatorClient::new(self.channel.clone()).rotate(request).await;
             response.map(drop).map_err(|status| self.failure(&status))
         })
     }
 }
 
-const fn to_wire_step(step: Step) -> wire_format::Step {
-    match step {
+const fn to_wire_step(step: Step) -> Option<wire_format::Step> {
+    Some(match step {
         Step::CreateSecret => wire_format::Step::CreateSecret,
         Step::SetSecret => wire_format::Step::SetSecret,
         Step::TestSecret => wire_format::Step::TestSecret,
         Step::FinishSecret => wire_format::Step::FinishSecret,
-    }
+        Step::RetireSecret => return None,
+    })
 }

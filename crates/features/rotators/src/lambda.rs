@@ -13,7 +13,7 @@ use bytes::Bytes;
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, Request, Response, StatusCode};
 use net::FetchError;
-use rotation::{Failure, Invocation, RotationFuture, Rotator, Store};
+use rotation::{Failure, Invocation, RotationFuture, Rotator, Step, Store};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
@@ -30,6 +30,10 @@ const CLIENT_CONTEXT: &str = "X-Amz-Client-Context";
 const TIMED_OUT: &str = "Task timed out after";
 /// Maximum length of an error type name.
 const TYPE_CHARS: usize = 64;
+
+/// Functions and gRPC services have only the four steps of a rotation.
+pub(crate) const CANNOT_RETIRE: &str = "cannot retire the previous credential: a Lambda function or gRPC rotator has no \
+     step for that; revoke the credential in the target system";
 
 /// A rotator that invokes a Lambda function.
 #[derive(Debug)]
@@ -102,6 +106,9 @@ impl InvokeResponse {
 
 impl Rotator for Function {
     fn invoke<'a>(&'a self, invocation: &'a Invocation, _: &'a dyn Store) -> RotationFuture<'a, ()> {
+        if invocation.step == Step::RetireSecret {
+            return Box::pin(async { Err(Failure::new(CANNOT_RETIRE)) });
+        }
         let event = json!({
             "Step": invocation.step.name(),
             "SecretId": invocation.secret.as_str(),
@@ -121,17 +128,16 @@ pub(crate) fn rotation_token(invocation: &Invocation) -> String {
 
 /// Interprets a response as success or as an error.
 ///
-/// Only the error type is reported. A function's output may reveal what it tried, and callers who can see a rotation
-/// failure may not be allowed to read the secret.
+/// The failure's message has only the error type. A function's own message may reveal what it tried, and callers who can
+/// see a rotation failure may not be allowed to read the secret.
 fn check_response(response: &InvokeResponse) -> Result<(), Failure> {
     let text = String::from_utf8_lossy(&response.body);
     let reported = serde_json::from_str::<Value>(&text).ok();
     let error = reported.as_ref().and_then(|reported| reported.get("errorMessage"));
-    if text.starts_with(TIMED_OUT) || error.and_then(Value::as_str).is_some_and(|reported| reported.contains(TIMED_OUT))
-    {
-        return Err(Failure::new(
-            "the function timed out; see its log for the cause, or raise the function's own timeout",
-        ));
+    let own_message = error.and_then(Value::as_str).unwrap_or_default();
+    if text.starts_with(TIMED_OUT) || own_message.contains(TIMED_OUT) {
+        let message = "the function timed out; see its log for the cause, or raise the function's own timeout";
+        return Err(Failure::new(message).with_rotator_message(own_message));
     }
     if error.is_some() || response.headers.contains_key("X-Amz-Function-Error") {
         let kind = reported
@@ -139,7 +145,8 @@ fn check_response(response: &InvokeResponse) -> Result<(), Failure> {
             .and_then(|reported| reported.get("errorType")?.as_str())
             .filter(|kind| is_error_type(kind));
         let kind = kind.map(|kind| format!(" with {kind}")).unwrap_or_default();
-        return Err(Failure::new(format_args!("the function failed{kind}; see its log for the cause")));
+        let message = format!("the function failed{kind}; see its log for the cause");
+        return Err(Failure::new(message).with_rotator_message(own_message));
     }
     if !response.status.is_success() {
         return Err(Failure::new(format_args!(
@@ -195,6 +202,12 @@ mod tests {
             assert!(failure.contains(expected), "{bad}: {failure}");
             assert!(!failure.contains("hunter2"), "{failure}");
         }
+    }
+
+    #[test]
+    fn error_message_is_kept_apart() {
+        let response = response_with(StatusCode::OK, r#"{"errorMessage": "only two keys", "errorType": "KeyError"}"#);
+        assert_eq!(check_response(&response).unwrap_err().rotator_message.as_deref(), Some("only two keys"));
     }
 
     #[test]

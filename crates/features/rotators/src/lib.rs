@@ -1,4 +1,5 @@
-//! Rotator implementations: built-in database rotators, AWS Lambda functions and custom gRPC services.
+//! Rotator implementations: built-in database rotators, generated values, AWS Lambda functions and custom gRPC
+//! services.
 //!
 //! [`rotator`] creates a [`rotation::Rotator`] from a [`Config`]. Reuse it until the configuration changes, because it
 //! tracks the steps in flight.
@@ -19,7 +20,8 @@
 //! Normally the database closes the session. PostgreSQL uses an idle transaction timeout, because a pooler would leak a
 //! session timeout to other clients. MariaDB and MySQL use an idle session timeout. MongoDB never closes idle sessions,
 //! so the relay stops forwarding after that time; only a pause between its clock check and the write itself goes
-//! undetected. Redshift has neither timeout and is protected only by the leadership check.
+//! undetected. The Redis rotator checks the clock in the same way. Redshift has neither timeout and is protected only by
+//! the leadership check.
 
 mod allowlist;
 mod built_in;
@@ -28,6 +30,7 @@ mod connection;
 mod diagnosis;
 mod egress;
 mod endpoint;
+mod generator;
 mod grpc;
 mod lambda;
 mod limiter;
@@ -64,7 +67,8 @@ pub const FENCE: Duration = Duration::from_secs(10);
 /// which is appropriate only if the process holds no keys.
 ///
 /// # Errors
-/// Returns [`InvalidConfig`], with a user-facing message, if the configuration is invalid.
+/// Returns [`InvalidConfig`], with a user-facing message, if the configuration is invalid or is that of a
+/// [`Kind::Worker`].
 pub fn rotator(config: &Config, helper: Option<&ChildCommand>) -> Result<Arc<dyn Rotator>, InvalidConfig> {
     let anybody: Arc<dyn RotatorEgress> = Arc::new(DefaultEgress);
     rotator_with_egress(config, helper, &anybody)
@@ -81,13 +85,13 @@ pub fn rotator_with_egress(
     let endpoint = |url| endpoint::Endpoint::new(url, config.ca.as_deref(), callees.clone());
     let inner: Box<dyn Rotator> = match (&config.kind, helper) {
         (Kind::BuiltIn { .. }, None) => built_in::rotator(config)?,
-        (Kind::BuiltIn { .. }, Some(helper)) => {
-            // Report configuration errors now rather than in the first step.
-            built_in::rotator(config)?;
-            Box::new(Isolated::new(helper, config))
-        }
+        (Kind::BuiltIn { .. }, Some(helper)) => Box::new(Isolated::new(helper, config)),
         (Kind::Lambda { url }, _) => Box::new(lambda::Function(endpoint(url)?)),
         (Kind::Grpc { url }, _) => Box::new(grpc::Service::new(endpoint(url)?)?),
+        (Kind::Generator { format, length, key }, _) => {
+            Box::new(generator::Generator { format: *format, length: *length, key: key.clone() })
+        }
+        (Kind::Worker { .. }, _) => return Err(InvalidConfig::Worker),
     };
     Ok(Arc::new(Bounded::new(inner, config.timeout, config.at_once)))
 }

@@ -47,9 +47,12 @@ pub(crate) enum Protocol {
     MongoDb,
     /// The server announces TLS support, and the client requests it before logging in.
     MySql,
+    /// TLS starts with the first byte. The driver accepts an open connection, so it needs no [`Relay`].
+    Redis,
 }
 
 /// The server that a relay connects to.
+#[derive(Clone)]
 pub(crate) struct Upstream {
     pub(crate) protocol: Protocol,
     pub(crate) address: SocketAddr,
@@ -78,7 +81,7 @@ impl Upstream {
         timeout(CONNECT_TIMEOUT, connecting).await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?
     }
 
-    async fn connect_plain(&self) -> io::Result<(Box<dyn Socket>, ReceivedFlag)> {
+    pub(crate) async fn connect_plain(&self) -> io::Result<(Box<dyn Socket>, ReceivedFlag)> {
         let socket = TcpStream::connect(self.address).await?;
         socket.set_nodelay(true)?;
         // Otherwise the kernel could deliver stale data after a partition heals, long after another node has written a

@@ -26,7 +26,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 use types::limits;
 
-use crate::config::Config;
+use crate::config::{Config, Database, Kind};
 use protocol::{ChildMessage, Job, StoreRequest, StoreResponse};
 
 pub use worker::main as helper_main;
@@ -138,13 +138,14 @@ impl Child {
             purpose: invocation.purpose,
             config: config.clone(),
         };
+        let is_redis = matches!(config.kind, Kind::BuiltIn { database: Database::Redis, .. });
         protocol::write_frame(&mut self.requests, &job.encode(), protocol::JOB_BYTES).await?;
         loop {
             let frame = protocol::read_frame(&mut self.output, protocol::FRAME_BYTES).await?;
             match ChildMessage::decode(&frame).ok_or(std::io::ErrorKind::InvalidData)? {
                 ChildMessage::Done(done) => return Ok(done),
                 ChildMessage::StoreRequest(request) => {
-                    let response = serve_request(request, invocation.step, store).await;
+                    let response = serve_request(request, invocation.step, is_redis, store).await;
                     protocol::write_frame(&mut self.requests, &response.encode(), protocol::FRAME_BYTES).await?;
                 }
             }
@@ -174,21 +175,25 @@ impl Child {
 }
 
 /// Serves a request if the step needs it, so that a child compromised by a server has no more access than its step
-/// requires.
-async fn serve_request(request: StoreRequest, step: Step, store: &dyn Store) -> StoreResponse {
+/// requires. On Redis, the master finds the servers in every step, and `createSecret` tries to save their users.
+async fn serve_request(request: StoreRequest, step: Step, is_redis: bool, store: &dyn Store) -> StoreResponse {
+    let is_change = matches!(step, Step::SetSecret | Step::RetireSecret);
     let response = match (request, step) {
         (StoreRequest::Value(which), _) => store.value(which).await.map(StoreResponse::Value),
-        (StoreRequest::Master(arn), Step::SetSecret) => {
+        (StoreRequest::Master(arn), _) if is_change || is_redis => {
             store.master(&arn).await.map(|value| StoreResponse::Value(Some(value)))
         }
-        (StoreRequest::RandomPassword { length, excluded }, Step::CreateSecret | Step::SetSecret) => {
+        (
+            StoreRequest::RandomPassword { length, excluded },
+            Step::CreateSecret | Step::SetSecret | Step::RetireSecret,
+        ) => {
             let length = usize::try_from(length).unwrap_or(usize::MAX);
             store.random_password(length, &excluded).await.map(|value| StoreResponse::Value(Some(value)))
         }
         (StoreRequest::PutPending(value), Step::CreateSecret) => {
             store.put_pending(value).await.map(|()| StoreResponse::Done)
         }
-        (StoreRequest::ConfirmLeadership, Step::SetSecret) => {
+        (StoreRequest::ConfirmLeadership, _) if is_change || is_redis && step == Step::CreateSecret => {
             store.confirm_leadership().await.map(|()| StoreResponse::Done)
         }
         _ => Err(Failure::internal(format_args!(
@@ -249,10 +254,12 @@ mod tests {
 
     #[tokio::test]
     async fn child_access_is_limited_to_its_step() {
-        for (step, needed) in [
-            (Step::CreateSecret, &["value", "random password", "put pending"][..]),
-            (Step::SetSecret, &["value", "master", "random password", "must lead"]),
-            (Step::TestSecret, &["value"]),
+        for (step, is_redis, needed) in [
+            (Step::CreateSecret, false, &["value", "random password", "put pending"][..]),
+            (Step::SetSecret, false, &["value", "master", "random password", "must lead"]),
+            (Step::TestSecret, false, &["value"]),
+            (Step::RetireSecret, false, &["value", "master", "random password", "must lead"]),
+            (Step::TestSecret, true, &["value", "master"]),
         ] {
             let store = RecordingStore::default();
             for request in [
@@ -262,7 +269,7 @@ mod tests {
                 StoreRequest::PutPending(Plaintext::new(Vec::new())),
                 StoreRequest::ConfirmLeadership,
             ] {
-                serve_request(request, step, &store).await;
+                serve_request(request, step, is_redis, &store).await;
             }
             assert_eq!(*store.0.lock(), needed, "{step:?}");
         }

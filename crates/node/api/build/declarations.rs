@@ -62,7 +62,7 @@ pub(crate) const CLOUDWATCH: &str = "conclave.monitoring.v1";
 pub(crate) const LOGS: &str = "conclave.logs.v1";
 /// Fields that are not secret but, like encryption contexts, are omitted from `Debug` output.
 pub(crate) const OMITTED_FROM_DEBUG: &[&str] =
-    &["endpoint", "grant_token", "grant_tokens", "mac", "message", "signature"];
+    &["endpoint", "grant_token", "grant_tokens", "mac", "message", "rotator_message", "signature"];
 /// Fields without `optional` that count as present when empty, because AWS requires them but allows them to be empty.
 pub(crate) const PRESENT_WHEN_EMPTY: &[&str] = &[
     "conclave.secrets.v1.Tag.value",

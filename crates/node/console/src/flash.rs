@@ -23,6 +23,7 @@ const FLASH_MESSAGES: &[(&str, &str)] = &[
     ("stored", "Secret stored."),
     ("rotation-started", "Rotation started."),
     ("test-started", "Connection test started."),
+    ("retirement-started", "Retirement requested."),
     ("rotation-off", "Rotation turned off."),
     ("rotator-created", "Rotator created."),
     ("rotator-deleted", "Rotator deleted."),

@@ -11,7 +11,7 @@ use service::{CallSignature, Caller, Credential, new_request_id};
 use types::{ApiError, ErrorCode, Plaintext, Region};
 use uuid::Uuid;
 
-use crate::metadata::{CONSISTENCY, REGION, SESSION_TOKEN, reject_unknown_keys, values};
+use crate::metadata::{CONSISTENCY, EXTRA_USER_AGENT, REGION, SESSION_TOKEN, reject_unknown_keys, values};
 use crate::timeout::ResponseDeadline;
 
 /// The request ID, which the middleware stores in the request's extensions.
@@ -98,7 +98,7 @@ fn caller(
         consistency: consistency(metadata),
         request_id: id.as_str().to_owned(),
         peer: connection.map(|connection| connection.peer_addr.ip()),
-        user_agent: metadata.get("user-agent").and_then(|agent| agent.to_str().ok()).map(str::to_owned),
+        user_agent: user_agent(metadata),
         tls: connection.and_then(|connection| connection.tls),
         host: None,
         // The time that a slow client takes to send its message does not count against the service's deadline.
@@ -133,6 +133,14 @@ fn region(metadata: &MetadataMap, regions: &[Region]) -> Result<Region, ApiError
         (Some(_), Some(_)) => {
             Err(ApiError::validation(format_args!("The metadata {REGION_METADATA} specifies more than one region")))
         }
+    }
+}
+
+fn user_agent(metadata: &MetadataMap) -> Option<String> {
+    let text = |name| metadata.get(name).and_then(|value| value.to_str().ok());
+    match (text("user-agent"), text(EXTRA_USER_AGENT)) {
+        (Some(fixed), Some(extra)) => Some([fixed, " ", extra].concat()),
+        (fixed, extra) => fixed.or(extra).map(str::to_owned),
     }
 }
 

@@ -14,6 +14,8 @@ pub(crate) const REGION: KeySpellings = [REGION_METADATA, "x-conclave-region"];
 pub(crate) const SESSION_TOKEN: KeySpellings = [SESSION_TOKEN_METADATA, "x-conclave-session-token"];
 /// The requested read consistency.
 pub(crate) const CONSISTENCY: KeySpellings = [CONSISTENCY_HEADER, "conclave-consistency"];
+/// Words to append to the user agent, which most gRPC libraries fix for a whole channel.
+pub(crate) const EXTRA_USER_AGENT: &str = "x-user-agent";
 
 /// Response metadata keys. A proxy may echo them in a request, where they are ignored.
 const RESPONSE_KEYS: [&str; 3] = [REQUEST_ID_METADATA, AGE_HEADER, APPLIED_INDEX_HEADER];

@@ -8,7 +8,7 @@ use axum::body::Body;
 use futures_util::StreamExt;
 use futures_util::stream::{BoxStream, once};
 use http::{Request as HttpRequest, Response as HttpResponse};
-use net::{ConnectionInfo, UnboundedResponse};
+use net::{ConnectionInfo, DrainSignal, UnboundedResponse};
 use proto::prost::Message;
 use proto::prost::bytes::Buf;
 use proto::secrets::v1 as pb;
@@ -65,7 +65,7 @@ async fn respond<U: WatchSource>(
     let id = caller.request_id.clone();
     let refused =
         move |error: ApiError| to_wire_error(&field_names::with_proto_field_names(error, stream.request), &id);
-    let messages = use_cases.watch(caller, input(message)).await.map_err(&refused)?;
+    let messages = use_cases.watch(caller, input(message, leaving.clone())).await.map_err(&refused)?;
     let left = refused(ApiError::new(ErrorCode::ServiceUnavailable, CONNECTION_DRAINING));
     let messages = messages.map(move |message| message.and_then(|message| encoded(message, stream)).map_err(&refused));
     // A watch ends only with an error, after which the stream is not polled again.
@@ -75,7 +75,7 @@ async fn respond<U: WatchSource>(
     Ok(response)
 }
 
-fn input(message: pb::WatchSecretsRequest) -> WatchSecretsInput {
+fn input(message: pb::WatchSecretsRequest, connection: DrainSignal) -> WatchSecretsInput {
     WatchSecretsInput {
         secret_ids: message.secret_ids,
         name_prefixes: message.name_prefixes,
@@ -83,6 +83,8 @@ fn input(message: pb::WatchSecretsRequest) -> WatchSecretsInput {
         history: message.history,
         include_values: message.include_values,
         include_metadata_changes: message.include_metadata_changes,
+        held_versions: message.held_versions.into_iter().collect(),
+        connection,
     }
 }
 

@@ -25,10 +25,12 @@ use crate::pipeline::consistency::RelaxedReads;
 use crate::pipeline::intake::Intake;
 use crate::pipeline::replicated::Replicated;
 use crate::pipeline::throttle::ServiceLimits;
+use crate::rotation::peer_calls::PeerCalls;
 use crate::rotation::runtime::RotationState;
+use crate::rotation::workers::Polls;
 use crate::secrets::DateOrders;
 use crate::secrets::search::Searches;
-use crate::secrets::watch::Watchers;
+use crate::secrets::watch::{Holders, Watchers};
 use crate::service::Service;
 use crate::service::offload::Offload;
 use crate::sign_in::ConsoleEndpoint;
@@ -61,6 +63,7 @@ impl Service {
                 pipeline.recording.purged(purged);
             }
         });
+        pipeline.replicated.on_service_call(PeerCalls(Arc::downgrade(&pipeline)));
         let critical = pipeline.supervisor.critical();
         critical.spawn_loop("audit summaries", &pipeline, crate::pipeline::audit::flush_pending_records);
         critical.spawn_loop("key cache eviction", &pipeline, crate::kms::maintenance::evict_cached_keys);
@@ -69,6 +72,7 @@ impl Service {
         isolated.spawn_loop("key maintenance", &pipeline, crate::kms::maintenance::run);
         isolated.spawn_loop("time repair", &pipeline, crate::admin::time_repair::run);
         isolated.spawn_loop("lost revocations", &pipeline, crate::admin::lost_revocations::run);
+        isolated.spawn_loop("ended watches", &pipeline, crate::secrets::watch::sweep);
         isolated.spawn_loop("standby lag", &pipeline, crate::admin::standbys::run);
         Self { pipeline, intake: Intake::default(), offload: Offload::default() }
     }
@@ -88,9 +92,11 @@ pub(crate) fn new_pipeline<R: Replicated + Clone + 'static>(
     let extensions = &mut pipeline.extensions;
     extensions.insert(DateOrders::default());
     extensions.insert(Arc::<Watchers>::default());
+    extensions.insert(Arc::<Holders>::default());
     extensions.insert(Arc::new(Signer::new(barrier.clone())));
     extensions.insert(IdentityProviders::new(barrier));
     extensions.insert(RotationState::default());
+    extensions.insert(Polls::default());
     extensions.insert(BackupState::default());
     extensions.insert(UnusableKeys::default());
     extensions.insert(LostRevocations::default());

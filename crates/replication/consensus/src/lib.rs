@@ -75,5 +75,6 @@ pub use replica::audit::TrailPeer;
 pub use replica::health::{ClockReading, MemberProbe};
 pub use replica::peer_server::PeerService;
 pub use replica::peer_server::sealed::SealedPeer;
+pub use replica::service_calls::ServiceCalls;
 pub use replica::{Replica, Tuning};
 pub use state::Proposal;

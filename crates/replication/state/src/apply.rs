@@ -356,6 +356,7 @@ impl State {
             // Most secrets have never been rotated, so avoid the reference count update for them.
             if before.rotation.is_some() {
                 let before = before.clone();
+                self.reconcile_retirement(&before, &next);
                 self.reconcile_rotation_job(&before, &mut next);
             }
         }

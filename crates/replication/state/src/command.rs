@@ -209,7 +209,7 @@ commands! {
         DeleteResourcePolicy on target from 1: |state, by, command| state.delete_resource_policy(by.index, &command);
         RemoveRegionsFromReplication on target from 1: |state, by, command| state.remove_regions(by.index, &command);
         StopReplicationToReplica on target from 1: |state, by, command| state.stop_replication(by.index, &command);
-        RotateSecret on target from 1: |state, _, command| state.rotate_secret(command);
+        RotateSecret on target from level: |state, _, command| state.rotate_secret(command);
         CancelRotateSecret on target from 1: |state, _, command| state.cancel_rotate_secret(&command);
         /// Creates a customer managed key, or a region's service-managed key.
         CreateKey from level: |state, by, command| state.create_key(by.index, command);
@@ -231,7 +231,7 @@ commands! {
         PurgeAccount from 1: |state, by, command| Ok(state.purge_account(by.index, &command));
         /// Updates a rotation that is in progress.
         ChangeRotation on target from level: |state, _, command| state.change_rotation(command);
-        CreateRotator from 1: |state, _, command| state.create_rotator(command);
+        CreateRotator from level: |state, _, command| state.create_rotator(command);
         DeleteRotator from 1: |state, _, command| state.delete_rotator(command);
         /// Records the head of a node's audit trail.
         AnchorTrail from level: |state, _, command| state.anchor_trail(command);
@@ -293,7 +293,7 @@ commands! {
         RepairTime from 4: |state, _, command| state.repair_time(command);
         /// Sets the default quota on stored bytes.
         SetDefaultQuota from 5: |state, _, command| state.set_default_quota(command);
-        UpdateRotator from 6: |state, _, command| state.update_rotator(command);
+        UpdateRotator from level: |state, _, command| state.update_rotator(command);
     }
 }
 

@@ -165,6 +165,7 @@ pub use rotation::job::{
     ChangeRotation, RotationChange, RotationFailure, RotationJob, RotationResult, RotationStepDone, RotationTask,
     Rotations,
 };
+pub use rotation::retirement::{Retirement, RetirementReason};
 pub use rotation::rotator::{
     CreateRotator, Database, DeleteRotator, RegisteredRotator, RotatorAllowlist, RotatorKind, RotatorSettings,
     UpdateRotator,

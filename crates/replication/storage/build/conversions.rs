@@ -104,7 +104,7 @@ const INLINE: &str = "
 /// Messages, enums and `oneof`s that have a different shape in `state`, or no type there.
 const MANUAL_CONVERSIONS: &str = "
     AccessKey AccountState AddReplicas ApiError Binding BuiltInRotator ContextPair ContextPairs Document EncryptionKey
-    GrantTerms IdentityRefused KeyDetails KeyKind KeyRefused Label ManagedPolicy NamedPrincipal Outcome
+    Generator GrantTerms IdentityRefused KeyDetails KeyKind KeyRefused Label ManagedPolicy NamedPrincipal Outcome
     Outcome.api_error Outcome.conflict Outcome.forgotten Outcome.identity_refused Outcome.key_refused PackEntry Quotas
     RewrapJob RotationEnd RotatorTerms.kind Secret SetRotation SnapshotFrame SnapshotFrame.kind SnapshotRecord
     SnapshotTrailer TagKeys Tags";

@@ -243,7 +243,14 @@ fn commands() -> [(&'static str, Command); 32] {
     };
     let rotate = |rules: Option<RotationRules>, immediately| {
         let function = rules.as_ref().map(|_| rotation_function());
-        Command::RotateSecret(RotateSecret { target: arn(), token: version_id('d'), function, rules, immediately })
+        Command::RotateSecret(RotateSecret {
+            target: arn(),
+            token: version_id('d'),
+            function,
+            rules,
+            immediately,
+            retire_after_seconds: None,
+        })
     };
     let stage = |label, move_to, remove_from| {
         let update = UpdateSecretVersionStage { target: arn(), label, move_to, remove_from };
@@ -326,6 +333,7 @@ fn rotated_secrets() -> [SecretRecord; 2] {
         last_rotated,
         function_since: None,
         reset_token: None,
+        retire_after_seconds: None,
     };
     let days = RotationRules { schedule: RotationSchedule::AfterDays(30), duration: None };
     [rotation(true, Some(rotation_rules()), Some(at(2))), rotation(false, Some(days), None)].map(|rotation| {

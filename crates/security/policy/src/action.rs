@@ -378,6 +378,8 @@ actions! {
     /// Tests a rotator against a secret.
     TestRotator = "conclave:TestRotator", Operator;
     DeleteRotator = "conclave:DeleteRotator", Operator;
+    /// Claims and completes a rotator's steps. Its worker needs no Allow, and no Allow suffices for anyone else.
+    ServeRotator = "conclave:ServeRotator", Root;
     /// Seals every node.
     SealCluster = "conclave:SealCluster", Operator;
     /// Changes the root key, its providers or the barrier key terms.

@@ -136,10 +136,11 @@ impl ProcessOutput {
         bail!("`{}` exited with {:?}\nstdout: {}\nstderr: {}", self.command, self.code, self.stdout, self.stderr)
     }
 
-    /// Treats a search of the audit trail as successful even if the trail has a gap, as it does after a node is lost.
+    /// Treats a search of the audit trail as successful even if it has a gap, as it does after a node is lost or restarts.
     #[must_use]
     pub fn ignoring_audit_gaps(mut self) -> Self {
-        if self.code == Some(6) && self.stderr.contains("the audit trail does not have everything") {
+        let gaps = ["the audit trail does not have everything", "consumers may be missing"];
+        if self.code == Some(6) && gaps.iter().any(|gap| self.stderr.contains(gap)) {
             self.code = Some(0);
         }
         self

@@ -158,8 +158,39 @@ async function rotatorPages(page) {
   await testConnection(page, "Connection test succeeded.");
 }
 
+async function generatedValue(page) {
+  await enterCredentials(page, "token", CANARY);
+  await page.checkbox("Automatic rotation").check();
+  await page.radio("Create a rotator").check();
+  await page.combobox("Rotator type").selectOption("Your own script");
+  await page.sees("conclave rotator serve");
+  await shots(page, "store-worker");
+  await page.combobox("Rotator type").selectOption("Generated value");
+  await page.combobox("Format").selectOption("Hexadecimal");
+  await page.textbox("Length").fill("32");
+  await page.textbox("JSON field to replace").fill("password");
+  await shots(page, "store-generator");
+  await store(page);
+  await succeeded(page);
+  // This read keeps the first value from being retired.
+  await credentials("db/token");
+  conclaveJson("secret", "rotate", "db/token", "--wait");
+
+  await page.send("Consumers", "link");
+  await page.sees("0 current, 0 old, 1 unknown");
+  await shots(page, "secret-consumers");
+  assert.match((await credentials("db/token")).password, /^[0-9a-f]{32}$/);
+
+  await page.send("Rotation", "link");
+  await shots(page, "rotation-retiring");
+  await page.send("Retire now");
+  await page.heading("Retire the previous credential of db/token?").waitFor();
+  await page.send("Retire now");
+  await page.getByText("on request.").waitFor({ timeout: 60_000 });
+}
+
 run(async () => {
   const page = await signedIn();
-  for (const task of [singleUser, alternatingUsers, existingSecret, rotatorPages]) await task(page);
+  for (const task of [singleUser, alternatingUsers, existingSecret, rotatorPages, generatedValue]) await task(page);
   return { single: await credentials("db/single"), turns: await credentials("db/turns"), later: await credentials("db/later") };
 });

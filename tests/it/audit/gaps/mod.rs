@@ -15,7 +15,7 @@ use testkit::provision::source_root;
 use testkit::{WAIT_TIMEOUT, until};
 
 use self::causes::Site;
-use self::readers::{Period, READERS};
+use self::readers::{Period, READERS, has_trail_gap};
 
 /// The files that use the trail's results without answering a question about a period.
 const NOT_READERS: [&str; 9] = [
@@ -56,7 +56,7 @@ fn check(cause: GapCause) {
         assert_ne!(is_complete(&site, Period::Later), Some(false), "{file} extends {cause:?}");
     }
     if site.supply_records() {
-        let has_closed = || Ok((site.json("secret access early")["complete"] == true).then_some(()));
+        let has_closed = || Ok((!has_trail_gap(&site.json("secret access early"))).then_some(()));
         until(&format!("{cause:?} to close"), WAIT_TIMEOUT, has_closed).unwrap();
         assert_eq!(site.json("secret access early")["readers"][0]["reads"], 1, "{cause:?}");
         site.json("audit verify");

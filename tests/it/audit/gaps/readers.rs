@@ -37,7 +37,7 @@ pub(super) const READERS: [(&str, Reader); 13] = [
         flag(site, &format!("audit lookup --user x --without-sessions --since {}", period.age()))
     }),
     ("cli/src/commands/secret/access.rs", |site, period| {
-        flag(site, &format!("secret access early --since {}", period.age()))
+        Some(!has_trail_gap(&site.json(&format!("secret access early --since {}", period.age()))))
     }),
     ("cli/src/commands/secret/unused.rs", |site, period| {
         flag(site, &format!("secret unused --days {}", u8::from(period == Period::Overlapping)))
@@ -81,6 +81,13 @@ fn flag(site: &Site, line: &str) -> Option<bool> {
     let complete = serde_json::from_str::<serde_json::Value>(&output.stdout).unwrap()["complete"].as_bool();
     assert_eq!(complete, Some(!has_warned), "{line}");
     complete
+}
+
+/// Examines the report of `secret access`, which a node that is lost or has just restarted also makes incomplete.
+pub(super) fn has_trail_gap(report: &serde_json::Value) -> bool {
+    let gaps = report["gaps"].as_array().unwrap();
+    assert_eq!(report["complete"], gaps.is_empty(), "{report}");
+    gaps.iter().any(|gap| gap["cause"] != "unreachable" && gap["cause"] != "restarted")
 }
 
 fn remove_group(site: &Site, member: &str) -> bool {

@@ -4,7 +4,9 @@
 //! The scenarios print the delays that they observe, but assert none.
 
 mod access;
+mod consumers;
 mod driver;
 mod faults;
 mod python;
+mod rotation;
 mod scenarios;

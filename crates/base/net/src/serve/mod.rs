@@ -116,6 +116,12 @@ impl DrainSignal {
         self.0.cancel();
     }
 
+    /// Returns whether the node has given up the connection. That includes a client that has stopped responding, but not
+    /// one that has closed the connection itself.
+    pub fn is_draining(&self) -> bool {
+        self.0.is_cancelled()
+    }
+
     /// Resolves when the connection starts draining. Unbounded streaming responses must finish then.
     pub fn draining(self) -> impl Future<Output = ()> + Send + 'static {
         self.0.cancelled_owned()

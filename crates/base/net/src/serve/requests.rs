@@ -119,8 +119,8 @@ impl Connection<'_> {
                 // No drain timeout applies, because the connection may also carry a long call such as a backup.
                 Some(()) = draining.next() => http.as_mut().graceful_shutdown(),
                 Some(close) = close_due.next() => {
-                    close?;
                     self.info.leaving.start_draining();
+                    close?;
                     http.as_mut().graceful_shutdown();
                     // Without the timeout, a client that stalls in the HTTP/2 preface would keep the connection open.
                     // It counts all time, so that an overload cannot extend a credential's use.
@@ -131,6 +131,9 @@ impl Connection<'_> {
             }
         };
         if let Err(error) = result {
+            if error.downcast_ref().is_some_and(hyper::Error::is_timeout) {
+                self.info.leaving.start_draining();
+            }
             tracing::debug!(peer_addr = %self.info.peer_addr, %error, "connection closed with an error");
         }
         Ok(())

@@ -3,6 +3,9 @@
 use client::{Client, GetSecretValue, Secret, SecretDescription, WatchedSecret};
 use types::{ApiError, ErrorCode, limits};
 
+pub(super) const CURRENT: &str = "AWSCURRENT";
+const PENDING: &str = "AWSPENDING";
+
 /// A request, exactly as the caller spelled it. Policies can distinguish requests that resolve to the same version.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Key {
@@ -46,6 +49,14 @@ impl Key {
         Self { secret_id, selector: Selector::CURRENT }
     }
 
+    /// Returns the key of the secret's pending version, if this key selects the current one.
+    pub(super) fn pending(&self) -> Option<Self> {
+        let Selector::Value { version_id: None, version_stage } = &self.selector else { return None };
+        let selector = Selector::Value { version_id: None, version_stage: Some(PENDING.to_owned()) };
+        let is_current = version_stage.as_ref().is_none_or(|label| label == CURRENT);
+        is_current.then(|| Self { secret_id: self.secret_id.clone(), selector })
+    }
+
     /// Returns whether this is the request that a watch authorizes: a value, with no version ID or stage.
     pub(super) const fn is_authorized_by_watch(&self) -> bool {
         matches!(self.selector, Selector::Value { version_id: None, version_stage: None })
@@ -79,6 +90,13 @@ impl Item {
         match self {
             Self::Value(secret) => &secret.arn,
             Self::Description(description) => &description.arn,
+        }
+    }
+
+    pub(super) const fn secret(&self) -> Option<&Secret> {
+        match self {
+            Self::Value(secret) => Some(secret),
+            Self::Description(_) => None,
         }
     }
 

@@ -8,6 +8,8 @@ mod access;
 mod entry;
 mod failure;
 mod item;
+mod refresh;
+mod served;
 mod store;
 #[cfg(test)]
 mod tests;
@@ -82,6 +84,7 @@ pub(crate) struct Stats {
 pub(crate) struct Cache {
     client: Client,
     limits: Limits,
+    started: Instant,
     /// If both are locked, `flights` is locked first.
     store: Mutex<Store>,
     flights: Mutex<HashMap<Key, Flight>>,
@@ -110,10 +113,11 @@ struct Flight {
 impl Cache {
     /// Creates a cache and starts its background tasks.
     pub(crate) fn start(client: Client, limits: Limits, spawner: &Spawner) -> Arc<Self> {
-        let store = Store::new(limits);
+        let store = Store::new(limits, client.holdings().clone());
         let cache = Arc::new(Self {
             client,
             limits,
+            started: Instant::now(),
             queued: (0..store.shard_count()).map(|_| Notify::new()).collect(),
             store: Mutex::new(store),
             flights: Mutex::default(),
@@ -133,8 +137,20 @@ impl Cache {
         cache
     }
 
-    /// Returns the cached item, or fetches it. If the cluster is unavailable, falls back to its last response.
+    /// Returns an item for a local program. See [`Self::load`].
     pub(crate) async fn read(self: &Arc<Self>, key: Key) -> Result<Reading, Failure> {
+        self.load(key).await.inspect(|reading| self.record_served(&reading.item))
+    }
+
+    /// Records that a local program has received an item.
+    pub(crate) fn record_served(&self, item: &Item) {
+        if let Some(secret) = item.secret() {
+            self.store.lock().record_served(secret);
+        }
+    }
+
+    /// Returns the cached item, or fetches it. If the cluster is unavailable, falls back to its last response.
+    pub(crate) async fn load(self: &Arc<Self>, key: Key) -> Result<Reading, Failure> {
         let flight = {
             // Holding this lock keeps a fetch from completing between the miss and the join.
             let mut flights = self.flights.lock();
@@ -158,18 +174,6 @@ impl Cache {
             Err(failure) if failure.is_transient() => fallback().unwrap_or(Err(failure)),
             result => result,
         }
-    }
-
-    /// Returns the response to a request that is sent after this call. Never falls back to the cached item.
-    pub(crate) async fn refresh(self: &Arc<Self>, key: Key) -> Result<Reading, Failure> {
-        // The lookup counts as a use of the entry.
-        self.update(|store, now| store.lookup(&key, now));
-        let earlier = self.flights.lock().get(&key).cloned();
-        if let Some(earlier) = earlier {
-            let _too_old = earlier.wait().await;
-        }
-        let flight = self.join(&mut self.flights.lock(), &key)?;
-        flight.wait().await
     }
 
     pub(crate) const fn client(&self) -> &Client {
@@ -232,7 +236,9 @@ impl Cache {
         for attempt in 1..=MAX_ATTEMPTS {
             let ticket = self.update(|store, now| store.ticket(now));
             self.request_count.fetch_add(1, Ordering::Relaxed);
-            let item = Box::pin(key.fetch(&self.client)).await?;
+            let is_unwatched = self.store.lock().is_unwatched(key);
+            let client = if is_unwatched { self.client.clone() } else { self.client.watching() };
+            let item = Box::pin(key.fetch(&client)).await?;
             let reading = self.update(|store, now| store.insert(key, ticket, item, now));
             if let Some(reading) = reading.filter(|reading| !reading.is_stale || attempt == MAX_ATTEMPTS) {
                 return Ok(reading);

@@ -1,7 +1,8 @@
 //! The cache's state and its transitions. Nothing here waits or does I/O.
 //!
 //! Entries are grouped by the ARN that they resolved to, and watches name those ARNs. A watch has a limited size, so each
-//! secret belongs to a *shard*, which has its own watch.
+//! secret belongs to a *shard*, which has its own watch. A group outlives its entries while programs may hold a
+//! value that it served, because only the watch tells the cluster about them.
 //!
 //! # Correctness
 //! A response can arrive after a watch event that supersedes it. Every event therefore advances a logical clock, and a
@@ -12,12 +13,15 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::WatchedSecret;
+use client::holdings::Holdings;
 use client::moment::Moment;
+use client::{Secret, WatchedSecret};
 use tokio::time::Instant;
 use types::{ErrorCode, limits};
 
 use super::entry::Entry;
+use super::item::CURRENT;
+use super::served::Served;
 use super::{Failure, FailureKind, Item, Key, Limits, Reading, Stats};
 
 /// An entry is evicted if it has not been read for this long, because every refresh counts as a read of the secret.
@@ -57,10 +61,12 @@ struct Group {
     changed: u64,
     /// The clock at the last reported loss of access.
     revoked: u64,
+    served: Served,
 }
 
 pub(super) struct Store {
     limits: Limits,
+    holdings: Holdings,
     entries: HashMap<Key, Entry>,
     groups: HashMap<Arc<str>, Group>,
     /// The number of secrets in each shard.
@@ -75,9 +81,10 @@ pub(super) struct Store {
 }
 
 impl Store {
-    pub(super) fn new(limits: Limits) -> Self {
+    pub(super) fn new(limits: Limits, holdings: Holdings) -> Self {
         Self {
             limits,
+            holdings,
             entries: HashMap::new(),
             groups: HashMap::new(),
             shard_sizes: vec![0; limits.max_entries / limits::WATCHED_IDS + 1],
@@ -111,6 +118,18 @@ impl Store {
 
     pub(super) fn is_due(&self, key: &Key, now: Instant) -> bool {
         self.entries.get(key).is_some_and(|entry| entry.is_due(now))
+    }
+
+    /// Returns whether it is known that no watch covers the key's secret.
+    pub(super) fn is_unwatched(&self, key: &Key) -> bool {
+        let group = self.entries.get(key).and_then(|entry| self.groups.get(&entry.arn));
+        group.is_some_and(|group| group.coverage == Coverage::Unwatched)
+    }
+
+    pub(super) fn record_served(&mut self, secret: &Secret) {
+        if let Some(group) = self.groups.get_mut(secret.arn.as_str()) {
+            group.served.on_served(&secret.arn, &secret.version_id);
+        }
     }
 
     /// Removes idle entries and expired items, and returns the keys that are due for a fetch.
@@ -150,6 +169,10 @@ impl Store {
         let item = Arc::new(item);
         let is_stale = changed > ticket.clock;
         let arn = self.attach(key, item.arn());
+        let is_current = |secret: &&Secret| !is_stale && secret.version_stages.iter().any(|label| label == CURRENT);
+        if let Some((secret, group)) = item.secret().filter(is_current).zip(self.groups.get_mut(&arn)) {
+            group.served.on_current(&arn, &secret.version_id);
+        }
         let last_used = self.entries.get(key).map_or(now, |old| old.last_used);
         let mut entry = Entry::new(item.clone(), arn, ticket.sent, last_used, &self.limits);
         if is_stale {
@@ -196,14 +219,35 @@ impl Store {
         if self.entries.get(key).is_some_and(|old| *old.arn != *arn) {
             self.remove(key);
         }
+        if !self.groups.contains_key(arn) && self.groups.len() >= self.shard_count() * limits::WATCHED_IDS {
+            let empty = self.groups.iter().find(|(_, group)| group.keys.is_empty());
+            if let Some(empty) = empty.map(|(arn, _)| arn.clone()) {
+                self.remove_group(&empty);
+            }
+        }
         let arn = self.groups.get_key_value(arn).map_or_else(|| arn.into(), |(arn, _)| Arc::clone(arn));
         let group = self.groups.entry(arn.clone()).or_insert_with(|| {
             let shard = self.shard_sizes.iter().position(|size| *size < limits::WATCHED_IDS).unwrap_or_default();
             self.shard_sizes[shard] += 1;
-            Group { keys: Vec::new(), shard, coverage: Coverage::Queued, is_refused: false, changed: 0, revoked: 0 }
+            let served = Served::new(self.holdings.holder());
+            Group {
+                keys: Vec::new(),
+                shard,
+                coverage: Coverage::Queued,
+                is_refused: false,
+                changed: 0,
+                revoked: 0,
+                served,
+            }
         });
         match self.entries.get(key) {
-            None => group.keys.push(key.clone()),
+            None => {
+                // Only the start of a watch shows whether this read, which was marked `watching`, is covered.
+                if group.keys.is_empty() && group.coverage == Coverage::Unwatched {
+                    group.coverage = Coverage::Queued;
+                }
+                group.keys.push(key.clone());
+            }
             // Access is back, but the watch has not noticed, so it might not notice another loss either.
             Some(old) if old.denial().is_some() && !group.is_confirmable() => group.coverage = Coverage::Queued,
             Some(_) => {}
@@ -219,11 +263,22 @@ impl Store {
         self.bytes -= weight(key, &entry);
         let Some(group) = self.groups.get_mut(&entry.arn) else { return };
         group.keys.retain(|other| other != key);
-        if group.keys.is_empty() {
-            self.shard_sizes[group.shard] -= 1;
-            self.revoked = self.revoked.max(group.revoked);
-            self.groups.remove(&entry.arn);
+        self.remove_group_if_unused(&entry.arn);
+    }
+
+    fn remove_group_if_unused(&mut self, arn: &str) {
+        let is_reported = |group: &Group| group.served.is_in_use() && group.coverage != Coverage::Unwatched;
+        if self.groups.get(arn).is_some_and(|group| group.keys.is_empty() && !is_reported(group)) {
+            self.remove_group(arn);
         }
+    }
+
+    fn remove_group(&mut self, arn: &str) {
+        let Some(group) = self.groups.remove(arn) else { return };
+        self.shard_sizes[group.shard] -= 1;
+        self.revoked = self.revoked.max(group.revoked);
+        // The cluster lists the agent as a consumer of every secret that a watch names.
+        self.queued_shards.insert(group.shard);
     }
 
     /// Evicts the least recently used entries until the cache is within its limits.
@@ -283,6 +338,8 @@ impl Store {
                 entry.invalidate(now);
             }
         }
+        group.served.on_current(&reported.secret.arn, &reported.current_version_id);
+        self.remove_group_if_unused(&reported.secret.arn);
     }
 
     /// Handles a secret that was deleted or is no longer visible.
@@ -292,6 +349,7 @@ impl Store {
         let Some(group) = self.groups.get_mut(arn).filter(is_news) else { return };
         group.coverage = Coverage::Unwatched;
         self.revoke(arn, now);
+        self.remove_group_if_unused(arn);
     }
 
     /// Drops each of a secret's items, including those in flight, and requires a fetch.

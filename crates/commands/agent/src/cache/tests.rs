@@ -3,6 +3,7 @@
 use client::testing::TestCluster;
 use client::{ErrorCode, WatchEvent, WatchedSecret};
 use futures_util::future::join_all;
+use types::RotationStep;
 
 use super::*;
 
@@ -175,7 +176,7 @@ async fn late_response_does_not_undo_a_watch_event() {
     for event in ["put", "denial", "deletion", "revoked credential"] {
         cluster.delete("db");
         cluster.put("db", "one");
-        let mut store = Store::new(LIMITS);
+        let mut store = Store::new(LIMITS, client.holdings().clone());
         store.insert(&db, store.ticket(now), db.fetch(&client).await.unwrap(), now).unwrap();
         store.begin_sync(0);
         store.changed(0, &*first_event(&client).await, now);
@@ -270,7 +271,7 @@ async fn refusal_by_name_drops_the_value_that_is_cached_by_arn() {
         (&stage, ErrorCode::DecryptionFailure, false),
         (&stage, ErrorCode::ResourceNotFound, true),
     ] {
-        let mut store = Store::new(LIMITS);
+        let mut store = Store::new(LIMITS, client.holdings().clone());
         for key in [refused, &arn] {
             store.insert(key, store.ticket(now), key.fetch(&client).await.unwrap(), now).unwrap();
         }
@@ -304,4 +305,54 @@ async fn revoked_session_that_cannot_be_renewed_drops_all_values() {
         sleep(90 * SECOND).await;
         assert_eq!(read(&cache, "db").await.unwrap(), "one");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn secret_is_not_reported_after_its_previous_version_was_served() {
+    let (cluster, cache) = warm(LIMITS).await;
+    assert!(cluster.last_read_was_watching());
+    assert_eq!(cluster.held_version("db"), cluster.version("db"));
+
+    // A program may keep the value for longer than the agent does.
+    sleep(Duration::from_hours(25)).await;
+    cluster.put("db", "two");
+    sleep(2 * SECOND).await;
+    assert_eq!(cluster.held_version("db"), None);
+
+    cache.load(key("db")).await.unwrap();
+    cluster.put("db", "three");
+    sleep(2 * SECOND).await;
+    assert_eq!(cluster.held_version("db"), cluster.version("db"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn reads_are_plain_once_the_watch_is_refused() {
+    let cluster = TestCluster::default();
+    cluster.put("db", "one");
+    cluster.refuse_watches(Some(ErrorCode::Validation));
+    let cache = Cache::start(cluster.client(), LIMITS, &tasks::Supervisor::default().critical());
+    read(&cache, "db").await.unwrap();
+    sleep(2 * SECOND).await;
+    assert_eq!(cluster.reads(), 2);
+    assert!(!cluster.last_read_was_watching());
+}
+
+#[tokio::test(start_paused = true)]
+async fn refresh_waits_for_the_target_and_returns_the_pending_version() {
+    let (cluster, cache) = warm(LIMITS).await;
+    cluster.rotate_until("db", "two", RotationStep::SetSecret);
+    let refresh = async |delay| {
+        sleep(Duration::from_millis(delay)).await;
+        text(&cache.refresh(key("db")).await.unwrap())
+    };
+    let (found, polls) = tokio::join!(join_all((0..100).map(refresh)), async {
+        sleep(SECOND).await;
+        let reads = cluster.reads();
+        sleep(SECOND).await;
+        cluster.rotate_until("db", "two", RotationStep::TestSecret);
+        cluster.reads() - reads
+    });
+    assert!(found.iter().all(|text| text == "two"), "{found:?}");
+    assert!(polls <= 12, "{polls}");
+    assert_eq!(read(&cache, "db").await.unwrap(), "one");
 }

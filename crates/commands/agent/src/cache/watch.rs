@@ -29,7 +29,7 @@ pub(super) async fn run(cache: Arc<Cache>, shard: usize) {
             continue;
         }
         let request = arns.iter().fold(WatchSecrets::default(), |request, arn| request.secret(&**arn));
-        follow(&cache, shard, cache.client.watch(request.with_metadata_changes())).await;
+        follow(&cache, shard, cache.client.watching().watch(request.with_metadata_changes())).await;
     }
 }
 

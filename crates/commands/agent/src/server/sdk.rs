@@ -177,7 +177,10 @@ impl Call<'_> {
             error_code: error.reason,
             message: error.message,
         });
-        let readings = page.secrets.into_iter().map(reading).collect();
+        let readings: Vec<Reading> = page.secrets.into_iter().map(reading).collect();
+        for reading in &readings {
+            self.cache.record_served(&reading.item);
+        }
         Ok(Batch { readings, errors: errors.collect(), next_token: page.next_token })
     }
 

@@ -60,7 +60,8 @@ pub fn run(args: &RenderArgs, output: Output) -> anyhow::Result<()> {
     }
     block_on(async {
         let client = connect(&args.connection)?;
-        let snapshot = Snapshot::new(&client);
+        let reader = if args.on_change.is_some() { client.watching() } else { client.clone() };
+        let snapshot = Snapshot::new(&reader);
         let counted = snapshot.clone();
         let progress = Progress::if_slow("Reading", " secrets", move || (counted.reads(), None));
         let Some(path) = args.out.as_ref().filter(|_| !args.check) else {

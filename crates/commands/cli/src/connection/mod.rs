@@ -74,7 +74,7 @@ pub struct ConnectionOptions {
 }
 
 /// Parses a path, allowing an empty one, which is treated as unset.
-fn path() -> impl TypedValueParser<Value = PathBuf> {
+pub(crate) fn path() -> impl TypedValueParser<Value = PathBuf> {
     OsStringValueParser::new().map(PathBuf::from)
 }
 

@@ -35,7 +35,7 @@ pub enum Output {
     Table,
     /// A single JSON value, with errors as JSON on stderr
     Json,
-    /// Comma-separated values (`usage report` only)
+    /// Comma-separated values (`secret list` and `usage report` only)
     Csv,
 }
 
@@ -53,7 +53,7 @@ impl Output {
         };
         match chosen? {
             Self::Csv if !has_csv => {
-                Err(Usage("only `usage report` supports CSV; choose text, table or json".to_owned()))
+                Err(Usage("only `secret list` and `usage report` support CSV; choose text, table or json".to_owned()))
             }
             output => Ok(output),
         }

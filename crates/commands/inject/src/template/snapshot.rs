@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use client::holdings::HeldVersion;
 use client::{Client, SecretValue};
 use futures_util::{StreamExt, stream};
 use parking_lot::Mutex;
@@ -19,10 +20,16 @@ pub struct Snapshot(Arc<Shared>);
 #[derive(Debug)]
 struct Shared {
     client: Client,
-    values: Mutex<BTreeMap<Source, Arc<OnceCell<SecretValue>>>>,
+    values: Mutex<BTreeMap<Source, Arc<OnceCell<Fetched>>>>,
     /// Limits the concurrent reads of all templates together.
     permits: Semaphore,
     reads: AtomicU64,
+}
+
+#[derive(Debug)]
+struct Fetched {
+    value: SecretValue,
+    version: HeldVersion,
 }
 
 impl Snapshot {
@@ -34,6 +41,11 @@ impl Snapshot {
     /// Returns the number of secrets that have been read.
     pub fn reads(&self) -> u64 {
         self.0.reads.load(Ordering::Relaxed)
+    }
+
+    /// Returns the version of a secret that has been read.
+    pub(crate) fn version(&self, source: &Source) -> Option<HeldVersion> {
+        self.0.values.lock().get(source)?.get().map(|fetched| fetched.version.clone())
     }
 
     /// Reads concurrently, and returns the results in order. They end with the first error.
@@ -50,14 +62,14 @@ impl Snapshot {
 
     async fn read(&self, source: &Source) -> anyhow::Result<SecretValue> {
         let cell = self.0.values.lock().entry(source.clone()).or_default().clone();
-        let value = cell.get_or_try_init(|| self.fetch(source)).await?;
+        let Fetched { value, .. } = cell.get_or_try_init(|| self.fetch(source)).await?;
         Ok(value.expose_str().map_or_else(|| SecretValue::binary(value.expose_bytes()), SecretValue::string))
     }
 
-    async fn fetch(&self, source: &Source) -> anyhow::Result<SecretValue> {
+    async fn fetch(&self, source: &Source) -> anyhow::Result<Fetched> {
         let _permit = self.0.permits.acquire().await?;
         let secret = fetch::read(&self.0.client, source).await?;
         self.0.reads.fetch_add(1, Ordering::Relaxed);
-        Ok(secret.value)
+        Ok(Fetched { version: HeldVersion::of(&secret), value: secret.value })
     }
 }

@@ -1,5 +1,9 @@
 //! The host and port of a database server named in a secret.
 
+use std::fmt;
+
+use rotation::Failure;
+
 /// MongoDB's limit on replica set members. At most this many servers are tried.
 pub(super) const MAX_MEMBERS: usize = 50;
 
@@ -24,6 +28,22 @@ impl Member {
         };
         let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
         (!host.is_empty() && port != 0).then(|| Self::new(host, port))
+    }
+
+    /// Parses a secret's comma-separated list of at most `limit` hosts, each with an optional port.
+    pub(super) fn parse_list(hosts: &str, default_port: u16, limit: usize) -> Result<Vec<Self>, Failure> {
+        let members = hosts.split(',').map(|member| Self::parse(member.trim(), default_port));
+        let members = members.take(limit + 1).collect::<Option<Vec<_>>>();
+        members.filter(|members| members.len() <= limit && !hosts.contains('/')).ok_or_else(|| {
+            Failure::new(format_args!("\"host\" must list 1 to {limit} servers as HOST1:PORT,HOST2:PORT"))
+        })
+    }
+}
+
+impl fmt::Display for Member {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { host, port } = self;
+        if host.contains(':') { write!(f, "[{host}]:{port}") } else { write!(f, "{host}:{port}") }
     }
 }
 

@@ -65,12 +65,7 @@ impl Server for MongoDb {
                  HOST1:PORT,HOST2:PORT",
             ));
         }
-        let port = login.port().unwrap_or(DEFAULT_PORT);
-        let members = login.host().split(',').map(|member| Member::parse(member.trim(), port));
-        let members = members.take(MAX_MEMBERS + 1).collect::<Option<Vec<_>>>();
-        members.filter(|members| members.len() <= MAX_MEMBERS).ok_or_else(|| {
-            Failure::new(format_args!("\"host\" must list 1 to {MAX_MEMBERS} servers as HOST1:PORT,HOST2:PORT"))
-        })
+        Member::parse_list(login.host(), login.port().unwrap_or(DEFAULT_PORT), MAX_MEMBERS)
     }
 
     fn max_user_name_len(_: &str) -> usize {
@@ -168,19 +163,45 @@ impl Session for MongoDbSession {
 
     async fn change_own_password(self, to: &Login, store: &dyn Store) -> Result<(), Failure> {
         let explain = |error: &Error| failure(OWN_CHANGE_FAILED, error, OWN_PRIVILEGES);
-        self.change(to, doc! {"updateUser": to.user()}, store, explain).await
+        self.set_password(to, doc! {"updateUser": to.user()}, store, explain).await
     }
 
     async fn change_other_password(self, to: &Login, like: &Login, store: &dyn Store) -> Result<(), Failure> {
         let wanted = self.privileges(like).await?.ok_or_else(|| Failure::new(UNKNOWN_USER))?;
-        let present = self.privileges(to).await?;
-        let mut command = match present {
-            Some(_) => doc! {"updateUser": to.user()},
-            None => doc! {"createUser": to.user(), "roles": []},
+        let Some(present) = self.privileges(to).await? else {
+            let mut command = doc! {"createUser": to.user(), "roles": &wanted.roles};
+            command.extend(wanted.restrictions_differing_from(&UserPrivileges::default()));
+            return self.set_password(to, command, store, master_failure).await;
         };
-        command.extend(wanted.differing_from(&present.unwrap_or_default()));
-        self.change(to, command, store, |error| failure(MASTER_CHANGE_FAILED, error, MASTER_PRIVILEGES)).await
+        // Replacing the roles in `updateUser` would need the right to revoke roles in every database.
+        for (command, roles) in [
+            ("grantRolesToUser", difference(&wanted.roles, &present.roles)),
+            ("revokeRolesFromUser", difference(&present.roles, &wanted.roles)),
+        ] {
+            if !roles.is_empty() {
+                self.change(to, doc! {command: to.user(), "roles": roles}, store, master_failure).await?;
+            }
+        }
+        let mut command = doc! {"updateUser": to.user()};
+        command.extend(wanted.restrictions_differing_from(&present));
+        self.set_password(to, command, store, master_failure).await
     }
+
+    async fn reset_other_password(self, to: &Login, _: &Login, store: &dyn Store) -> Result<(), Failure> {
+        if self.privileges(to).await?.is_none() {
+            return Ok(());
+        }
+        self.set_password(to, doc! {"updateUser": to.user()}, store, master_failure).await
+    }
+}
+
+fn master_failure(error: &Error) -> Failure {
+    failure(MASTER_CHANGE_FAILED, error, MASTER_PRIVILEGES)
+}
+
+/// Returns the elements of `all` that are not in `excluded`.
+fn difference(all: &Array, excluded: &Array) -> Array {
+    all.iter().filter(|element| !excluded.contains(element)).cloned().collect()
 }
 
 /// A user's roles and authentication restrictions.
@@ -197,18 +218,16 @@ impl UserPrivileges {
         Ok(Self { roles: roles.clone(), restrictions })
     }
 
-    /// Returns the command fields that change a user's privileges from `present` to `self`. Unchanged fields are
-    /// omitted, because setting them may require a privilege that the master user lacks.
-    fn differing_from(&self, present: &Self) -> Document {
-        let is_same = |one: &Array, other: &Array| one.len() == other.len() && one.iter().all(|of| other.contains(of));
-        let mut changes = Document::new();
-        if !is_same(&self.roles, &present.roles) {
-            changes.insert("roles", &self.roles);
+    /// Returns the command field that changes a user's restrictions from those of `present`. It is omitted if they are
+    /// the same, because DocumentDB does not support it.
+    fn restrictions_differing_from(&self, present: &Self) -> Document {
+        let is_same = self.restrictions.len() == present.restrictions.len()
+            && difference(&self.restrictions, &present.restrictions).is_empty();
+        if is_same {
+            Document::new()
+        } else {
+            doc! {"authenticationRestrictions": &self.restrictions}
         }
-        if !is_same(&self.restrictions, &present.restrictions) {
-            changes.insert("authenticationRestrictions", &self.restrictions);
-        }
-        changes
     }
 }
 
@@ -218,7 +237,7 @@ impl MongoDbSession {
     }
 
     /// Runs a command that sets a user's password.
-    async fn change(
+    async fn set_password(
         &self,
         login: &Login,
         mut command: Document,
@@ -230,6 +249,17 @@ impl MongoDbSession {
         } else {
             command.extend(doc! {"pwd": digest(login), "digestPassword": false, "mechanisms": ["SCRAM-SHA-1"]});
         }
+        self.change(login, command, store, explain).await
+    }
+
+    /// Runs a command that changes a user.
+    async fn change(
+        &self,
+        login: &Login,
+        mut command: Document,
+        store: &dyn Store,
+        explain: fn(&Error) -> Failure,
+    ) -> Result<(), Failure> {
         let limit = i64::try_from(STATEMENT_LIMIT.as_millis()).unwrap_or(i64::MAX);
         command.insert("maxTimeMS", limit);
         // Otherwise a failover could bring back the old password.

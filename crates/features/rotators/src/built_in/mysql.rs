@@ -2,13 +2,14 @@
 //!
 //! Account changes are not transactional. An alternate user is therefore created with a random password, then receives
 //! its privileges and settings, and gets its real password last. This way, the alternate has all its privileges before
-//! any client can log in as it. If they cannot all be granted, a newly created alternate is dropped.
+//! any client can log in as it. It also loses the privileges that the active user does not have.
 //!
 //! The statements contain the new password. On an insecure connection, the rotator sends the password hash instead.
 //! MySQL users cannot set their own hash, so in that case nothing is changed.
 
 mod auth_method;
 mod errors;
+mod grants;
 pub(crate) mod handshake;
 mod quoting;
 mod settings;
@@ -32,7 +33,11 @@ use crate::relay::{Protocol, Relay, Upstream};
 use crate::tls::Tls;
 use crate::{SESSION_IDLE_LIMIT, STATEMENT_LIMIT};
 use auth_method::Method;
-use errors::{EXPIRED, MISSING_CURRENT_PASSWORD, failure, failure_with_privilege_hint, login_error};
+use errors::{
+    CANNOT_USER, EXPIRED, INVALID_ROLE, MISSING_CURRENT_PASSWORD, failure, failure_with_privilege_hint,
+    is_access_denied, is_already_revoked, login_error,
+};
+use grants::{Grant, additions, revocations};
 use quoting::{account, hash, literal};
 use settings::{Settings, common_host};
 
@@ -43,6 +48,8 @@ const NEW_PASSWORD_EXPOSED: &str = "cannot set the new password: MySQL needs it 
 /// The remedy for a master user that lacks a privilege.
 const MASTER_PRIVILEGES: &str = "give the master user CREATE USER, SELECT on mysql.*, the application user's \
      privileges WITH GRANT OPTION, and its roles WITH ADMIN OPTION";
+const CANNOT_REVOKE: &str = "cannot switch to the alternate user: it has a privilege or role that the active user does \
+     not have, and the master secret's user cannot revoke it; compare SHOW GRANTS for both users, and revoke it";
 
 /// Maximum number of rows in a result. A user has one row per grant.
 const MAX_ROWS: usize = 10_000;
@@ -76,14 +83,20 @@ impl Server for MySql {
     }
 
     async fn log_in(&self, address: SocketAddr, tls: &Tls, login: &Login) -> Result<MySqlSession, LoginError> {
+        let server = Upstream { protocol: Protocol::MySql, address, host: server_name(login)?, tls: tls.clone() };
+        Self::connect(server, login).await
+    }
+}
+
+impl MySql {
+    async fn connect(server: Upstream, login: &Login) -> Result<MySqlSession, LoginError> {
         // An empty `sql_mode` makes quoting independent of the server's configuration.
         let limits = format!(
             "SET SESSION sql_mode = '', wait_timeout = {}, lock_wait_timeout = {}",
             SESSION_IDLE_LIMIT.as_secs(),
             STATEMENT_LIMIT.as_secs()
         );
-        let upstream = Upstream { protocol: Protocol::MySql, address, host: server_name(login)?, tls: tls.clone() };
-        let relay = Relay::start(upstream).await.map_err(LoginError::Failed)?;
+        let relay = Relay::start(server.clone()).await.map_err(LoginError::Failed)?;
         let options = OptsBuilder::default()
             .socket(Some(relay.socket().display().to_string()))
             .user(Some(login.user()))
@@ -99,7 +112,7 @@ impl Server for MySql {
         let connected = connected.map_err(|_| LoginError::Failed(Cause::TimedOut.for_database()))?;
         match connected {
             Ok(connection) => {
-                Ok(MySqlSession { connection, relay, password: Zeroizing::new(login.password().to_owned()) })
+                Ok(MySqlSession { connection, server, relay, password: Zeroizing::new(login.password().to_owned()) })
             }
             Err(Error::Server(server_error)) => Err(login_error(&server_error)),
             Err(_) => Err(match relay.refusal() {
@@ -114,6 +127,7 @@ impl Server for MySql {
 
 pub(crate) struct MySqlSession {
     connection: Conn,
+    server: Upstream,
     relay: Relay,
     password: Zeroizing<String>,
 }
@@ -163,19 +177,27 @@ impl Session for MySqlSession {
         let hosts_of_alternate = self.hosts(to.user()).await?;
         let host = common_host(&hosts, &hosts_of_alternate)?;
         let method = self.method(like.user(), host).await?;
-        let like = account(like.user(), host);
         let alternate = account(to.user(), host);
-        let wanted = self.settings(&like, &alternate).await?;
+        let wanted = self.settings(&account(like.user(), host)).await?;
         if hosts_of_alternate.is_empty() {
-            let nobodys = new_password(store, self.special_characters().await).await?;
-            let nobodys = method.identified(str::from_utf8(nobodys.expose_secret()).map_err(Failure::internal)?);
+            let nobodys = method.identified(self.with_random_password(to, store).await?.password());
             // Another node may have created it concurrently.
             self.change(&format!("CREATE USER IF NOT EXISTS {alternate} {nobodys}"), store).await?;
         }
         // On failure, a new account remains, with a password that nobody knows. Dropping it would be unsafe: a former
         // leader's statement could arrive after its successor has made this account the active one.
-        self.apply_settings(&wanted, &alternate, store).await?;
-        self.change(&method.change(&alternate, to.password()), store).await
+        let own_change = self.apply_settings(&wanted, &alternate, store).await?;
+        self.set_password(&alternate, &method, to, own_change, store).await
+    }
+
+    async fn reset_other_password(mut self, to: &Login, other: &Login, store: &dyn Store) -> Result<(), Failure> {
+        let hosts = self.hosts(to.user()).await?;
+        if hosts.is_empty() {
+            return Ok(());
+        }
+        let host = common_host(&hosts, &self.hosts(other.user()).await?)?;
+        let method = self.method(to.user(), host).await?;
+        self.set_password(&account(to.user(), host), &method, to, None, store).await
     }
 }
 
@@ -225,30 +247,145 @@ impl MySqlSession {
         }
     }
 
-    /// Reads the settings of the account `of`, rewritten for the account `to`.
-    async fn settings(&mut self, of: &str, to: &str) -> Result<Settings, Failure> {
-        let grants = self.column(&format!("SHOW GRANTS FOR {of}")).await?;
-        let created = self.column(&format!("SHOW CREATE USER {of}")).await?.concat();
-        Settings::read(&grants, &created, to)
+    async fn with_random_password(&mut self, login: &Login, store: &dyn Store) -> Result<Login, Failure> {
+        let password = new_password(store, self.special_characters().await).await?;
+        Login::parse(&login.with_credentials(login.user(), &password)?)
     }
 
-    /// Applies settings to an account.
-    async fn apply_settings(&mut self, wanted: &Settings, to: &str, store: &dyn Store) -> Result<(), Failure> {
-        let has = self.settings(to, to).await?;
+    /// Sets the password of `account`, after it has run `own_change`.
+    ///
+    /// On MariaDB, only the account itself can set its default role, or keep a cleartext password out of the binary
+    /// log. For that, it logs in with a temporary password.
+    async fn set_password(
+        mut self,
+        account: &str,
+        method: &Method,
+        to: &Login,
+        own_change: Option<String>,
+        store: &dyn Store,
+    ) -> Result<(), Failure> {
+        if own_change.is_none() && self.set_unlogged_password(account, method, to, store).await? {
+            return Ok(());
+        }
+        let temporary = self.with_random_password(to, store).await?;
+        if !self.set_unlogged_password(account, method, &temporary, store).await? {
+            self.change(&method.change(account, temporary.password()), store).await?;
+        }
+        let session = MySql::connect(self.server.clone(), &temporary).await;
+        let mut session = session.map_err(|denied| denied.into_failure("the alternate user"))?;
+        if let Some(statement) = own_change {
+            let changed = match session.try_to_change(&statement, store).await? {
+                // MariaDB keeps a default role after it has been revoked, without effect.
+                Err(Error::Server(server_error)) if server_error.code == INVALID_ROLE => {
+                    session.try_to_change("SET DEFAULT ROLE NONE", store).await?
+                }
+                changed => changed,
+            };
+            changed.map_err(|error| failure("the alternate user cannot set its default role", &error))?;
+        }
+        session.change_own_password(to, store).await
+    }
+
+    /// Sets a password in a way that keeps it out of the binary log. Returns `false` if MariaDB's password policy
+    /// rejects a hash and the connection is secure enough for the cleartext.
+    async fn set_unlogged_password(
+        &mut self,
+        account: &str,
+        method: &Method,
+        to: &Login,
+        store: &dyn Store,
+    ) -> Result<bool, Failure> {
+        if !matches!(method, Method::MariaDb) {
+            return self.change(&method.change(account, to.password()), store).await.map(|()| true);
+        }
+        match self.try_to_change(&Method::Hash.change(account, to.password()), store).await? {
+            Ok(()) => Ok(true),
+            Err(Error::Server(server_error)) if server_error.code == CANNOT_USER => Ok(false),
+            Err(error) => Err(master_failure(&error)),
+        }
+    }
+
+    async fn settings(&mut self, account: &str) -> Result<Settings, Failure> {
+        let grants = self.column(&format!("SHOW GRANTS FOR {account}")).await?;
+        let created = self.column(&format!("SHOW CREATE USER {account}")).await?.concat();
+        Settings::read(&grants, &created)
+    }
+
+    /// Applies settings to an account. Returns the statement that the account must run itself, if any.
+    async fn apply_settings(
+        &mut self,
+        wanted: &Settings,
+        to: &str,
+        store: &dyn Store,
+    ) -> Result<Option<String>, Failure> {
+        let has = self.settings(to).await?;
         if has.is_locked() {
             return Err(Failure::new(
                 "cannot switch to the alternate user: its account is locked; run ALTER USER ... ACCOUNT UNLOCK",
             ));
         }
+        let mut has = self.grant(&wanted.grants, &has.grants, to, store).await?;
+        let surplus = revocations(&wanted.grants, &has.grants, to);
+        if !surplus.is_empty() {
+            self.revoke(&surplus, &wanted.grants, to, store).await?;
+            let remaining = self.settings(to).await?;
+            has = self.grant(&wanted.grants, &remaining.grants, to, store).await?;
+            if !revocations(&wanted.grants, &has.grants, to).is_empty() {
+                return Err(Failure::new(CANNOT_REVOKE));
+            }
+        }
         for change in wanted.changes(&has, to) {
             self.change(&change, store).await?;
         }
-        Ok(())
+        Ok(wanted.own_change(&has))
+    }
+
+    /// Grants an account what it lacks, and returns its new settings.
+    async fn grant(
+        &mut self,
+        wanted: &[Grant],
+        present: &[Grant],
+        to: &str,
+        store: &dyn Store,
+    ) -> Result<Settings, Failure> {
+        for statement in additions(wanted, present, to) {
+            self.change(&statement, store).await?;
+        }
+        self.settings(to).await
+    }
+
+    /// Runs `REVOKE` statements. The master can revoke a privilege that it does not hold only by revoking all of them.
+    async fn revoke(
+        &mut self,
+        surplus: &[String],
+        wanted: &[Grant],
+        from: &str,
+        store: &dyn Store,
+    ) -> Result<(), Failure> {
+        let mut is_denied = false;
+        for statement in surplus {
+            match self.try_to_change(statement, store).await? {
+                Err(error) if is_access_denied(&error) => is_denied = true,
+                Err(error) if !is_already_revoked(&error) => return Err(master_failure(&error)),
+                _ => {}
+            }
+        }
+        if !is_denied {
+            return Ok(());
+        }
+        // First prove that the master can grant the rest again.
+        for statement in additions(wanted, &[], from) {
+            match self.try_to_change(&statement, store).await? {
+                Err(error) if is_access_denied(&error) => return Err(Failure::new(CANNOT_REVOKE)),
+                granted => granted.map_err(|error| master_failure(&error))?,
+            }
+        }
+        self.change(&format!("REVOKE ALL PRIVILEGES, GRANT OPTION FROM {from}"), store).await
     }
 
     async fn change(&mut self, statement: &str, store: &dyn Store) -> Result<(), Failure> {
         let changed = self.try_to_change(statement, store).await?;
-        changed.map_err(|error| failure_with_privilege_hint(MASTER_CHANGE_FAILED, &error, MASTER_PRIVILEGES))
+        changed.map_err(|error| master_failure(&error))
     }
 
     async fn try_to_change(&mut self, statement: &str, store: &dyn Store) -> Result<Result<(), Error>, Failure> {
@@ -274,4 +411,8 @@ impl MySqlSession {
         }
         Ok(rows)
     }
+}
+
+fn master_failure(error: &Error) -> Failure {
+    failure_with_privilege_hint(MASTER_CHANGE_FAILED, error, MASTER_PRIVILEGES)
 }

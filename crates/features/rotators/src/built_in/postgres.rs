@@ -23,8 +23,8 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 use types::TlsMode;
 
 use super::{
-    LOGIN_CHECK_FAILED, Login, LoginError, MASTER_CHANGE_FAILED, OWN_CHANGE_FAILED, Server, Session, TEST_FAILED,
-    TEST_TIMEOUT, test_timed_out,
+    LOGIN_CHECK_FAILED, Login, LoginError, MASTER_CHANGE_FAILED, MASTER_QUERY_FAILED, OWN_CHANGE_FAILED, Server,
+    Session, TEST_FAILED, TEST_TIMEOUT, test_timed_out,
 };
 use crate::connection::{CONNECT_TIMEOUT, MAX_RESPONSE_BYTES, Metered, metered};
 use crate::diagnosis::{Cause, connection_failure};
@@ -130,6 +130,16 @@ impl Session for PostgresSession {
         let hash = self.hash(to).await?;
         self.begin().await?;
         self.prepare_alternate(to.user(), like.user()).await?;
+        self.commit(&with_password(to, &hash), store, master_failure).await
+    }
+
+    async fn reset_other_password(self, to: &Login, _: &Login, store: &dyn Store) -> Result<(), Failure> {
+        let hash = self.hash(to).await?;
+        self.begin().await?;
+        let exists = format!("SELECT 1 FROM pg_roles WHERE rolname = {}", escape_literal(to.user()));
+        if self.rows(&exists, MASTER_QUERY_FAILED).await?.is_empty() {
+            return Ok(());
+        }
         self.commit(&with_password(to, &hash), store, master_failure).await
     }
 }

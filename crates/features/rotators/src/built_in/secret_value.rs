@@ -120,9 +120,19 @@ impl Login {
         Some(self.text(TEST_QUERY)).filter(|query| !query.is_empty())
     }
 
-    /// Returns the ARN of the master secret, whose credentials are used to change the alternate user.
+    /// Returns the ARN of the master secret, whose credentials are used to change the user or its alternate.
     pub(super) fn master(&self) -> Option<&str> {
         Some(self.text("masterarn")).filter(|arn| !arn.is_empty())
+    }
+
+    /// Returns whether Redis must save a change to its users.
+    pub(super) fn persists(&self) -> Result<bool, Failure> {
+        let persists = match self.0.get("persist") {
+            None | Some(Value::Null) => Some(true),
+            Some(Value::String(text)) => text.to_ascii_lowercase().parse().ok(),
+            Some(value) => value.as_bool(),
+        };
+        persists.ok_or_else(|| Failure::new("\"persist\" in the secret must be true or false"))
     }
 
     /// Returns the TLS mode that the secret requests, if any: the stricter of PostgreSQL's `sslmode` and AWS's `ssl`.

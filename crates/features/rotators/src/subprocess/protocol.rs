@@ -58,7 +58,7 @@ pub(super) enum StoreResponse {
 impl Job {
     pub(super) fn encode(&self) -> Frame {
         let mut out = Writer::default();
-        out.byte(position(&Step::ALL, &self.step));
+        out.text(self.step.name());
         out.byte(u8::from(self.may_reset));
         out.byte(position(&PURPOSES, &self.purpose));
         let Config { kind, ca, timeout, at_once } = &self.config;
@@ -82,7 +82,7 @@ impl Job {
 
     pub(super) fn decode(frame: &[u8]) -> Option<Self> {
         let mut reader = Reader(frame);
-        let step = *Step::ALL.get(usize::from(reader.byte()?))?;
+        let step = Step::from_name(&reader.text()?)?;
         let may_reset = reader.byte()? == 1;
         let purpose = *PURPOSES.get(usize::from(reader.byte()?))?;
         let database = *DATABASES.get(usize::from(reader.byte()?))?;
@@ -104,7 +104,7 @@ impl Job {
     }
 }
 
-const DATABASES: [Database; 3] = [Database::Postgres, Database::MySql, Database::MongoDb];
+const DATABASES: [Database; 4] = [Database::Postgres, Database::MySql, Database::MongoDb, Database::Redis];
 const VERSIONS: [SecretStage; 3] = [SecretStage::Current, SecretStage::Pending, SecretStage::Previous];
 const PURPOSES: [Purpose; 3] = [Purpose::Rotate, Purpose::Test, Purpose::RollBack];
 const NO_MODE: u8 = u8::MAX;
@@ -124,8 +124,13 @@ impl ChildMessage {
             Self::StoreRequest(StoreRequest::PutPending(value)) => frame(4, value.expose_secret()),
             Self::StoreRequest(StoreRequest::ConfirmLeadership) => frame(5, &[]),
             Self::Done(Ok(())) => frame(6, &[]),
-            Self::Done(Err(failure)) if failure.is_password_rejected => frame(8, shortened(&failure.message)),
-            Self::Done(Err(failure)) => frame(7, shortened(&failure.message)),
+            Self::Done(Err(failure)) => {
+                let mut out = Writer::default();
+                out.byte(u8::from(failure.is_password_rejected));
+                out.text(shortened(&failure.message));
+                out.text(shortened(failure.rotator_message.as_deref().unwrap_or_default()));
+                frame(7, &out.0)
+            }
         }
     }
 
@@ -145,9 +150,13 @@ impl ChildMessage {
             4 => Self::StoreRequest(StoreRequest::PutPending(Plaintext::copy_from(body))),
             5 if body.is_empty() => Self::StoreRequest(StoreRequest::ConfirmLeadership),
             6 if body.is_empty() => Self::Done(Ok(())),
-            // Sanitize the message, because it is stored, displayed and logged.
-            7 => Self::Done(Err(Failure::new(printable(shortened(&text()?))))),
-            8 => Self::Done(Err(Failure::password_rejected(printable(shortened(&text()?))))),
+            7 => {
+                let mut reader = Reader(body);
+                let is_password_rejected = reader.byte()? == 1;
+                // Sanitize the messages, because they are stored and displayed.
+                let failure = Failure { is_password_rejected, ..Failure::new(printable(shortened(&reader.text()?))) };
+                Self::Done(Err(failure.with_rotator_message(&printable(shortened(&reader.text()?)))))
+            }
             _ => return None,
         })
     }
@@ -159,7 +168,7 @@ impl StoreResponse {
             Self::Done => frame(1, &[]),
             Self::Value(None) => frame(2, &[]),
             Self::Value(Some(value)) => frame(3, value.expose_secret()),
-            Self::Failed(why) => frame(4, shortened(why)),
+            Self::Failed(why) => frame(4, shortened(why).as_bytes()),
         }
     }
 
@@ -183,12 +192,11 @@ fn frame(kind: u8, body: &[u8]) -> Frame {
     frame
 }
 
-fn shortened(message: &str) -> &[u8] {
-    message.as_bytes().get(..message.floor_char_boundary(4 * limits::ROTATION_FAILURE_CHARS)).unwrap_or_default()
+fn shortened(message: &str) -> &str {
+    message.get(..message.floor_char_boundary(4 * limits::ROTATION_FAILURE_CHARS)).unwrap_or_default()
 }
 
-fn printable(message: &[u8]) -> String {
-    let text = String::from_utf8_lossy(message);
+fn printable(text: &str) -> String {
     text.chars().map(|char| if char.is_control() { ' ' } else { char }).collect()
 }
 
@@ -301,7 +309,7 @@ mod tests {
             ChildMessage::StoreRequest(StoreRequest::ConfirmLeadership),
             ChildMessage::Done(Ok(())),
             ChildMessage::Done(Err(Failure::password_rejected("no"))),
-            ChildMessage::Done(Err(Failure::new("no login"))),
+            ChildMessage::Done(Err(Failure::new("no login").with_rotator_message("on db2"))),
         ] {
             let frame = message.encode();
             assert_eq!(ChildMessage::decode(&frame).unwrap().encode(), frame, "{message:?}");

@@ -229,6 +229,7 @@ async fn grpc_service_receives_steps_within_concurrency_limit() {
     let failure = call(&*rotator, Step::TestSecret).await.unwrap_err();
     assert!(failure.message.contains(&format!("{:?}", Code::FailedPrecondition)), "{failure}");
     assert!(!failure.message.contains("password"), "{failure}");
+    assert_eq!(failure.rotator_message.unwrap(), "the new password\nis refused");
 }
 
 #[tokio::test]

@@ -46,6 +46,10 @@ impl Secret {
         self.versions.borrow().values[&version].clone()
     }
 
+    pub(crate) fn newest(&self) -> u32 {
+        *self.versions.borrow().values.keys().max().unwrap()
+    }
+
     /// Points the secret and its master secret to another port.
     pub(crate) fn move_to(&mut self, port: u16) {
         let (version, mut value) = self.current();
@@ -77,8 +81,8 @@ impl Secret {
         let entered = Arc::new(Semaphore::new(0));
         let resume = Arc::new(Semaphore::new(0));
         let mut paused = self.rotation(2);
-        paused.leads = Leadership::Paused(entered.clone(), resume.clone());
         paused.step(&**rotator, Step::CreateSecret).await.unwrap();
+        paused.leads = Leadership::Paused(entered.clone(), resume.clone());
         let rotator = rotator.clone();
         let late = tokio::spawn(async move { paused.step(&*rotator, Step::SetSecret).await });
         entered.acquire().await.unwrap().forget();
@@ -92,9 +96,15 @@ impl Secret {
         rotation.step(rotator, Step::SetSecret).await.unwrap_err().message
     }
 
+    /// Revokes the credential of AWSPREVIOUS.
+    pub(crate) async fn retire(&self, rotator: &dyn Rotator) -> Result<(), Failure> {
+        // This step has no pending version.
+        self.rotation(0).step(rotator, Step::RetireSecret).await
+    }
+
     /// Runs a full rotation and returns the new version number.
     pub(crate) async fn rotate(&self, rotator: &dyn Rotator) -> u32 {
-        let version = self.versions.borrow().values.keys().max().unwrap() + 1;
+        let version = self.newest() + 1;
         let rotation = self.rotation(version);
         for step in STEPS {
             rotation.step(rotator, step).await.unwrap();
@@ -146,10 +156,10 @@ impl Rotation {
 impl Store for Rotation {
     fn value(&self, which: SecretStage) -> RotationFuture<'_, Option<Plaintext>> {
         let versions = self.secret.versions.borrow().clone();
-        let version = match which {
-            SecretStage::Current => Some(versions.current),
-            SecretStage::Pending => Some(self.version),
-            SecretStage::Previous => versions.previous,
+        let version = match (which, self.purpose == Purpose::RollBack) {
+            (SecretStage::Current, false) | (SecretStage::Pending, true) => Some(versions.current),
+            (SecretStage::Pending, false) | (SecretStage::Current, true) => Some(self.version),
+            (SecretStage::Previous, _) => versions.previous,
         };
         let value = version.and_then(|version| versions.values.get(&version));
         let value = value.map(|value| Plaintext::new(value.to_string().into_bytes()));

@@ -88,7 +88,8 @@
     }
 
     get isAlternating() {
-      return this.mode === "database" && this.text("strategy") === "alternating";
+      const isRedis = ["redis", "valkey"].includes(this.text("engine"));
+      return this.mode === "database" && !isRedis && this.text("strategy") === "alternating";
     }
 
     get defaultRotatorName() {
@@ -146,7 +147,9 @@
       if (this.text("rotator_source") !== "new") return this.missing(["rotator", ...master]);
       const type = this.text("rotator_type");
       const hosts = this.text("allow_cidrs") ? [] : ["allow_hosts"];
-      const required = { secret: [], lambda: ["rotator_url"], grpc: ["rotator_url"] }[type] ?? [...hosts, "allow_users"];
+      /** @type {Record<string, string[]>} */
+      const byType = { secret: [], generator: [], worker: ["worker"], lambda: ["rotator_url"], grpc: ["rotator_url"] };
+      const required = byType[type] ?? [...hosts, "allow_users"];
       return this.missing([...required, ...master]);
     }
 

@@ -106,6 +106,8 @@ impl Fake {
     pub(super) fn description(&self) -> SecretDescription {
         SecretDescription {
             usage: service::api::SecretUsage::default(),
+            statuses: Vec::new(),
+            value_date: None,
             arn: arn(),
             name: name(),
             description: None,
@@ -138,6 +140,7 @@ impl Fake {
                 value: (self.value)(),
                 version_stages,
                 created_date: date(1_500),
+                rotation_step: None,
             })
         } else if input.is::<BatchGetSecretValueInput>() {
             Box::new(BatchGetSecretValueOutput {
@@ -148,6 +151,7 @@ impl Fake {
                     value: (self.value)(),
                     version_stages,
                     created_date: date(1_500),
+                    rotation_step: None,
                 }],
                 errors: vec![BatchErrorOutput { secret_id: "nope".to_owned(), error: ApiError::secret_not_found() }],
                 next_token: Some("next".to_owned()),

@@ -39,6 +39,7 @@ async fn rotation_fields_round_trip() {
             value: "v".to_owned(),
         }],
         external_secret_rotation_role_arn: Some("role".to_owned()),
+        retire_after_seconds: Some(60),
     };
     let rotated = client.rotate_secret(request).await.unwrap().into_inner();
     assert_eq!(
@@ -48,7 +49,8 @@ async fn rotation_fields_round_trip() {
              rotation_lambda_arn: Some(\"f\"), rotation_rules: Some(RotationRulesInput {{ automatically_after_days: \
              Some(7), duration: Some(\"2h\"), schedule_expression: Some(\"rate(7 days)\") }}), rotate_immediately: \
              Some(false), external_secret_rotation_metadata: Some([ExternalSecretRotationMetadataItemInput {{ key: Some(\"k\"), \
-             value: Some(\"v\") }}]), external_secret_rotation_role_arn: Some(\"role\") }}"
+             value: Some(\"v\") }}]), external_secret_rotation_role_arn: Some(\"role\"), \
+             retire_after_seconds: Some(60) }}"
         )
     );
     assert_eq!((rotated.arn.as_str(), rotated.name.as_str()), (arn().as_str(), "prod/db"));

@@ -50,10 +50,24 @@ fn report() -> RotationReport {
         failures: 2,
         retry_at: Some(at(4_000)),
         done: vec![RotationStepReport { step: "createSecret", at: at(2_000) }],
-        last_failure: Some(RotationFailureReport { step: "setSecret", at: at(3_000), reason: "no host".to_owned() }),
+        last_failure: Some(RotationFailureReport {
+            step: "setSecret",
+            at: at(3_000),
+            reason: "no host".to_owned(),
+            rotator_message: None,
+        }),
         ended: None,
     };
-    RotationReport { arn: arn(), name: name(), configured: None, pending: Some(version()), progress: Some(progress) }
+    RotationReport {
+        arn: arn(),
+        name: name(),
+        configured: None,
+        pending: Some(version()),
+        progress: Some(progress),
+        retirement: None,
+        retire_after_seconds: None,
+        statuses: Vec::new(),
+    }
 }
 
 fn described() -> RotatorDescription {
@@ -69,6 +83,8 @@ fn described() -> RotatorDescription {
         }),
         lambda_url: None,
         grpc_url: None,
+        generator: None,
+        worker: None,
         ca: Some("PEM".into()),
         timeout_ms: 9_000,
         at_once: 3,
@@ -136,8 +152,8 @@ async fn rotator_fields_round_trip() {
         "CreateRotatorInput { rotator: Some(RotatorInput { name: Some(\"pg\"), built_in: Some(BuiltInInput { database: \
          Some(\"postgres\"), allow_hosts: Some([\"db\"]), allow_cidrs: Some([\"10.0.0.0/8\"]), allow_users: \
          Some([\"app\"]), master_secrets: Some([\"arn:m\"]) }), lambda_url: None, grpc_url: None, ca: Some(\"PEM\"), \
-         timeout_ms: Some(9000), at_once: Some(3), tls_mode: Some(\"verify-ca\") }), account_id: \
-         Some(\"210987654321\"), replaces: None }"
+         timeout_ms: Some(9000), at_once: Some(3), tls_mode: Some(\"verify-ca\"), generator: None, worker: None }), \
+         account_id: Some(\"210987654321\"), replaces: None }"
     );
     let listed = rotations(&fake).list_rotators(pb::ListRotatorsRequest { account_id: None }).await.unwrap();
     assert_eq!(listed.into_inner().rotators[0].rotator, Some(wire()));

@@ -20,6 +20,7 @@ impl WatchSource for Fake {
             value: (self.value)(),
             version_stages: Vec::new(),
             created_date: Timestamp::from_millis(1_500),
+            rotation_step: None,
         };
         let changed = ChangedSecret {
             secret: self.description(),

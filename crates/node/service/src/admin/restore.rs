@@ -368,7 +368,14 @@ fn rotation_command(state: &State, target: &SecretArn) -> Option<(VersionId, Com
         return Some((job.token.clone(), Command::ChangeRotation(retry)));
     }
     let token = VersionId::parse(&KeyId(crate::pipeline::request_id::new_uuid()).to_string()).ok()?;
-    let start = RotateSecret { target, token: token.clone(), function: None, rules: None, immediately: true };
+    let start = RotateSecret {
+        target,
+        token: token.clone(),
+        function: None,
+        rules: None,
+        immediately: true,
+        retire_after_seconds: None,
+    };
     Some((token, Command::RotateSecret(start)))
 }
 

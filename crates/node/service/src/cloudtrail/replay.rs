@@ -17,6 +17,7 @@ use crate::pipeline::audit::ACCESS_DENIED;
 use crate::pipeline::authorize::{Action, Authorized};
 use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::{Read, RequestContext};
+use crate::rotation::consumers::ListSecretConsumers;
 
 const BATCH_RECORDS: usize = 1_000;
 const PAGE_TIME: Duration = Duration::from_secs(2);
@@ -288,6 +289,14 @@ impl<'a> Replay<'a> {
             self.ctx.work.yield_if_needed().await?;
             let Some(is_allowed) = self.answer(subject, record, question) else { return Ok(None) };
             answers.push((question, is_allowed));
+        }
+        // A denial does not matter if an alternative is allowed.
+        let is_alternative = |question: &Question| {
+            record.name() == "ListSecretConsumers"
+                && ListSecretConsumers::ALTERNATIVES.iter().any(|action| action.name() == question.action)
+        };
+        if answers.iter().any(|(question, is_allowed)| *is_allowed && is_alternative(question)) {
+            answers.retain(|(question, is_allowed)| *is_allowed || !is_alternative(question));
         }
         Ok(Some(answers))
     }

@@ -16,7 +16,9 @@ use super::handler::{Handler, administer, custom, read, write};
 use crate::admin::seal::already_unsealed;
 use crate::pipeline::UseCase;
 use crate::pipeline::authorize::Action;
-use crate::rotation::messages::{CreateRotatorInput, TestRotatorInput};
+use crate::rotation::messages::{
+    ClaimRotationStepInput, CompleteRotationStepInput, CreateRotatorInput, TestRotatorInput,
+};
 use crate::sts::messages::AssumeRoleWithWebIdentityInput;
 use crate::{admin, cloudtrail, cloudwatch, iam, kms, rotation, secrets, sign_in, sts};
 
@@ -130,6 +132,12 @@ const CUSTOM: &[Entry] = &[
     }),
     Entry::new(CreateRotatorInput::OPERATION, Action::CreateRotator, || {
         custom(|service, caller, input| Box::pin(service.create_rotator(caller, input)))
+    }),
+    Entry::new(ClaimRotationStepInput::OPERATION, Action::ServeRotator, || {
+        custom(|service, caller, input| Box::pin(rotation::workers::claim(&service.pipeline, caller, input)))
+    }),
+    Entry::new(CompleteRotationStepInput::OPERATION, Action::ServeRotator, || {
+        custom(|service, caller, input| Box::pin(rotation::workers::complete(&service.pipeline, caller, input)))
     }),
     Entry::new(TestRotatorInput::OPERATION, Action::TestRotator, || {
         custom(|service, caller, input| Box::pin(service.test_rotator(caller, input)))
@@ -245,6 +253,8 @@ operations! {
     read rotation::progress::DescribeRotation;
     write rotation::progress::RetryRotation;
     write rotation::progress::RollBackRotation;
+    write rotation::retirement::RetireCredential;
+    read rotation::consumers::ListSecretConsumers;
     read rotation::rotators::ListRotators;
     write rotation::rotators::DeleteRotator;
 

@@ -5,10 +5,14 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use consensus::{
-    NoQuorum, Proposal, ProposeError, Published, Receipt, Replica, Role, Roster, StaleState, StorageStatus,
+    NoQuorum, PeerError, Proposal, ProposeError, Published, Receipt, Replica, Role, Roster, StaleState, StorageStatus,
 };
 use futures_util::future::BoxFuture;
+use proto::raft::v1::{LocalWatchersRequest, LocalWatchersResponse, RelayWorkerRequest, RelayWorkerResponse};
 use types::{NodeId, Timestamp};
+
+/// Each member's watchers of a secret, or `None` if its release cannot list them.
+pub(crate) type MemberWatchers = BoxFuture<'static, Vec<(NodeId, Result<Option<LocalWatchersResponse>, PeerError>)>>;
 
 /// A replicated state machine.
 pub(crate) trait Replicated: Send + Sync {
@@ -46,6 +50,20 @@ pub(crate) trait Replicated: Send + Sync {
         StorageStatus::default()
     }
 
+    /// Asks the other members for their watchers, and adds this node's `own`. The default implementation has no peers.
+    fn member_watchers(&self, _request: LocalWatchersRequest, own: LocalWatchersResponse) -> MemberWatchers {
+        Box::pin(std::future::ready(vec![(NodeId(1), Ok(Some(own)))]))
+    }
+
+    /// Passes a worker's request to the leader, if that is another node and responds within `timeout`.
+    fn relay_worker(
+        &self,
+        _request: RelayWorkerRequest,
+        _timeout: Duration,
+    ) -> impl Future<Output = Option<RelayWorkerResponse>> + Send {
+        std::future::ready(None)
+    }
+
     /// Returns the Raft term if this node believes that it is the leader.
     fn leading_term(&self) -> Option<u64>;
 
@@ -77,6 +95,7 @@ pub(crate) trait Members: Sync {
     fn roster(&self) -> Roster;
     fn has_history_conflict(&self) -> bool;
     fn storage(&self) -> StorageStatus;
+    fn watchers(&self, request: LocalWatchersRequest, own: LocalWatchersResponse) -> MemberWatchers;
 }
 
 impl<R: Replicated> Members for R {
@@ -94,6 +113,10 @@ impl<R: Replicated> Members for R {
 
     fn storage(&self) -> StorageStatus {
         self.storage_status()
+    }
+
+    fn watchers(&self, request: LocalWatchersRequest, own: LocalWatchersResponse) -> MemberWatchers {
+        self.member_watchers(request, own)
     }
 }
 
@@ -130,6 +153,23 @@ impl Replicated for Replica {
 
     fn storage_status(&self) -> StorageStatus {
         Self::storage_status(self)
+    }
+
+    fn member_watchers(&self, request: LocalWatchersRequest, own: LocalWatchersResponse) -> MemberWatchers {
+        let replica = self.clone();
+        Box::pin(async move {
+            let mut watchers = replica.peer_watchers(&request).await;
+            watchers.push((replica.id(), Ok(Some(own))));
+            watchers
+        })
+    }
+
+    fn relay_worker(
+        &self,
+        request: RelayWorkerRequest,
+        timeout: Duration,
+    ) -> impl Future<Output = Option<RelayWorkerResponse>> + Send {
+        Self::relay_worker(self, request, timeout)
     }
 
     fn leading_term(&self) -> Option<u64> {

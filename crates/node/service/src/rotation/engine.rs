@@ -20,6 +20,8 @@ use types::{Namespace, Region, Timestamp, VersionId};
 use super::RotationSettings;
 use super::job::{Run, is_built_in};
 use super::rate_limit::StartRateLimiter;
+use super::retirement::monitor::Monitor;
+use super::retirement::step::due_time;
 use super::runtime::RotationState;
 use super::validate;
 use crate::pipeline::Pipeline;
@@ -49,7 +51,7 @@ pub(crate) async fn run<R: Replicated + 'static>(ticker: Ticker<Pipeline<R>>) {
             leadership = leadership.filter(|leadership| Some(leadership.term) == term);
             if let Some(term) = term {
                 let settings = pipeline.extension::<RotationState>().settings.load();
-                let leadership = leadership.get_or_insert_with(|| Leadership::new(term, &settings));
+                let leadership = leadership.get_or_insert_with(|| Leadership::new(term, &pipeline, &settings));
                 leadership.tick(&pipeline, &settings).await;
             } else {
                 pipeline.extension::<RotationState>().counters.set_in_flight(0);
@@ -66,9 +68,12 @@ pub(crate) async fn run<R: Replicated + 'static>(ticker: Ticker<Pipeline<R>>) {
 struct Leadership {
     term: u64,
     since: Instant,
+    /// See [`Run::inherited_until`].
+    inherited_until: Timestamp,
     seen: Rotations,
     is_first_scan: bool,
     planner: Planner,
+    retirements: Monitor,
     pace: StartRateLimiter,
     /// Delay until the next check, unless a run finishes first.
     pause: Duration,
@@ -86,13 +91,16 @@ struct Running {
 }
 
 impl Leadership {
-    fn new(term: u64, settings: &RotationSettings) -> Self {
+    fn new<R: Replicated>(term: u64, pipeline: &Pipeline<R>, settings: &RotationSettings) -> Self {
         Self {
             term,
             since: Instant::now(),
+            // The former leader's clock may have been ahead, and its last entries may not be applied yet.
+            inherited_until: pipeline.replicated.local_state().state.time().max(pipeline.clock.settled()),
             seen: Rotations::default(),
             is_first_scan: true,
             planner: Planner::default(),
+            retirements: Monitor::default(),
             pace: StartRateLimiter::new(settings.per_second),
             pause: ROTATION_POLL_INTERVAL,
             runs: JoinSet::new(),
@@ -135,15 +143,21 @@ impl Leadership {
         let is_behind = !is_held && self.planner.has_more(now, bounds, at_once);
         self.pace.record_starts(tasks.len(), is_behind);
         self.pause = if is_behind { self.pace.interval().max(MIN_POLL_INTERVAL) } else { ROTATION_POLL_INTERVAL };
+        let term = self.term;
+        let leading_since = self.since;
+        let inherited_until = self.inherited_until;
+        let run_for = |secret| Run {
+            pipeline: pipeline.clone(),
+            settings: settings.clone(),
+            term,
+            leading_since,
+            inherited_until,
+            secret,
+        };
+        self.retirements.tick(run_for);
         for task in tasks {
             let secret = SecretUid(task.secret);
-            let run = Run {
-                pipeline: pipeline.clone(),
-                settings: settings.clone(),
-                term: self.term,
-                leading_since: self.since,
-                secret,
-            };
+            let run = run_for(secret);
             let counted_from = self.seen.configured(secret).map(|rotation| rotation.counted_from);
             let run = pipeline.supervisor.isolated().guard(TASK, run.execute(task.window.zip(counted_from)));
             let handle = self.runs.spawn(run);
@@ -168,6 +182,7 @@ impl Leadership {
                 tokio::task::yield_now().await;
             }
             self.planner.set(secret.0, entry(pipeline, state, &rotations, secret, settings, now), now);
+            self.retirements.update(secret, state);
             let before = self.seen.job(secret);
             let after = rotations.job(secret);
             if !self.is_first_scan {
@@ -255,6 +270,12 @@ fn entry<R>(
             Progress::Failed(at.min(now))
         }
         _ => Progress::Idle,
+    };
+    let retirement = state.retirement(uid).filter(|_| !secret.is_scheduled_for_deletion());
+    let progress = match (retirement.and_then(|retirement| due_time(retirement, now)), progress) {
+        (Some(due), Progress::InProgress(_, at)) if at <= due => progress,
+        (Some(due), _) => Progress::InProgress(QueueClass::Requested, due),
+        (None, _) => progress,
     };
     // This timestamp was written by a leader whose clock was far ahead. Treat it as being in the distant past;
     // otherwise no rotation would be due until that time.

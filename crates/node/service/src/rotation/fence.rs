@@ -13,7 +13,7 @@ use std::time::Duration;
 use consensus::Cutoff;
 use rotation::Step;
 use rotators::FENCE;
-use state::{RotationJob, RotationResult, RotationTask, State};
+use state::{RotationJob, RotationResult, RotationTask, RotatorKind, Secret, State};
 use tokio::time::Instant;
 use types::{Timestamp, limits};
 
@@ -32,8 +32,12 @@ struct EarlierJob {
 
 impl Fence {
     /// Returns the fence before a job's current step.
-    pub(super) fn before(job: &RotationJob, state: &State) -> Self {
-        if job.step != Step::SetSecret {
+    pub(super) fn before(job: &RotationJob, secret: &Secret, state: &State) -> Self {
+        // A generator sends no statement, and no leader can bound the time that a worker's program takes.
+        let rotator = secret.rotation.as_ref().and_then(|it| state.rotator(&secret.namespace, &it.function));
+        let is_unfenced = rotator
+            .is_some_and(|it| matches!(it.settings.kind, RotatorKind::Generator { .. } | RotatorKind::Worker { .. }));
+        if job.step != Step::SetSecret || is_unfenced {
             return Self(Vec::new());
         }
         let past = state.past_rotations(job.secret);
@@ -50,6 +54,14 @@ impl Fence {
                     && matches!(earlier.ended, Some((_, RotationResult::Succeeded | RotationResult::RolledBack))),
             })
             .collect();
+        // Retiring an alternate user's password is a statement too, and this job sets the same user's.
+        if let Some((retirement, ended)) = state.retirement(job.secret).and_then(|it| Some((it, it.retired?)))
+            && state
+                .rotator(&secret.namespace, &retirement.function)
+                .is_none_or(|it| !it.settings.kind.always_retires())
+        {
+            jobs.push(EarlierJob { ended, is_clean: retirement.last_failure.is_none() });
+        }
         // The history is bounded.
         if past.len() >= limits::PAST_ROTATIONS {
             let ended = past.first().unwrap_or(job).began;

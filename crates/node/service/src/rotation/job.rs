@@ -10,39 +10,35 @@
 //! After the last step, the run logs in with AWSCURRENT once more. If the login fails, the run sets the value again,
 //! because a previous leader's write may have landed last (see the `rotators` crate).
 
-use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
 use consensus::{Proposal, Published, Receipt};
-use futures_util::FutureExt;
 use rotation::{Failure, Invocation, Purpose, Step, Window};
 use state::{
     ChangeRotation, Command, Level, Refusal, RotationChange, RotationJob, RotationTask, Secret, SecretUid, State,
 };
 use tokio::time::Instant;
-use types::{KeyId, Principal, ProposalId, StagingLabel, Timestamp, VersionId, limits};
+use types::{KeyId, Principal, ProposalId, StagingLabel, Timestamp, VersionId};
 
 use super::fence::Fence;
 use super::functions::Function;
 use super::pending_author::has_lost_access;
 use super::runtime::RotationState;
 use super::secret_store::SecretStore;
-use super::{RotationSettings, secret_store};
-use crate::pipeline::Pipeline;
+use super::{RotationSettings, rotator_message, secret_store};
 use crate::pipeline::caller::Caller;
 use crate::pipeline::replicated::Replicated;
+use crate::pipeline::{Pipeline, RequestContext};
 
 /// Delay before restarting a run that found no quorum.
 const RESTART_DELAY: Duration = Duration::from_millis(500);
-/// Extra time allowed beyond the step timeout, so that the rotator can report its own, more informative error.
-const GRACE: Duration = Duration::from_secs(1);
 const AUTHOR_LOST_ACCESS: &str = "the AWSPENDING version is not applied, because its author may no longer write the \
      secret; restore that access, or check which password the target system has and remove the label";
 
 /// The run stopped before its rotation finished. Nothing is recorded, and the rotation is resumed later.
 #[derive(Debug)]
-struct Interrupted;
+pub(super) struct Interrupted;
 
 /// Executes one rotation for as long as this node is the leader.
 pub(super) struct Run<R> {
@@ -51,6 +47,8 @@ pub(super) struct Run<R> {
     /// The Raft term in which this node is the leader.
     pub(super) term: u64,
     pub(super) leading_since: Instant,
+    /// Work that began up to this time may have been started by a former leader.
+    pub(super) inherited_until: Timestamp,
     pub(super) secret: SecretUid,
 }
 
@@ -58,11 +56,15 @@ impl<R: Replicated + 'static> Run<R> {
     /// Executes steps until the rotation finishes or has to wait. If `window` is set, starts a new rotation first. It
     /// holds the rotation window and the timestamp used to compute it.
     pub(super) async fn execute(self, window: Option<(Window, Timestamp)>) {
-        let started = match window {
-            Some((window, counted_from)) => self.begin(window, counted_from).await,
-            None => self.resume_failed().await,
+        let run = async {
+            self.retire_if_due().await?;
+            match window {
+                Some((window, counted_from)) => self.begin(window, counted_from).await?,
+                None => self.resume_failed().await?,
+            }
+            self.run_steps().await
         };
-        if started.is_err() || self.run_steps().await.is_err() {
+        if run.await.is_err() {
             tokio::time::sleep(RESTART_DELAY).await;
         }
     }
@@ -117,10 +119,27 @@ impl<R: Replicated + 'static> Run<R> {
 
     /// Returns whether the job is about to apply a value whose author has lost access to the secret.
     fn is_abandoned(&self, published: &Arc<Published>, secret: &Arc<Secret>, job: &RotationJob) -> bool {
+        let entry = secret.version(&job.token).filter(|_| matches!(job.step, Step::CreateSecret | Step::SetSecret));
+        entry
+            .is_some_and(|entry| self.as_cluster(published, secret, |ctx| has_lost_access(&entry.version, secret, ctx)))
+    }
+
+    /// Calls `work` with the cluster's own request context in the secret's account and region.
+    pub(super) fn as_cluster<T>(
+        &self,
+        published: &Arc<Published>,
+        secret: &Secret,
+        work: impl FnOnce(&RequestContext<'_>) -> T,
+    ) -> T {
         let caller = Caller::cluster(secret.namespace.region.clone());
-        let ctx = self.pipeline.system_view(&caller, published.clone(), secret.namespace.clone());
-        matches!(job.step, Step::CreateSecret | Step::SetSecret)
-            && secret.version(&job.token).is_some_and(|entry| has_lost_access(&entry.version, secret, &ctx))
+        work(&self.pipeline.system_view(&caller, published.clone(), secret.namespace.clone()))
+    }
+
+    /// Waits until a worker has stopped any step that it claimed from a former leader, for work that dates from `began`.
+    pub(super) async fn wait_for_earlier_worker(&self, function: &Function, began: Timestamp) {
+        if function.has_worker && began <= self.inherited_until {
+            tokio::time::sleep_until(self.leading_since + function.timeout).await;
+        }
     }
 
     /// Discards the job's version. A scheduled rotation then begins with a new one, in the same window.
@@ -159,12 +178,16 @@ impl<R: Replicated + 'static> Run<R> {
             }
             let secret = secret.clone();
             let job = job.clone();
-            let fence = Fence::before(&job, state);
+            let fence = Fence::before(&job, &secret, state);
             // A step may take an hour, and holding this state would keep all its secrets in memory.
             drop(published);
             fence.wait(self.pipeline.agreed_cutoff(), self.leading_since).await;
+            let function = self.retire_before(&job).await?.and(function);
             published = match self.step(index, function, &secret, &job).await {
-                Ok(()) => self.change(index, &secret, &job.token, RotationChange::Done(job.step)).await?,
+                Ok(()) => {
+                    self.keep_previous(&job).await?;
+                    self.change(index, &secret, &job.token, RotationChange::Done(job.step)).await?
+                }
                 Err(failure) => {
                     let may_be_in_flight = matches!(job.step, Step::SetSecret | Step::FinishSecret);
                     let recorded = self.record_failure(index, &secret, &job, &failure).await;
@@ -196,15 +219,22 @@ impl<R: Replicated + 'static> Run<R> {
         // retried.
         let is_test = job.task == RotationTask::Test;
         let retry_at = self.settings.retries().next_retry(job.failures, now, job.until).filter(|_| !is_test);
-        let shown = |character: char| if character.is_control() { ' ' } else { character };
-        let reason: String = failure.message.chars().map(shown).take(limits::ROTATION_FAILURE_CHARS).collect();
+        self.failure_change(job.step, failure, retry_at)
+    }
+
+    pub(super) fn failure_change(&self, step: Step, failure: &Failure, retry_at: Option<Timestamp>) -> RotationChange {
         tracing::info!(
             secret = self.secret.0,
-            step = job.step.name(),
+            step = step.name(),
             will_retry = retry_at.is_some(),
             "a rotation step failed"
         );
-        RotationChange::Failed { step: job.step, reason: reason.into(), retry_at }
+        let published = self.pipeline.replicated.local_state();
+        let secret = published.state.secret(self.secret).filter(|_| published.state.level() >= Level(8));
+        let message = failure.rotator_message.as_deref().zip(secret).and_then(|(message, secret)| {
+            self.as_cluster(&published, secret, |ctx| rotator_message::seal(message, secret, ctx))
+        });
+        RotationChange::Failed { step, reason: rotator_message::one_line(&failure.message).into(), message, retry_at }
     }
 
     /// Executes the next step of a job that was read at log index `index`.
@@ -229,6 +259,7 @@ impl<R: Replicated + 'static> Run<R> {
                  then rotate the secret again",
             ));
         }
+        self.wait_for_earlier_worker(&function, job.began).await;
         let store = SecretStore::new(self.pipeline.clone(), self.term, secret, job, &function);
         if job.task == RotationTask::Test {
             self.create_test_version(index, secret, job, &store).await?;
@@ -291,12 +322,7 @@ impl<R: Replicated + 'static> Run<R> {
                 RotationTask::RollBack => Purpose::RollBack,
             },
         };
-        // Count a panic as a failure, so that a bug in one rotator cannot cause endless retries.
-        let response = AssertUnwindSafe(function.rotator.invoke(&invocation, store)).catch_unwind();
-        let response = tokio::time::timeout(function.timeout + GRACE, response).await;
-        let late = |_| Failure::timed_out(step, function.timeout);
-        let crashed = |_| Failure::internal(format_args!("the rotator crashed in {}", step.name()));
-        response.map_err(late)?.map_err(crashed)?
+        function.invoke(&invocation, store).await
     }
 
     /// Creates the version for a rotation test, with the value of AWSCURRENT.
@@ -321,7 +347,7 @@ impl<R: Replicated + 'static> Run<R> {
     }
 
     /// Passes the read barrier and returns the state, if this node is still the leader.
-    async fn current(&self) -> Result<Arc<Published>, Interrupted> {
+    pub(super) async fn current(&self) -> Result<Arc<Published>, Interrupted> {
         let published =
             self.pipeline.replicated.read_barrier(secret_store::deadline()).await.map_err(|_| Interrupted)?;
         self.if_leading(published)
@@ -332,7 +358,7 @@ impl<R: Replicated + 'static> Run<R> {
     }
 
     /// Commits a step's result and returns a state that includes it, along with any concurrent changes.
-    async fn change(
+    pub(super) async fn change(
         &self,
         index: u64,
         secret: &Secret,
@@ -347,7 +373,7 @@ impl<R: Replicated + 'static> Run<R> {
     }
 
     /// Proposes a change that was planned on the state at log index `index`.
-    async fn propose(
+    pub(super) async fn propose(
         &self,
         index: u64,
         secret: &Secret,
@@ -378,6 +404,16 @@ pub(crate) fn function_of<R>(pipeline: &Pipeline<R>, state: &State, secret: &Sec
     let arn = arn.ok_or_else(|| {
         Failure::new("the secret has no rotator; choose one with `conclave secret rotate NAME --rotator ROTATOR`")
     })?;
+    function_named(pipeline, state, secret, arn)
+}
+
+/// Returns a function of the secret's account and region.
+pub(super) fn function_named<R>(
+    pipeline: &Pipeline<R>,
+    state: &State,
+    secret: &Secret,
+    arn: &str,
+) -> Result<Function, Failure> {
     let function = pipeline.extension::<RotationState>().functions.function(state, &secret.namespace, arn);
     function.ok_or_else(|| {
         let name = arn.rsplit(':').next().unwrap_or(arn);

@@ -1,10 +1,13 @@
 //! Response types for secret rotation and rotators.
 
+use std::fmt;
 use std::sync::Arc;
 
 use api::responses;
 pub use api::rotations::*;
-use types::{SecretArn, SecretName, Timestamp, VersionId};
+use types::{SecretArn, SecretName, SecretStatus, Timestamp, VersionId};
+
+use crate::secrets::messages::status_names;
 
 /// The response of RotateSecret and CancelRotateSecret.
 #[derive(Clone, Debug)]
@@ -15,11 +18,11 @@ pub struct RotationOutput {
     pub version_id: Option<VersionId>,
 }
 
-/// The response of RetryRotation and RollBackRotation.
+/// The response of RetryRotation, RollBackRotation and RetireCredential.
 #[derive(Clone, Debug)]
 pub struct ResumedRotationOutput {
     pub arn: SecretArn,
-    /// The version that the rotation creates.
+    /// The version that the rotation creates, or whose credential is retired.
     pub version_id: Option<VersionId>,
 }
 
@@ -58,6 +61,23 @@ pub struct RotationReport {
     pub pending: Option<VersionId>,
     /// The most recent rotation, if any.
     pub progress: Option<RotationProgress>,
+    pub retirement: Option<RetirementReport>,
+    pub retire_after_seconds: Option<u32>,
+    pub statuses: Vec<SecretStatus>,
+}
+
+/// The credential that the last rotation left valid.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RetirementReport {
+    /// The version that holds the credential.
+    pub version_id: VersionId,
+    /// `None` if the credential stays valid until the next rotation.
+    pub deadline: Option<Timestamp>,
+    pub retired_at: Option<Timestamp>,
+    /// `consumers`, `deadline` or `requested`, once it is retired.
+    pub reason: Option<&'static str>,
+    pub last_failure: Option<RotationFailureReport>,
+    pub retry_at: Option<Timestamp>,
 }
 
 /// The progress of a rotation, a rotation test or a rollback.
@@ -90,11 +110,19 @@ pub struct RotationStepReport {
 }
 
 /// A failed attempt at a rotation step.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct RotationFailureReport {
     pub step: &'static str,
     pub at: Timestamp,
     pub reason: String,
+    /// The rotator's own explanation, if the caller may read the secret.
+    pub rotator_message: Option<String>,
+}
+
+impl fmt::Debug for RotationFailureReport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} failed: {}", self.step, self.reason)
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -130,6 +158,9 @@ pub struct RotatorDescription {
     pub lambda_url: Option<Arc<str>>,
     /// URL of a service that implements `conclave.rotator.v1`.
     pub grpc_url: Option<Arc<str>>,
+    pub generator: Option<GeneratorDescription>,
+    /// The identity that runs the steps: `user/NAME` or `role/NAME`.
+    pub worker: Option<Arc<str>>,
     /// PEM-encoded CA certificates for verifying the server.
     pub ca: Option<Arc<str>>,
     /// Timeout for one rotation step.
@@ -140,10 +171,21 @@ pub struct RotatorDescription {
     pub tls_mode: Option<&'static str>,
 }
 
+/// What a generating rotator creates.
+#[derive(Clone, Debug)]
+pub struct GeneratorDescription {
+    /// `password`, `hex`, `base64` or `ed25519`.
+    pub format: &'static str,
+    /// In characters, or `None` for the default.
+    pub length: Option<u32>,
+    /// The key that it replaces in a JSON object.
+    pub key: Option<Arc<str>>,
+}
+
 /// A built-in rotator's database type and allowlists.
 #[derive(Clone, Debug)]
 pub struct BuiltInDescription {
-    /// `postgres`, `mysql` or `mongodb`.
+    /// `postgres`, `mysql`, `mongodb` or `redis`.
     pub database: &'static str,
     /// Allowed host names.
     pub allow_hosts: Vec<Arc<str>>,
@@ -185,6 +227,17 @@ responses! {
         "NextRotationDate": report.configured.as_ref().and_then(|rotation| rotation.next_rotation_date),
         "PendingVersionId": report.pending,
         "Progress": report.progress,
+        "Retirement": report.retirement,
+        "RetireAfterSeconds": report.retire_after_seconds,
+        "Statuses": status_names(&report.statuses),
+    }
+    RetirementReport: |retirement| {
+        "VersionId": retirement.version_id,
+        "Deadline": retirement.deadline,
+        "RetiredAt": retirement.retired_at,
+        "Reason": retirement.reason,
+        "LastFailure": retirement.last_failure,
+        "RetryAt": retirement.retry_at,
     }
     RotationProgress: |progress| {
         "VersionId": progress.version_id,
@@ -207,6 +260,7 @@ responses! {
         "Step": failure.step,
         "At": failure.at,
         "Reason": failure.reason,
+        "RotatorMessage": failure.rotator_message,
     }
     CreateRotatorOutput: |created| {
         "Arn": created.arn,
@@ -225,10 +279,17 @@ responses! {
         "BuiltIn": rotator.built_in,
         "LambdaUrl": rotator.lambda_url,
         "GrpcUrl": rotator.grpc_url,
+        "Generator": rotator.generator,
+        "Worker": rotator.worker,
         "Ca": rotator.ca,
         "TimeoutMs": rotator.timeout_ms,
         "AtOnce": rotator.at_once,
         "TlsMode": rotator.tls_mode,
+    }
+    GeneratorDescription: |generator| {
+        "Format": generator.format,
+        "Length": generator.length,
+        "Key": generator.key,
     }
     BuiltInDescription: |rotator| {
         "Database": rotator.database,

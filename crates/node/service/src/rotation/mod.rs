@@ -2,7 +2,8 @@
 //!
 //! The engine feeds the replicated state to the planner and starts runs, subject to concurrency and rate limits. A run
 //! executes one rotation step by step, committing each step before it starts the next. The rotator accesses the secret
-//! through a [`SecretStore`].
+//! through a [`SecretStore`]. A rotation that leaves the previous credential valid is followed by a [`retirement`], which
+//! waits for the secret's [`consumers`].
 //!
 //! # Correctness
 //! Nothing essential is kept in memory: a rotation's progress is in the replicated state. A new leader resumes with the
@@ -10,20 +11,26 @@
 //! therefore run twice, and can even run on two nodes at once until the previous leader learns that it was deposed.
 //! Both set the same password, and [`fence`] delays a different one until the previous leader's statements are over.
 
+pub(crate) mod consumers;
 mod engine;
 mod fence;
 pub(crate) mod functions;
 pub(crate) mod job;
 pub(crate) mod messages;
+pub(crate) mod peer_calls;
 mod pending_author;
 pub(crate) mod progress;
 mod rate_limit;
+pub(crate) mod retirement;
 pub(crate) mod rotate_secret;
+mod rotator_message;
 pub(crate) mod rotators;
 pub(crate) mod runtime;
 pub(crate) mod secret_store;
+pub(crate) mod status;
 mod targets;
 pub(crate) mod validate;
+pub(crate) mod workers;
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;

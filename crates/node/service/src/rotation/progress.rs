@@ -3,18 +3,20 @@
 use std::sync::Arc;
 
 use state::{
-    Applied, ChangeRotation, Command, Effect, RotationChange, RotationJob, RotationResult, RotationTask, Secret,
+    Applied, ChangeRotation, Command, Effect, RetirementReason, RotationChange, RotationFailure, RotationJob,
+    RotationResult, RotationTask, Secret,
 };
 use types::{ApiError, ErrorCode, Namespace, VersionId};
 
 use super::functions::Function;
 use super::messages::{
-    DescribeRotationInput, ResumedRotationOutput, RetryRotationInput, RollBackRotationInput, RotationFailureReport,
-    RotationOutput, RotationProgress, RotationReport, RotationStepReport,
+    DescribeRotationInput, ResumedRotationOutput, RetirementReport, RetryRotationInput, RollBackRotationInput,
+    RotationFailureReport, RotationOutput, RotationProgress, RotationReport, RotationStepReport,
 };
 use super::rotate_secret::authorize_rotation;
 use super::runtime::RotationState;
 use super::validate::CancelRotateSecretRequest;
+use super::{retirement, rotator_message, status};
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::use_case;
 use crate::pipeline::{Plan, Read, RequestContext, Write};
@@ -43,12 +45,31 @@ fn parse_describe_rotation(
 impl Read for DescribeRotation {
     async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         let secret = ctx.secret(&request.secret)?;
+        let state = ctx.state();
+        let explained = |failure: &RotationFailure| RotationFailureReport {
+            rotator_message: failure.message.as_ref().and_then(|it| rotator_message::open(it, &request.secret, ctx)),
+            ..failure_report(failure)
+        };
+        let job = state.rotation_job(secret.uid);
         Ok(RotationReport {
             arn: secret.arn.clone(),
             name: secret.name.clone(),
             configured: super::rotate_secret::describe(secret),
-            pending: ctx.state().rotation_to_resume(secret).cloned(),
-            progress: ctx.state().rotation_job(secret.uid).map(|job| progress(job)),
+            pending: state.rotation_to_resume(secret).cloned(),
+            progress: job.map(|job| RotationProgress {
+                last_failure: job.last_failure.as_ref().map(explained),
+                ..progress(job)
+            }),
+            retirement: state.retirement(secret.uid).map(|retirement| RetirementReport {
+                version_id: retirement.version.clone(),
+                deadline: retirement::deadline(retirement, secret),
+                retired_at: retirement.retired,
+                reason: retirement.reason.filter(|_| !retirement.is_outstanding()).map(RetirementReason::name),
+                last_failure: retirement.last_failure.as_ref().filter(|_| retirement.is_failing()).map(explained),
+                retry_at: retirement.retry_at,
+            }),
+            retire_after_seconds: secret.rotation.as_ref().and_then(|rotation| rotation.retire_after_seconds),
+            statuses: status::statuses(secret, state, ctx.now),
         })
     }
 }
@@ -193,13 +214,14 @@ pub(crate) fn progress(job: &RotationJob) -> RotationProgress {
         failures: job.failures,
         retry_at: job.retry_at.filter(|_| job.is_in_progress()),
         done: job.done.iter().map(|done| RotationStepReport { step: done.step.name(), at: done.at }).collect(),
-        last_failure: job.last_failure.as_ref().map(|failure| RotationFailureReport {
-            step: failure.step.name(),
-            at: failure.at,
-            reason: failure.reason.as_ref().to_owned(),
-        }),
+        last_failure: job.last_failure.as_ref().map(failure_report),
         ended: job.ended.map(|(at, result)| (at, result_name(result))),
     }
+}
+
+fn failure_report(failure: &RotationFailure) -> RotationFailureReport {
+    let reason = failure.reason.as_ref().to_owned();
+    RotationFailureReport { step: failure.step.name(), at: failure.at, reason, rotator_message: None }
 }
 
 const fn result_name(result: RotationResult) -> &'static str {

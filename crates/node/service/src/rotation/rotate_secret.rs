@@ -8,6 +8,7 @@ use types::{ApiError, ErrorCode, Timestamp, VersionId};
 
 use super::messages::{RotationDescription, RotationOutput, RotationRulesDescription};
 use super::progress::resume_command;
+use super::retirement;
 use super::runtime::RotationState;
 use super::validate::{self, CancelRotateSecretRequest, RotateSecretRequest};
 use crate::pipeline::authorize::{Action, Authorized, Target};
@@ -37,6 +38,7 @@ impl Write for RotateSecret {
             function: request.function.clone(),
             rules: request.rules.as_ref().map_err(ApiError::clone)?.clone(),
             immediately: request.immediately,
+            retire_after_seconds: request.retire_after_seconds,
         });
         let function =
             request.function.as_deref().or_else(|| secret.rotation.as_ref().map(|rotation| &*rotation.function));
@@ -54,6 +56,13 @@ impl Write for RotateSecret {
             if function.is_built_in || !request.immediately {
                 authorize_rotation(&**request, secret, &request.token, ctx)?;
             }
+            if request.retire_after_seconds.is_some() {
+                retirement::must_be_able_to_retire(secret, arn, ctx)?;
+            }
+        }
+        let is_new = request.immediately && secret.version(&request.token).is_none();
+        if is_new && let Some(survey) = retirement::check_unused(secret, &request.consumers, ctx)? {
+            return Ok(survey);
         }
         // The error message promises "That rotation will be reattempted", so resume that rotation first.
         Ok(resume_command(secret, ctx).map_or(Plan::Propose(command), Plan::Prepare))

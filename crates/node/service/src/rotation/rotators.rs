@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use rotation::{Failure, Invocation, Purpose, Step};
 use rotators::{Config, Database, InvalidConfig, Kind, RotatorAllowlist};
@@ -14,12 +13,14 @@ use types::{AccountId, ApiError, ErrorCode, Namespace, SecretArn, StagingLabel, 
 use super::SecretStore;
 use super::functions::Function;
 use super::messages::{
-    BuiltInDescription, BuiltInInput, CreateRotatorInput, CreateRotatorOutput, DeleteRotatorInput, ListRotatorsInput,
-    ListRotatorsOutput, ListedRotator, RotatorDescription, TestRotatorInput, TestRotatorOutput,
+    BuiltInDescription, BuiltInInput, CreateRotatorInput, CreateRotatorOutput, DeleteRotatorInput,
+    GeneratorDescription, ListRotatorsInput, ListRotatorsOutput, ListedRotator, RotatorDescription, TestRotatorInput,
+    TestRotatorOutput,
 };
 use super::runtime::RotationState;
 use super::secret_store::NO_VALUE;
-use super::validate;
+use super::workers::{self, milliseconds};
+use super::{rotator_message, validate};
 use crate::pipeline::audit::RecordableInput;
 use crate::pipeline::authorize::{Action, Authorized, Object, SecretObject, Target, also_allowed, authorize};
 use crate::pipeline::caller::{Caller, ServiceResponse};
@@ -111,8 +112,14 @@ impl Write for CreateRotator {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
         let namespace = namespace_of(request.account, ctx)?;
         let invalid = |error: InvalidConfig| ApiError::new(ErrorCode::InvalidParameter, sentence(&error.to_string()));
-        // Building the rotator validates its configuration.
-        rotators::rotator(&request.config, None).map_err(invalid)?;
+        let mut config = request.config.clone();
+        if let Kind::Worker { identity } = &mut config.kind {
+            *identity = workers::resolve_identity(identity, namespace.account, ctx.state())?;
+            config.check().map_err(invalid)?;
+        } else {
+            // Building the rotator also validates its CA certificates.
+            rotators::rotator(&config, None).map_err(invalid)?;
+        }
         if let Kind::BuiltIn { reach, .. } = &request.config.kind {
             // Without this check, a caller could use master secrets that it may not read. A tenant's master secrets are
             // exempt: they are used by the tenant's own rotators and are never revealed.
@@ -128,13 +135,13 @@ impl Write for CreateRotator {
                 namespace,
                 name: request.name.clone(),
                 from: settings(current),
-                to: settings(&request.config),
+                to: settings(&config),
             })));
         }
         Ok(Plan::Propose(Command::CreateRotator(state::CreateRotator {
             namespace,
             name: request.name.clone(),
-            settings: settings(&request.config),
+            settings: settings(&config),
         })))
     }
 
@@ -208,7 +215,11 @@ pub(crate) async fn try_rotator<R: Replicated + 'static>(
         let Some(current) = secret.version_with_label(&StagingLabel::Current) else {
             return Ok(Err(NO_VALUE.to_owned()));
         };
-        Ok(try_function(pipeline, &function, secret, current).await.map_err(|failure| failure.message))
+        // The caller may read the secret, and therefore the rotator's own message.
+        Ok(try_function(pipeline, &function, secret, current).await.map_err(|failure| match &failure.rotator_message {
+            Some(message) => format!("{failure}. Its message: {}", rotator_message::displayable(message, secret, &ctx)),
+            None => failure.message,
+        }))
     }
     .await;
     record.end(result).await
@@ -233,6 +244,9 @@ pub(crate) async fn try_function<R: Replicated + 'static>(
         may_reset: false,
         purpose: Purpose::Test,
     };
+    if function.has_worker {
+        return workers::test(pipeline, &function.arn, &invocation).await;
+    }
     match tokio::time::timeout(timeout, function.rotator.invoke(&invocation, &store)).await {
         Ok(response) => response,
         Err(_) => Err(Failure::new(format_args!(
@@ -278,6 +292,8 @@ fn listed(rotator: &RegisteredRotator, secret_count: u64) -> ListedRotator {
         built_in: None,
         lambda_url: None,
         grpc_url: None,
+        generator: None,
+        worker: None,
         ca: settings.ca.clone(),
         timeout_ms: settings.timeout_ms,
         at_once: settings.at_once,
@@ -290,6 +306,11 @@ fn listed(rotator: &RegisteredRotator, secret_count: u64) -> ListedRotator {
         }
         RotatorKind::Lambda { url } => described.lambda_url = Some(url.clone()),
         RotatorKind::Grpc { url } => described.grpc_url = Some(url.clone()),
+        RotatorKind::Generator { format, length, key } => {
+            described.generator =
+                Some(GeneratorDescription { format: format.name(), length: *length, key: key.clone() });
+        }
+        RotatorKind::Worker { identity } => described.worker = Some(identity.clone()),
     }
     ListedRotator { arn: rotator.arn(), rotator: described, created: rotator.created, secret_count }
 }
@@ -300,6 +321,7 @@ fn built_in(database: state::Database, reach: state::RotatorAllowlist) -> BuiltI
             state::Database::Postgres => "postgres",
             state::Database::MySql => "mysql",
             state::Database::MongoDb => "mongodb",
+            state::Database::Redis => "redis",
         },
         allow_hosts: reach.hosts,
         allow_cidrs: reach.cidrs,
@@ -320,7 +342,7 @@ fn allow_loopback(built_in: &mut BuiltInInput) {
 }
 
 /// Validates a rotator name against the rules for Lambda function names.
-fn parse_rotator_name(name: Option<String>) -> Result<Arc<str>, ApiError> {
+pub(super) fn parse_rotator_name(name: Option<String>) -> Result<Arc<str>, ApiError> {
     let name = name.unwrap_or_default();
     let is_known = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
     if (1..=limits::ROTATOR_NAME_CHARS).contains(&name.len()) && name.chars().all(is_known) {
@@ -332,12 +354,12 @@ fn parse_rotator_name(name: Option<String>) -> Result<Arc<str>, ApiError> {
     )))
 }
 
-fn arn_of(namespace: &Namespace, name: &str) -> String {
+pub(super) fn arn_of(namespace: &Namespace, name: &str) -> String {
     let Namespace { account, region } = namespace;
     format!("arn:aws:lambda:{region}:{account}:function:{name}")
 }
 
-fn no_such_rotator(name: &str) -> ApiError {
+pub(super) fn no_such_rotator(name: &str) -> ApiError {
     ApiError::new(
         ErrorCode::ResourceNotFound,
         format!("The rotator {name} does not exist or cannot be loaded. See `conclave rotator list`."),
@@ -365,12 +387,17 @@ fn settings(config: &Config) -> RotatorSettings {
                 Database::Postgres => state::Database::Postgres,
                 Database::MySql => state::Database::MySql,
                 Database::MongoDb => state::Database::MongoDb,
+                Database::Redis => state::Database::Redis,
             },
             reach: reach(granted),
             tls_mode: *tls_mode,
         },
         Kind::Lambda { url } => RotatorKind::Lambda { url: url.as_str().into() },
         Kind::Grpc { url } => RotatorKind::Grpc { url: url.as_str().into() },
+        Kind::Generator { format, length, key } => {
+            RotatorKind::Generator { format: *format, length: *length, key: key.as_deref().map(Into::into) }
+        }
+        Kind::Worker { identity } => RotatorKind::Worker { identity: identity.as_str().into() },
     };
     RotatorSettings {
         kind,
@@ -378,8 +405,4 @@ fn settings(config: &Config) -> RotatorSettings {
         timeout_ms: milliseconds(config.timeout),
         at_once: config.at_once,
     }
-}
-
-fn milliseconds(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use super::RotationSettings;
 use super::functions::{RegisteredFunctions, RotationFunctions};
+use super::workers::queue::StepQueue;
 use crate::pipeline::audit::rotation_event::RotationEventKind;
 use crate::pipeline::egress::EgressPolicy;
 use crate::pipeline::live::Live;
@@ -12,6 +13,8 @@ use crate::pipeline::live::Live;
 /// State shared by the rotation operations and the engine.
 pub(crate) struct RotationState {
     pub(crate) functions: Arc<dyn RotationFunctions>,
+    /// The steps that wait for workers.
+    pub(crate) steps: Arc<StepQueue>,
     pub(crate) counters: Counters,
     /// True if rotators without their own network allowlist may connect to loopback addresses.
     pub(crate) allow_loopback: AtomicBool,
@@ -24,6 +27,7 @@ impl RotationState {
     pub(crate) fn new(functions: Arc<dyn RotationFunctions>) -> Self {
         Self {
             functions,
+            steps: Arc::default(),
             counters: Counters::default(),
             allow_loopback: AtomicBool::new(false),
             settings: Live::default(),
@@ -34,7 +38,8 @@ impl RotationState {
 
 impl Default for RotationState {
     fn default() -> Self {
-        Self::new(Arc::new(RegisteredFunctions::default()))
+        let steps = Arc::<StepQueue>::default();
+        Self { steps: steps.clone(), ..Self::new(Arc::new(RegisteredFunctions::new(steps))) }
     }
 }
 

@@ -9,7 +9,7 @@ use std::time::Instant;
 
 use consensus::{NoQuorum, Proposal, Published};
 use rotation::{Failure, RotationFuture, SecretStage, Step, Store};
-use state::{Command, Refusal, RotationJob, RotationTask, Secret, SecretUid, State};
+use state::{Command, Refusal, Retirement, RotationJob, RotationTask, Secret, SecretUid, State};
 use types::{ApiError, Plaintext, Principal, ProposalId, SecretArn, StagingLabel, ValueKind, VersionId, limits};
 
 use super::functions::Function;
@@ -47,6 +47,8 @@ pub(crate) struct SecretStore<R> {
     /// The version that was AWSCURRENT when the step started, if the step may reset its password. Pinned, so that a
     /// concurrent write cannot inherit that permission.
     resettable: Option<VersionId>,
+    /// For a retirement, the version whose credential is revoked.
+    retiring: Option<VersionId>,
     rotator_arn: Arc<str>,
     master_secrets: Vec<Arc<str>>,
 }
@@ -66,6 +68,17 @@ impl<R: Replicated + 'static> SecretStore<R> {
         Self { term: Some(term), goes_back, resettable, ..Self::for_trial(pipeline, secret, &job.token, function) }
     }
 
+    pub(super) fn for_retirement(
+        pipeline: Arc<Pipeline<R>>,
+        term: u64,
+        secret: &Secret,
+        retirement: &Retirement,
+        function: &Function,
+    ) -> Self {
+        let retiring = Some(retirement.version.clone());
+        Self { term: Some(term), retiring, ..Self::for_trial(pipeline, secret, &retirement.successor, function) }
+    }
+
     /// Creates a read-only store for testing a rotator with one version.
     pub(crate) fn for_trial(
         pipeline: Arc<Pipeline<R>>,
@@ -82,6 +95,7 @@ impl<R: Replicated + 'static> SecretStore<R> {
             token: token.clone(),
             goes_back: false,
             resettable: None,
+            retiring: None,
             rotator_arn: function.arn.clone(),
             master_secrets: function.master_secrets.clone(),
         }
@@ -186,6 +200,8 @@ impl<R: Replicated + 'static> SecretStore<R> {
             || self.resettable.as_ref().or_else(|| secret.version_with_label(&StagingLabel::Current)).cloned();
         let made = || Some(self.token.clone());
         match (which, self.goes_back) {
+            (SecretStage::Pending, _) if self.retiring.is_some() => None,
+            (SecretStage::Previous, _) if self.retiring.is_some() => self.retiring.clone(),
             (SecretStage::Pending, false) | (SecretStage::Current, true) => made(),
             (SecretStage::Current, false) | (SecretStage::Pending, true) => current(),
             (SecretStage::Previous, _) => secret.version_with_label(&StagingLabel::Previous).cloned(),
@@ -294,7 +310,13 @@ impl<R: Replicated + 'static> Store for SecretStore<R> {
                     && job.token == self.token
                     && (job.task == RotationTask::RollBack) == self.goes_back
             };
-            if !published.state.rotation_job(self.secret).is_some_and(is_it) {
+            let is_wanted = match &self.retiring {
+                Some(version) => {
+                    published.state.retirement(self.secret).is_some_and(|it| it.is_due() && it.version == *version)
+                }
+                None => published.state.rotation_job(self.secret).is_some_and(is_it),
+            };
+            if !is_wanted {
                 return Err(Failure::new(ROTATION_ENDED));
             }
             match self.pipeline.replicated.leading_term() {

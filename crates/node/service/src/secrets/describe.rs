@@ -1,7 +1,7 @@
 //! The DescribeSecret operation, and the secret description that it shares with listings.
 
 use policy::Effect;
-use state::{Secret, State};
+use state::Secret;
 use types::ApiError;
 
 use super::messages::{DescribeSecretInput, SecretDescription};
@@ -10,7 +10,7 @@ use super::{replication, usage};
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::use_case;
 use crate::pipeline::{Read, RequestContext};
-use crate::rotation::rotate_secret;
+use crate::rotation::{rotate_secret, status};
 
 use_case! {
     /// Reads a secret's metadata, even if the secret is scheduled for deletion.
@@ -28,7 +28,7 @@ impl Read for DescribeSecret {
 
 /// Describes a secret as DescribeSecret does.
 pub(super) fn describe_fully(secret: &Secret, ctx: &RequestContext<'_>) -> SecretDescription {
-    let mut description = describe(secret, ctx.state());
+    let mut description = describe(secret, ctx);
     description.replication_status = replication::describe(&secret.name, ctx.state().replication(secret));
     description.usage.dependents = usage::describe_dependents(secret, ctx);
     let policy = ctx.state().resource_policy_of(secret);
@@ -38,7 +38,8 @@ pub(super) fn describe_fully(secret: &Secret, ctx: &RequestContext<'_>) -> Secre
 }
 
 /// Describes a secret as listings do, without its replication status and the names of its dependents.
-pub(crate) fn describe(secret: &Secret, state: &State) -> SecretDescription {
+pub(crate) fn describe(secret: &Secret, ctx: &RequestContext<'_>) -> SecretDescription {
+    let state = ctx.state();
     // Start from the labels: a secret may have many versions, but few are labelled.
     let holders = secret.labels.iter().filter_map(|(_, holder)| secret.version(holder));
     let mut labelled: Vec<_> = holders.map(|entry| &entry.version).collect();
@@ -61,6 +62,8 @@ pub(crate) fn describe(secret: &Secret, state: &State) -> SecretDescription {
             .into_iter()
             .map(|version| (version.id.clone(), secret.stages_of(&version.id)))
             .collect(),
+        statuses: status::statuses(secret, state, ctx.now),
+        value_date: status::value_date(secret),
         usage: usage::summary(secret, state),
     }
 }

@@ -47,7 +47,7 @@ pub(super) fn open(
 }
 
 /// Like [`open`], without checking the caller's permissions. The value must not leave the node.
-pub(super) fn open_for_comparison(
+pub(crate) fn open_for_comparison(
     secret: &Secret,
     version: &Version,
     ctx: &RequestContext<'_>,
@@ -186,7 +186,7 @@ pub(super) fn authorize_key_assignment(
 
 /// Checks that the caller may decrypt a version's data key, and fails with AccessDenied otherwise. A deleted key passes
 /// this check; decryption itself then reports the failure.
-pub(super) fn may_decrypt(
+pub(crate) fn may_decrypt(
     key: KeyId,
     arn: &SecretArn,
     version: &VersionId,

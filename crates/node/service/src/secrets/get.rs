@@ -9,6 +9,7 @@ use super::validate::{self, GetSecretValueRequest};
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::use_case;
 use crate::pipeline::{Read, RequestContext};
+use crate::rotation::status::unfinished_step;
 
 use_case! {
     /// Reads the value of a version selected by ID or staging label. Defaults to the current version.
@@ -71,6 +72,7 @@ fn decrypt_version(
         version_id: version.id.clone(),
         version_stages: secret.stages_of(&version.id),
         created_date: version.created,
+        rotation_step: unfinished_step(secret, ctx.state()),
     }))
 }
 

@@ -46,7 +46,7 @@ impl Read for ListSecrets {
     async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         let listing = listing(&request, ctx, Lister::ListSecrets);
         let Page { secrets: found, mut ended_at } = walk(&listing, ctx).await?;
-        let mut secrets: Vec<_> = found.iter().map(|secret| describe(secret, ctx.state())).collect();
+        let mut secrets: Vec<_> = found.iter().map(|secret| describe(secret, ctx)).collect();
         let fitting = api::count_fitting(&secrets, limits::PAGE_BYTES);
         if fitting < secrets.len() {
             secrets.truncate(fitting);

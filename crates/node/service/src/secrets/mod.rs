@@ -13,7 +13,7 @@ pub(crate) mod describe;
 pub(crate) mod encryption;
 pub(crate) mod environments;
 pub(crate) mod expiring;
-mod exposure;
+pub(crate) mod exposure;
 mod fields;
 mod filter;
 pub(crate) mod folder;

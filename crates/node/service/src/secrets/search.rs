@@ -14,9 +14,11 @@ use std::sync::Arc;
 
 use api::console::SearchSecretsInput;
 use api::responses;
-use state::{NamespaceIndex, RotationResult, Secret, SecretUid, State};
+use state::{NamespaceIndex, Secret, SecretUid, State};
 use tasks::{FairPool, PoolLimits};
-use types::{AccountId, ApiError, ErrorCode, KeyId, Namespace, Region, SecretName, Steps, Timestamp, limits};
+use types::{
+    AccountId, ApiError, ErrorCode, KeyId, Namespace, Region, SecretName, SecretStatus, Steps, Timestamp, limits,
+};
 
 use crate::pipeline::authorize::name_ranges::NameRange;
 use crate::pipeline::authorize::visible::Visible;
@@ -27,7 +29,9 @@ use crate::pipeline::secret_keys::key_of;
 use crate::pipeline::validate::Constraints;
 use crate::pipeline::{Read, RequestContext};
 use crate::rotation::rotate_secret::describe as describe_rotation;
+use crate::rotation::status::{self, has_status};
 use crate::secrets::expiring::is_expiring;
+use crate::secrets::messages::status_names;
 use crate::secrets::usage::{has_dependents, last_read};
 use crate::secrets::walk::{COUNTED_ENTRIES, Cursor, Section, SortKey, Walk, folder_of};
 use crate::secrets::{key_of_current, name_bounds};
@@ -39,7 +43,8 @@ const FOLDERS: usize = 50;
 const PAGE_ENTRIES: i64 = 10_000;
 /// A listing by name counts the secrets in each folder only up to this total, because counting visits every name.
 const COUNTED_SECRETS: usize = 10_000;
-const STATES: [&str; 6] = ["rotating", "late", "failed", "not-rotating", "deleted", "expiring"];
+/// The states that are not [statuses](SecretStatus).
+const STATES: [&str; 5] = ["rotating", "late", "failed", "not-rotating", "deleted"];
 const ORDERS: [(&str, Order); 5] = [
     ("name", Order::Name),
     ("created", Order::Created),
@@ -78,7 +83,8 @@ pub(crate) struct Search {
     tags: Vec<String>,
     names: Option<Vec<SecretName>>,
     key: Option<String>,
-    state: Option<&'static str>,
+    /// Any of these must apply, unless there are none.
+    states: Vec<&'static str>,
     unread_days: Option<u32>,
     order: Order,
     pub(super) size: usize,
@@ -155,7 +161,7 @@ pub(crate) fn parse(input: SearchSecretsInput, _: &Namespace) -> Result<Search, 
         // An invalid name matches no secret.
         names: (!names.is_empty()).then(|| names.iter().filter_map(|name| SecretName::parse(name).ok()).collect()),
         key,
-        state: constraints.one_of("state", input.state.as_deref(), &STATES.map(|state| (state, state))),
+        states: parse_states(input.state.as_deref(), &mut constraints),
         unread_days: constraints
             .number("unreadDays", input.unread_days, 1..=36_500)
             .and_then(|days| days.try_into().ok()),
@@ -172,6 +178,14 @@ pub(crate) fn parse(input: SearchSecretsInput, _: &Namespace) -> Result<Search, 
         return Err(ApiError::validation("A listing of children accepts no page token, and no filter but the prefix."));
     }
     Ok(search)
+}
+
+fn parse_states(given: Option<&str>, constraints: &mut Constraints) -> Vec<&'static str> {
+    let known = STATES.into_iter().chain(SecretStatus::ALL.map(SecretStatus::name));
+    let known: Vec<_> = known.map(|state| (state, state)).collect();
+    // More entries than there are states must repeat one. The rest then fails as a single entry.
+    let given = given.into_iter().flat_map(|given| given.splitn(known.len(), ','));
+    given.filter_map(|state| constraints.one_of("state", Some(state), &known)).collect()
 }
 
 impl Read for SearchSecrets {
@@ -226,12 +240,12 @@ struct Accessible {
 impl Search {
     /// Returns whether there is a filter other than the prefix.
     fn has_filters(&self) -> bool {
-        let Self { words, tags, names, key, state, unread_days, .. } = self;
+        let Self { words, tags, names, key, states, unread_days, .. } = self;
         !words.is_empty()
             || !tags.is_empty()
             || names.is_some()
             || key.is_some()
-            || state.is_some()
+            || !states.is_empty()
             || unread_days.is_some()
     }
 
@@ -425,6 +439,7 @@ impl Search {
                 || tags().any(|tag| has(&tag.key, word) || has(&tag.value, word))
                 || (word.contains('=') && tags().any(|tag| has_pair(&tag.key, &tag.value, word)))
                 || (word.starts_with("arn:") && secret.arn.as_str().starts_with(word.as_str()))
+                || secret.rotation.as_ref().is_some_and(|rotation| rotation.enabled && *rotation.function == **word)
         };
         // A tag key may itself contain an equals sign.
         let has_tag = |wanted: &String| {
@@ -435,15 +450,16 @@ impl Search {
                     .is_some_and(|rest| rest.is_empty() || rest.strip_prefix('=') == Some(&tag.value))
             })
         };
-        let is_in = |wanted: &str| match (wanted, rotation_state(secret, state, now)) {
-            ("deleted", _) => secret.is_scheduled_for_deletion(),
-            ("expiring", _) => {
+        let is_in = |wanted: &&str| match (*wanted, SecretStatus::from_name(wanted)) {
+            (_, Some(SecretStatus::Expiring)) => {
                 let verdict = is_expiring(secret, now);
                 steps.take(STEPS_PER_TAG * tags().count() as u64 + verdict.map_or(0, |_| STEPS_PER_DATE));
                 verdict == Some(true)
             }
-            ("rotating", found) => found != "not-rotating",
-            (_, found) => found == wanted,
+            (_, Some(status)) => has_status(secret, status, state, now),
+            ("deleted", None) => secret.is_scheduled_for_deletion(),
+            ("rotating", None) => rotation_state(secret, state, now) != "not-rotating",
+            (_, None) => rotation_state(secret, state, now) == *wanted,
         };
         // Only the day of the last access is recorded, not the time.
         let is_unread = |days: u32| {
@@ -459,7 +475,7 @@ impl Search {
             && self.words.iter().all(has_word)
             && self.tags.iter().all(has_tag)
             && self.unread_days.is_none_or(is_unread)
-            && self.state.is_none_or(is_in)
+            && (self.states.is_empty() || self.states.iter().any(is_in))
             && self.key.as_ref().is_none_or(uses_key)
     }
 }
@@ -476,13 +492,18 @@ fn has(text: &str, word: &str, steps: &Steps) -> bool {
     is_found
 }
 
+/// Summarizes the statuses of a secret's rotation in one word.
 fn rotation_state(secret: &Secret, state: &State, now: Timestamp) -> &'static str {
-    let Some(rotation) = describe_rotation(secret).filter(|rotation| rotation.enabled) else { return "not-rotating" };
-    let job = state.rotation_job(secret.uid);
-    if job.is_some_and(|job| job.ended.map_or(job.failures > 0, |(_, result)| result == RotationResult::Failed)) {
-        return "failed";
+    let has = |status| has_status(secret, status, state, now);
+    if secret.rotation.as_ref().is_none_or(|rotation| !rotation.enabled) {
+        "not-rotating"
+    } else if has(SecretStatus::Failing) || has(SecretStatus::HalfApplied) || status::has_failed_test(secret, state) {
+        "failed"
+    } else if has(SecretStatus::Overdue) {
+        "late"
+    } else {
+        "rotating"
     }
-    if rotation.next_rotation_date.is_some_and(|due| due < now) { "late" } else { "rotating" }
 }
 
 /// Returns the entries of the name index that start with `prefix`, in order.
@@ -547,6 +568,9 @@ pub(crate) struct Row {
     next_rotation: Option<Timestamp>,
     rotation_state: &'static str,
     primary_region: Option<Region>,
+    statuses: Vec<SecretStatus>,
+    last_rotated: Option<Timestamp>,
+    retired: Option<Timestamp>,
 }
 
 impl Row {
@@ -558,6 +582,9 @@ impl Row {
             next_rotation: describe_rotation(secret).and_then(|rotation| rotation.next_rotation_date),
             rotation_state: rotation_state(secret, state, now),
             primary_region: state.primary_region(secret).filter(|_| state.is_replica(secret)).cloned(),
+            statuses: status::statuses(secret, state, now),
+            last_rotated: status::last_rotated(secret, state),
+            retired: state.retirement(status::primary_of(secret, state).uid).and_then(|retirement| retirement.retired),
         }
     }
 }
@@ -587,5 +614,11 @@ responses! {
         "RotationState": row.rotation_state,
         "PrimaryRegion": row.primary_region,
         "HasDependents": row.has_dependents.then_some(true),
+        "Arn": row.secret.arn,
+        "Statuses": status_names(&row.statuses),
+        "ValueDate": status::value_date(&row.secret),
+        "Rotator": row.secret.rotation.as_ref().and_then(|rotation| rotation.function.rsplit(':').next()),
+        "LastRotatedDate": row.last_rotated,
+        "RetiredDate": row.retired,
     }
 }

@@ -16,12 +16,13 @@ mod maintenance;
 mod membership;
 pub(crate) mod peer_server;
 mod read_write;
+pub(crate) mod service_calls;
 mod settings;
 mod start;
 mod status;
 mod upgrade;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use openraft::async_runtime::watch::WatchReceiver;
 use storage::log::LogOptions;
@@ -48,6 +49,7 @@ use crate::protocol::status::Reporter;
 use crate::protocol::trust::TrustUpdater;
 use crate::protocol::write::Writes;
 use crate::replica::peer_server::PeerService;
+use crate::replica::service_calls::ServiceCalls;
 
 /// Log size and retention settings.
 #[derive(Clone, Copy, Debug, Default)]
@@ -83,6 +85,8 @@ pub(crate) struct ReplicaCore {
     pub(crate) backups: Arc<Backups>,
     pub(crate) upgrades: Arc<Upgrades>,
     pub(crate) cleanup: Arc<Cleanup>,
+    /// Unset until the node's service has started.
+    service_calls: OnceLock<Box<dyn ServiceCalls>>,
 }
 
 impl std::fmt::Debug for Replica {

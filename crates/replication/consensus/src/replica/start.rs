@@ -1,7 +1,7 @@
 //! Opens the stores, starts Raft and assembles the parts of a replica.
 
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 use storage::LogCodec;
@@ -191,6 +191,7 @@ impl Replica {
             backups,
             upgrades,
             cleanup,
+            service_calls: OnceLock::new(),
         });
         inner.epoch_check.check_epoch_if_sole_voter().await;
         background::spawn_queues(&inner, queued, waiting);

@@ -204,9 +204,11 @@ impl State {
             if to < Level::FLOOR {
                 self.replay_old_revert(from, to)?;
             } else if !self.records_above(to).is_empty() {
-                // A revert never discards a record. The proposer checks again, and names the records.
+                // A revert never discards configuration or unfinished work. The proposer checks again, and names the records.
                 return Err(Refusal::Conflict);
             }
+            self.downgrade_retirements(to);
+            self.downgrade_rotator_messages(to);
             // Stored outcomes may have variants that the lower level cannot represent.
             self.proposals.evict_all();
         }

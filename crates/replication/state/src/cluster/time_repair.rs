@@ -16,6 +16,7 @@ use crate::iam::{MfaDevice, STEP_MS, lockout_duration};
 use crate::kms::{EncryptionKey, KeyState};
 use crate::outcome::{Applied, Outcome, Refusal};
 use crate::rotation::job::RotationJob;
+use crate::rotation::retirement::Retirement;
 use crate::secrets::secret::Deletion;
 use crate::state::State;
 use crate::store::builder::{StateBuilder, UnexpectedRecord};
@@ -79,6 +80,7 @@ impl Present {
             Record::MfaDevice(device) => self.rewind_mfa_device(Arc::make_mut(device)),
             Record::Join(join) => self.rewind_join(Arc::make_mut(join)),
             Record::RotationJob(job) => self.rewind_job(Arc::make_mut(job)),
+            Record::Retirement(retirement) => self.rewind_retirement(Arc::make_mut(retirement)),
             Record::PastRotations(past) => Arc::make_mut(past).jobs.iter_mut().for_each(|job| self.rewind_job(job)),
             Record::AccessKey(key) => self.cap([&mut Arc::make_mut(key).created]),
             Record::Binding(binding) => self.cap([&mut Arc::make_mut(binding).created]),
@@ -223,6 +225,15 @@ impl Present {
         self.cap(job.done.iter_mut().map(|done| &mut done.at));
         self.cap(job.last_failure.as_mut().map(|failure| &mut failure.at));
         self.cap(job.ended.as_mut().map(|(at, _)| at));
+    }
+
+    fn rewind_retirement(self, retirement: &mut Retirement) {
+        if let Some(deadline) = &mut retirement.deadline {
+            let delay = deadline.since(retirement.began);
+            self.cap_deadline(deadline, delay);
+        }
+        self.cap(retirement.retired.iter_mut().chain([&mut retirement.began]));
+        self.cap(retirement.last_failure.as_mut().map(|failure| &mut failure.at));
     }
 
     /// Ends a lockout that began in the future. The failures still count toward the next one.

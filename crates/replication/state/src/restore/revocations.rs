@@ -175,6 +175,9 @@ impl<'a> RestoreMerge<'a> {
                 self.records_of_restored_secrets(&self.earlier.replicas.by_uid, |replica| replica.primary)
             }
             RecordKind::RotationJob => self.records_of_restored_secrets(&self.earlier.rotations.jobs, |job| job.secret),
+            RecordKind::Retirement => {
+                self.records_of_restored_secrets(&self.earlier.rotations.retirements, |retirement| retirement.secret)
+            }
             RecordKind::PastRotations => {
                 self.records_of_restored_secrets(&self.earlier.past_rotations, |past| past.secret)
             }

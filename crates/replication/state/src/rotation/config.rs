@@ -18,6 +18,7 @@ use crate::outcome::{Applied, Outcome};
 use crate::refusals::{no_rotation_function, rotation_is_incomplete, rotation_token_in_use};
 use crate::restore::passwords;
 use crate::rotation::job::{RotationJob, RotationTask};
+use crate::rotation::retirement;
 use crate::secrets::labels::{self, Labels};
 use crate::secrets::secret::Secret;
 use crate::state::State;
@@ -46,6 +47,8 @@ pub struct Rotation {
     pub function_since: Option<u64>,
     /// The version whose rotation [may reset the password](State::may_reset_password).
     pub reset_token: Option<VersionId>,
+    /// How long a rotation keeps the previous credential valid at most. `None` selects the rotator's default.
+    pub retire_after_seconds: Option<u32>,
 }
 
 /// A rotation schedule, already validated by the proposer.
@@ -78,6 +81,8 @@ pub struct RotateSecret {
     pub rules: Option<RotationRules>,
     /// Whether to start a rotation now.
     pub immediately: bool,
+    /// `None` keeps the current [delay](Rotation::retire_after_seconds).
+    pub retire_after_seconds: Option<u32>,
 }
 
 /// Disables rotation for a secret.
@@ -89,7 +94,19 @@ pub struct CancelRotateSecret {
 
 debug_as_name!(RotateSecret, CancelRotateSecret);
 
+impl RotateSecret {
+    pub(crate) const fn level(&self) -> Level {
+        if self.retire_after_seconds.is_some() { retirement::SINCE } else { Level::FIRST }
+    }
+}
+
 impl Rotation {
+    /// Returns the level that the configuration requires. Canceling the rotation allows a revert.
+    pub(crate) const fn level(&self) -> Level {
+        let is_used = self.enabled || self.disabled_by_deletion;
+        if is_used && self.retire_after_seconds.is_some() { retirement::SINCE } else { Level::FIRST }
+    }
+
     /// As on AWS, a deletion disables rotation.
     pub(crate) fn after_deletion(&self, level: Level) -> Self {
         let since = if self.rules.is_some() { DELETION_NOTED_SINCE } else { Level(8) };
@@ -141,7 +158,7 @@ impl State {
     }
 
     pub(crate) fn rotate_secret(&mut self, command: RotateSecret) -> Outcome {
-        let RotateSecret { target, token, function, rules, immediately } = command;
+        let RotateSecret { target, token, function, rules, immediately, retire_after_seconds } = command;
         let secret = self.live_secret(&target)?;
         if immediately && secret.version(&token).is_some() {
             // This is a retry, unless rotation was never configured. The original rotation may have finished by now.
@@ -161,6 +178,7 @@ impl State {
         let is_so = |now: &Arc<Rotation>| {
             function.as_ref().is_none_or(|function| *function == now.function)
                 && rules.as_ref().is_none_or(|rules| now.rules.as_ref() == Some(rules))
+                && retire_after_seconds.is_none_or(|seconds| now.retire_after_seconds == Some(seconds))
         };
         if !immediately
             && self.rotations.jobs.get(&secret.uid).is_some_and(tests)
@@ -194,6 +212,7 @@ impl State {
             function,
             function_since,
             reset_token,
+            retire_after_seconds: retire_after_seconds.or_else(|| before?.retire_after_seconds),
             counted_from: unchanged.map_or(self.stamped, |rotation| rotation.counted_from),
             last_rotated: before.and_then(|rotation| rotation.last_rotated),
             rules,
@@ -227,11 +246,13 @@ impl State {
         let secret = self.live_secret(&command.target)?;
         let Some(rotation) = secret.rotation.as_deref() else { return Ok(written(secret, None)) };
         let applied: Applied = written(secret, secret.pending_rotation().cloned());
+        let uid = secret.uid;
         if rotation.enabled || rotation.disabled_by_deletion {
             let cancelled = Rotation { enabled: false, disabled_by_deletion: false, ..rotation.clone() };
             let next = Secret { rotation: Some(Arc::new(cancelled)), ..secret.as_ref().clone() };
             self.change(next);
         }
+        self.abandon_failing_retirement(uid);
         Ok(applied)
     }
 

@@ -21,9 +21,10 @@ use crate::outcome::{Outcome, Refusal};
 use crate::restore::effects::Effect;
 use crate::restore::passwords;
 use crate::rotation::config::Rotation;
+use crate::rotation::retirement::{self, Retirement, RetirementReason};
 use crate::rotation::rotator::RegisteredRotator;
 use crate::secrets::labels;
-use crate::secrets::secret::{Secret, SecretUid, Version, VersionEntry};
+use crate::secrets::secret::{SealedValue, Secret, SecretUid, Version, VersionEntry};
 use crate::state::State;
 use crate::store::record::{RecordKey, RecordKind};
 use crate::store::table::{Check, Stored, Table, ensure};
@@ -86,6 +87,8 @@ pub struct RotationFailure {
     pub at: Timestamp,
     /// Never contains a secret value.
     pub reason: Arc<str>,
+    /// The rotator's own explanation, which only those who may read the secret can see. Past rotations do not retain it.
+    pub message: Option<SealedValue>,
 }
 
 /// A secret's current or most recent rotation. Each secret has at most one.
@@ -145,6 +148,11 @@ impl RotationJob {
             matches!(self.ended, None | Some((_, RotationResult::Succeeded | RotationResult::RolledBack)));
         let is_current = secret.version_with_label(&StagingLabel::Current) == Some(&self.token);
         self.is_set && !has_its_place && !is_current && secret.version(&self.token).is_some()
+    }
+
+    pub(crate) fn without_message(&self) -> Self {
+        let last_failure = self.last_failure.clone().map(|failure| RotationFailure { message: None, ..failure });
+        Self { last_failure, ..self.clone() }
     }
 
     const fn failed_or_cancelled(&self) -> bool {
@@ -210,6 +218,8 @@ pub enum RotationChange {
         step: RotationStep,
         /// Never contains a secret value.
         reason: Arc<str>,
+        /// See [`RotationFailure::message`].
+        message: Option<SealedValue>,
         /// When to retry, or `None` to give up.
         retry_at: Option<Timestamp>,
     },
@@ -221,6 +231,10 @@ pub enum RotationChange {
     AllowReset,
     /// The AWSPENDING version must not be applied. It loses its label, and the job ends before its first step.
     Discard,
+    /// The rotation has left the credential in AWSPREVIOUS valid.
+    KeepPrevious,
+    /// The credential that the rotation replaced must be revoked now.
+    Retire(RetirementReason),
 }
 
 debug_as_name!(ChangeRotation);
@@ -229,7 +243,11 @@ impl ChangeRotation {
     pub(crate) const fn level(&self) -> Level {
         match self.change {
             RotationChange::AllowReset => passwords::SINCE,
-            RotationChange::Discard => Level(8),
+            RotationChange::Discard | RotationChange::Failed { message: Some(_), .. } => Level(8),
+            RotationChange::KeepPrevious
+            | RotationChange::Retire(_)
+            | RotationChange::Done(RotationStep::RetireSecret)
+            | RotationChange::Failed { step: RotationStep::RetireSecret, .. } => retirement::SINCE,
             _ => Level::FIRST,
         }
     }
@@ -242,6 +260,7 @@ pub struct Rotations {
     pub(crate) configured: OrdMap<SecretUid, Arc<Rotation>>,
     /// The current or most recent job of each secret that has had one.
     pub(crate) jobs: Table<RotationJob>,
+    pub(crate) retirements: Table<Retirement>,
     pub(crate) rotators: Table<RegisteredRotator>,
     /// The rotators that may use each master secret, by its ARN, in key order. Derived, not persisted.
     pub(crate) by_master: OrdMap<Arc<str>, Vec<<RegisteredRotator as Stored>::Key>>,
@@ -255,7 +274,8 @@ impl Rotations {
         let configured = earlier.configured.diff(&self.configured).map(|item| key_of(&item));
         let jobs = earlier.jobs.diff(&self.jobs).map(|item| key_of(&item));
         let by_rotators = (!self.rotators.ptr_eq(&earlier.rotators)).then(|| self.jobs.keys().copied());
-        configured.chain(jobs).chain(by_rotators.into_iter().flatten())
+        let retirements = earlier.retirements.diff(&self.retirements).map(|item| key_of(&item));
+        configured.chain(jobs).chain(retirements).chain(by_rotators.into_iter().flatten())
     }
 
     /// Returns a secret's rotation configuration if it rotates automatically.
@@ -304,8 +324,13 @@ impl State {
         match change {
             RotationChange::Begin { counted_from, until } => self.begin_rotation(&secret, token, counted_from, until),
             RotationChange::Sample => self.create_test_version(&secret, &token),
+            RotationChange::Done(RotationStep::RetireSecret) => self.retirement_done(&secret, token),
             RotationChange::Done(step) => self.step_done(&secret, &token, step),
-            RotationChange::Failed { step, reason, retry_at } => {
+            RotationChange::Failed { step, reason, message, retry_at } => {
+                let failure = RotationFailure { step, at: self.stamped, reason, message };
+                if step == RotationStep::RetireSecret {
+                    return self.retirement_failed(&secret, token, failure, retry_at);
+                }
                 let mut job = self.job_at(&secret, &token, step)?;
                 job.failures = job.failures.saturating_add(1);
                 job.retry_at = retry_at;
@@ -313,7 +338,7 @@ impl State {
                     // A concurrent rotation step may have overwritten the value on the service, so set it again.
                     job.step = RotationStep::SetSecret;
                 }
-                job.last_failure = Some(RotationFailure { step, at: self.stamped, reason });
+                job.last_failure = Some(failure);
                 if retry_at.is_some() {
                     self.put_job(job);
                 } else {
@@ -324,6 +349,8 @@ impl State {
             RotationChange::Retry => self.retry(&secret, token),
             RotationChange::RollBack => self.roll_back(&secret, token),
             RotationChange::AllowReset => self.allow_password_reset(&secret, token),
+            RotationChange::KeepPrevious => self.keep_previous(&secret, token),
+            RotationChange::Retire(reason) => self.retire(&secret, token, reason),
             RotationChange::Discard => {
                 let job = self.job_at(&secret, &token, RotationStep::CreateSecret)?;
                 let job = RotationJob { task: RotationTask::RollBack, is_set: false, ..job };
@@ -374,7 +401,7 @@ impl State {
             Err(Refusal::Api(error)) => {
                 // No caller is waiting for the result. The rotation is retried in the next window.
                 let reason = error.message.into_owned().into();
-                job.last_failure = Some(RotationFailure { step: job.step, at: self.stamped, reason });
+                job.last_failure = Some(RotationFailure { step: job.step, at: self.stamped, reason, message: None });
                 job.ended = Some((self.stamped, RotationResult::Failed));
                 self.put_job(job);
                 Ok(written(secret, None))
@@ -600,7 +627,16 @@ impl State {
     pub(crate) fn remove_rotation_state(&mut self, secret: SecretUid) {
         self.rotations.configured.remove(&secret);
         self.rotations.jobs.remove(&secret);
+        self.rotations.retirements.remove(&secret);
         self.past_rotations.remove(&secret);
+    }
+
+    /// Drops the rotators' own messages if `level` cannot store them.
+    pub(crate) fn downgrade_rotator_messages(&mut self, level: Level) {
+        let has_message = |job: &&Arc<RotationJob>| job.last_failure.as_ref().is_some_and(|it| it.message.is_some());
+        for job in self.rotations.jobs.clone().values().filter(|_| level < Level(8)).filter(has_message) {
+            self.rotations.jobs.put(job.without_message());
+        }
     }
 
     /// Checks that every entry in the automatic rotation index matches its secret.

@@ -8,7 +8,6 @@ use types::VersionId;
 
 use crate::cluster::level::Level;
 use crate::rotation::job::{RotationResult, RotationTask};
-use crate::rotation::rotator::RotatorKind;
 use crate::secrets::provenance::CLUSTER_AUTHOR;
 use crate::secrets::secret::{Secret, Version};
 use crate::state::State;
@@ -47,7 +46,7 @@ impl State {
 
     fn is_restricted_rotator(&self, secret: &Secret, function: &str) -> bool {
         let rotator = self.rotator(&secret.namespace, function).filter(|_| self.level() >= SINCE);
-        rotator.is_some_and(|rotator| matches!(rotator.settings.kind, RotatorKind::BuiltIn { .. }))
+        rotator.is_some_and(|rotator| rotator.settings.kind.is_built_in())
     }
 
     /// Returns whether the cluster created `version` for a job that has not finished, and no rotation has succeeded

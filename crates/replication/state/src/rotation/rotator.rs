@@ -3,13 +3,15 @@
 //! The hosts that a built-in rotator may connect to are stored here and never in a secret: permission to write a secret
 //! must not let a caller choose which hosts the cluster connects to.
 
+use std::mem::discriminant;
 use std::sync::Arc;
 
-use types::{AccountId, ApiError, ErrorCode, Namespace, SecretArn, Timestamp, TlsMode, limits};
+use types::{AccountId, ApiError, ErrorCode, GeneratedFormat, Namespace, SecretArn, Timestamp, TlsMode, limits};
 
 use crate::cluster::level::Level;
 use crate::outcome::{Applied, Outcome, Refusal};
 use crate::rotation::job::Rotations;
+use crate::rotation::retirement;
 use crate::state::State;
 use crate::store::table::{Check, Stored, ensure};
 
@@ -49,6 +51,16 @@ pub enum RotatorKind {
     Lambda { url: Arc<str> },
     /// A service that implements `conclave.rotator.v1`.
     Grpc { url: Arc<str> },
+    /// Generates random values.
+    Generator {
+        format: GeneratedFormat,
+        /// In characters, or `None` for the default.
+        length: Option<u32>,
+        /// The key to replace in a JSON object, or `None` to replace the whole value.
+        key: Option<Arc<str>>,
+    },
+    /// A program that claims the steps. `identity` is `user/NAME` or `role/NAME`, in the rotator's account.
+    Worker { identity: Arc<str> },
 }
 
 /// The databases that have a built-in rotator.
@@ -60,6 +72,8 @@ pub enum Database {
     MySql,
     /// MongoDB and DocumentDB.
     MongoDb,
+    /// Redis and Valkey.
+    Redis,
 }
 
 /// The hosts, users and secrets that a built-in rotator may use.
@@ -102,12 +116,37 @@ pub struct DeleteRotator {
 
 debug_as_name!(RegisteredRotator, RotatorSettings, RotatorKind, CreateRotator, UpdateRotator, DeleteRotator);
 
+impl CreateRotator {
+    pub(crate) const fn level(&self) -> Level {
+        self.settings.kind.level()
+    }
+}
+
+impl UpdateRotator {
+    pub(crate) fn level(&self) -> Level {
+        Level(6).max(self.from.kind.level()).max(self.to.kind.level())
+    }
+}
+
 impl RotatorKind {
+    /// Returns whether the cluster itself reads and writes the secret for this rotator.
+    pub const fn is_built_in(&self) -> bool {
+        matches!(self, Self::BuiltIn { .. } | Self::Generator { .. })
+    }
+
+    /// Returns whether every rotation leaves the previous credential valid until it is retired.
+    pub const fn always_retires(&self) -> bool {
+        matches!(self, Self::BuiltIn { database: Database::Redis, .. } | Self::Generator { .. } | Self::Worker { .. })
+    }
+
+    const fn level(&self) -> Level {
+        if self.always_retires() { retirement::SINCE } else { Level::FIRST }
+    }
+
     fn has_type_of(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::BuiltIn { database, .. }, Self::BuiltIn { database: other, .. }) => database == other,
-            (Self::Lambda { .. }, Self::Lambda { .. }) | (Self::Grpc { .. }, Self::Grpc { .. }) => true,
-            _ => false,
+            _ => discriminant(self) == discriminant(other),
         }
     }
 }
@@ -123,7 +162,7 @@ impl RegisteredRotator {
     pub fn master_secrets(&self) -> &[Arc<str>] {
         match &self.settings.kind {
             RotatorKind::BuiltIn { reach, .. } => &reach.master_secrets,
-            RotatorKind::Lambda { .. } | RotatorKind::Grpc { .. } => &[],
+            _ => &[],
         }
     }
 }
@@ -260,7 +299,7 @@ impl Stored for RegisteredRotator {
     }
 
     fn level(&self) -> Level {
-        Level::FIRST
+        self.settings.kind.level()
     }
 
     fn check(&self, state: &State) -> Check {

@@ -78,7 +78,7 @@ impl State {
         };
         let before = self.past_rotations(next.secret);
         let retained = &before[before.len().saturating_sub(limits::PAST_ROTATIONS - 1)..];
-        let jobs = retained.iter().chain([last.as_ref()]).cloned().collect();
+        let jobs = retained.iter().cloned().chain([last.without_message()]).collect();
         self.past_rotations.put(PastRotations { secret: next.secret, jobs });
     }
 

@@ -114,8 +114,8 @@ pub struct SecretDetails {
 
 impl Secret {
     /// Returns the level that the secret and its versions require. A revert below it is refused while the secret exists.
-    pub(crate) const fn level(&self) -> Level {
-        Level::FIRST
+    pub(crate) fn level(&self) -> Level {
+        self.rotation.as_ref().map_or(Level::FIRST, |rotation| rotation.level())
     }
 }
 

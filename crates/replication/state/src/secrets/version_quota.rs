@@ -22,6 +22,7 @@ impl State {
         let removable = |version: &Version| {
             self.time.since(before.unused_since(version)) > limits::MIN_VERSION_RETENTION
                 && labels.iter().all(|(_, holder)| *holder != version.id)
+                && !self.is_retiring(before.uid, &version.id)
         };
         secret.versions.retain(|entry| {
             let goes = excess > 0 && removable(&entry.version);
@@ -40,7 +41,8 @@ impl State {
         }
         // This state may be slightly older than the one that rejected the write.
         let excess = (secret.versions.len() + 1).saturating_sub(max).max(1);
-        let removable = secret.versions.iter().filter(|entry| !secret.is_labelled(&entry.version.id));
+        let is_needed = |id| secret.is_labelled(id) || self.is_retiring(secret.uid, id);
+        let removable = secret.versions.iter().filter(|entry| !is_needed(&entry.version.id));
         let mut dates: Vec<_> = removable.map(|entry| secret.unused_since(&entry.version)).collect();
         dates.sort_unstable();
         let last = dates.get(excess - 1)?;

@@ -31,6 +31,7 @@ use crate::kms::{Alias, DestroyedKey, EncryptionKey, Grant, RewrapJob};
 use crate::proposal_results::ProposalResult;
 use crate::restore::epoch::LastRestore;
 use crate::rotation::job::RotationJob;
+use crate::rotation::retirement::Retirement;
 use crate::rotation::rotator::RegisteredRotator;
 use crate::secrets::change_history::{GoneSecret, History};
 use crate::secrets::provenance::PastRotations;
@@ -211,6 +212,8 @@ records! {
         Rotator(RegisteredRotator) = 35 in rotations.rotators, Allocated, Newest;
         /// A secret's current or most recent rotation.
         RotationJob(RotationJob) = 36 in rotations.jobs, Derived, Chosen;
+        /// The credential that a secret's last rotation left valid.
+        Retirement(Retirement) = 37 in rotations.retirements, Derived, Chosen;
         TrailAnchors(TrailAnchors) = 40 in trails, Derived, Newest;
         /// The change history that watches resume from. At most one exists.
         History(History) = 45 in changes.history, Derived, Neither;

@@ -151,6 +151,7 @@ fn payer(state: &State, record: &Record) -> Option<Payer> {
         Record::Secret(record) => Data(record.secret.namespace.account),
         Record::Replica(replica) => Data(of_secret(replica.primary)?),
         Record::RotationJob(job) => Data(of_secret(job.secret)?),
+        Record::Retirement(retirement) => Data(of_secret(retirement.secret)?),
         Record::PastRotations(past) => Data(of_secret(past.secret)?),
         Record::Alias(alias) => Data(alias.namespace.account),
         Record::Rotator(rotator) => Data(rotator.namespace.account),

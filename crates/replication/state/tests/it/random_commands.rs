@@ -195,7 +195,7 @@ fn rotation_change() -> impl Strategy<Value = RotationChange> {
         1 => Just(RotationChange::Sample),
         6 => step().prop_map(RotationChange::Done),
         1 => (step(), prop::option::of(Just(START)))
-            .prop_map(|(step, retry_at)| RotationChange::Failed { step, reason: "why".into(), retry_at }),
+            .prop_map(|(step, retry_at)| RotationChange::Failed { step, reason: "why".into(), message: None, retry_at }),
         1 => Just(RotationChange::Retry),
         1 => Just(RotationChange::RollBack),
         1 => Just(RotationChange::AllowReset),
@@ -356,6 +356,7 @@ impl World {
                     rules: days
                         .map(|days| RotationRules { schedule: RotationSchedule::AfterDays(days), duration: None }),
                     immediately,
+                    retire_after_seconds: None,
                 };
                 self.apply(self.envelope(Command::RotateSecret(command)));
             }

@@ -105,10 +105,11 @@ fn purges_and_rotations_wait_for_resume() {
         function: Some(FUNCTION.into()),
         rules: Some(RotationRules { schedule: RotationSchedule::AfterDays(30), duration: None }),
         immediately: false,
+        retire_after_seconds: None,
     }))
     .unwrap();
     let step = RotationStep::TestSecret;
-    let test_ended = RotationChange::Failed { step, reason: "no answer".into(), retry_at: None };
+    let test_ended = RotationChange::Failed { step, reason: "no answer".into(), message: None, retry_at: None };
     let target = node.secret("a").arn.clone();
     let change = |change, token| Command::ChangeRotation(ChangeRotation { target: target.clone(), token, change });
     node.run(change(test_ended, token("r"))).unwrap();
@@ -235,9 +236,21 @@ fn fail_to_rotate(node: &mut Node, secret: &str, version: &str) {
     let function = Some(FUNCTION.into());
     let immediately = false;
     let rules = Some(RotationRules { schedule: RotationSchedule::AfterDays(30), duration: None });
-    let rotation = RotateSecret { target: target.clone(), token: token.clone(), function, rules, immediately };
+    let rotation = RotateSecret {
+        target: target.clone(),
+        token: token.clone(),
+        function,
+        rules,
+        immediately,
+        retire_after_seconds: None,
+    };
     node.run(Command::RotateSecret(rotation)).unwrap();
-    let change = RotationChange::Failed { step: RotationStep::TestSecret, reason: "no answer".into(), retry_at: None };
+    let change = RotationChange::Failed {
+        step: RotationStep::TestSecret,
+        reason: "no answer".into(),
+        message: None,
+        retry_at: None,
+    };
     node.run(Command::ChangeRotation(ChangeRotation { target, token, change })).unwrap();
     node.pass(1_000);
 }
@@ -363,6 +376,7 @@ fn clone_gets_own_keys_without_side_effects() {
         function: Some(FUNCTION.into()),
         rules: Some(RotationRules { schedule: RotationSchedule::AfterDays(30), duration: None }),
         immediately: true,
+        retire_after_seconds: None,
     };
     node.run(Command::RotateSecret(rotation)).unwrap();
     let sealed: Vec<_> = node.state.sealed_keys().map(|(key, from)| (key, from.clone())).collect();

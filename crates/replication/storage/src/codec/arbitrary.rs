@@ -475,17 +475,24 @@ fn rotation_rules() -> impl Strategy<Value = RotationRules> {
 }
 
 fn rotate_secret() -> impl Strategy<Value = RotateSecret> {
-    (arn(), version_id(), text(), option::of(rotation_rules()), any::<bool>()).prop_map(
-        |(target, token, function, rules, immediately)| RotateSecret { target, token, function, rules, immediately },
+    (arn(), version_id(), text(), option::of(rotation_rules()), any::<(bool, Option<u32>)>()).prop_map(
+        |(target, token, function, rules, (immediately, retire_after_seconds))| RotateSecret {
+            target,
+            token,
+            function,
+            rules,
+            immediately,
+            retire_after_seconds,
+        },
     )
 }
 
 fn rotation() -> impl Strategy<Value = Arc<Rotation>> {
     let dates = (timestamp(), option::of(timestamp()));
     let resets = (any::<Option<u64>>(), option::of(version_id()));
-    (any::<[bool; 2]>(), "\\PC{0,100}", option::of(rotation_rules()), dates, resets).prop_map(
+    (any::<(bool, bool, Option<u32>)>(), "\\PC{0,100}", option::of(rotation_rules()), dates, resets).prop_map(
         |(
-            [enabled, disabled_by_deletion],
+            (enabled, disabled_by_deletion, retire_after_seconds),
             function,
             rules,
             (counted_from, last_rotated),
@@ -501,6 +508,7 @@ fn rotation() -> impl Strategy<Value = Arc<Rotation>> {
                 last_rotated,
                 function_since,
                 reset_token,
+                retire_after_seconds,
             })
         },
     )

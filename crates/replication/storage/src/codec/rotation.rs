@@ -32,6 +32,10 @@ impl InSchema<Option<Kind>> for RotatorKind {
             }),
             Self::Lambda { url } => Kind::LambdaUrl(url.to_schema()),
             Self::Grpc { url } => Kind::GrpcUrl(url.to_schema()),
+            Self::Generator { format, length, key } => {
+                Kind::Generator(pb::Generator { generated: format.to_schema(), length: *length, key: key.to_schema() })
+            }
+            Self::Worker { identity } => Kind::Worker(identity.to_schema()),
         })
     }
 
@@ -49,6 +53,12 @@ impl InSchema<Option<Kind>> for RotatorKind {
             },
             Kind::LambdaUrl(url) => Self::Lambda { url: url.into() },
             Kind::GrpcUrl(url) => Self::Grpc { url: url.into() },
+            Kind::Generator(form) => Self::Generator {
+                format: InSchema::from_schema(form.generated, "Generator.generated")?,
+                length: form.length,
+                key: form.key.map(Into::into),
+            },
+            Kind::Worker(identity) => Self::Worker { identity: identity.into() },
         })
     }
 }

@@ -10,7 +10,7 @@ use state::{
 use types::{HmacSpec, SigningSpec, Timestamp};
 
 use super::keys::{key_commands, key_records};
-use super::{Golden, arn, commands, envelope_of, version_id};
+use super::{Golden, arn, commands, envelope_of, rotations, version_id};
 use crate::codec::{decode_envelope, decode_record, encode_envelope, encode_record};
 
 #[test]
@@ -120,6 +120,21 @@ fn level_8_matches_golden() {
         golden.check(name, &encode_envelope(&envelope));
         assert_eq!(decode_envelope(golden.bytes(name)), Ok(envelope));
     }
+}
+
+#[test]
+fn retirements_match_golden() {
+    let golden = Golden::parse(include_str!("../../../../../tests/golden/storage/level-8.txt"));
+    for (name, command) in rotations::level_8_commands() {
+        assert_eq!(command.level(), Level(8), "{name}");
+        let envelope = envelope_of(command);
+        golden.check(name, &encode_envelope(&envelope));
+        assert_eq!(decode_envelope(golden.bytes(name)), Ok(envelope), "{name}");
+    }
+    let record = rotations::retirement();
+    golden.check("retirement", &encode_record(&record));
+    let key = RecordKey { kind: RecordKind::Retirement, id: 9, part: 0 };
+    assert_eq!(decode_record(key, golden.bytes("retirement")), Ok(record));
 }
 
 #[test]

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use state::{
     Applied, ChangeRotation, Command, CreateRotator, Database, DeleteRotator, Outcome, Record, RecordKey, RecordKind,
-    RegisteredRotator, RotationChange, RotationFailure, RotationJob, RotationResult, RotationStepDone, RotationTask,
-    RotatorAllowlist, RotatorKind, RotatorSettings, SecretUid,
+    RegisteredRotator, Retirement, RetirementReason, RotateSecret, RotationChange, RotationFailure, RotationJob,
+    RotationResult, RotationStepDone, RotationTask, RotatorAllowlist, RotatorKind, RotatorSettings, SecretUid,
 };
-use types::{RotationStep, TlsMode};
+use types::{GeneratedFormat, RotationStep, TlsMode};
 
-use super::{Golden, arn, at, namespace, version_id};
+use super::{Golden, arn, at, namespace, rotation_function, value, version_id};
 use crate::codec::{decode_record, encode_record};
 
 fn reach() -> RotatorAllowlist {
@@ -42,7 +42,7 @@ pub(super) fn commands() -> Vec<(&'static str, Command)> {
         ("begin-rotation", change(RotationChange::Begin { counted_from: at(1), until: at(2) })),
         ("sample-rotation", change(RotationChange::Sample)),
         ("rotation-step-done", change(RotationChange::Done(RotationStep::FinishSecret))),
-        ("rotation-step-failed", change(RotationChange::Failed { step, reason, retry_at: Some(at(3)) })),
+        ("rotation-step-failed", change(RotationChange::Failed { step, reason, message: None, retry_at: Some(at(3)) })),
         ("retry-rotation", change(RotationChange::Retry)),
         ("roll-back-rotation", change(RotationChange::RollBack)),
         ("create-rotator", create("postgres", built_in(None))),
@@ -53,6 +53,59 @@ pub(super) fn commands() -> Vec<(&'static str, Command)> {
         ("create-grpc-rotator", create("own", external_rotator(RotatorKind::Grpc { url: "https://g:7500".into() }))),
         ("delete-rotator", Command::DeleteRotator(DeleteRotator { namespace: namespace(), name: "own".into() })),
     ]
+}
+
+pub(super) fn level_8_commands() -> Vec<(&'static str, Command)> {
+    let change = |change| Command::ChangeRotation(ChangeRotation { target: arn(), token: version_id('d'), change });
+    let create = |kind| {
+        Command::CreateRotator(CreateRotator {
+            namespace: namespace(),
+            name: "r".into(),
+            settings: external_rotator(kind),
+        })
+    };
+    let RotationFailure { step, reason, message, .. } = retirement_failure();
+    let generator =
+        RotatorKind::Generator { format: GeneratedFormat::Hex, length: Some(32), key: Some("token".into()) };
+    let rotate = RotateSecret {
+        target: arn(),
+        token: version_id('d'),
+        function: None,
+        rules: None,
+        immediately: true,
+        retire_after_seconds: Some(7_200),
+    };
+    vec![
+        ("rotate-and-retire", Command::RotateSecret(rotate)),
+        ("keep-previous", change(RotationChange::KeepPrevious)),
+        ("retire", change(RotationChange::Retire(RetirementReason::Requested))),
+        ("retirement-failed", change(RotationChange::Failed { step, reason, message, retry_at: Some(at(3)) })),
+        ("create-generator", create(generator)),
+        ("create-worker-rotator", create(RotatorKind::Worker { identity: "user/worker".into() })),
+        (
+            "create-redis-rotator",
+            create(RotatorKind::BuiltIn { database: Database::Redis, reach: reach(), tls_mode: None }),
+        ),
+    ]
+}
+
+fn retirement_failure() -> RotationFailure {
+    RotationFailure { step: RotationStep::RetireSecret, at: at(2), reason: "no worker".into(), message: Some(value()) }
+}
+
+pub(super) fn retirement() -> Record {
+    Record::Retirement(Arc::new(Retirement {
+        secret: SecretUid(9),
+        version: version_id('c'),
+        successor: version_id('d'),
+        function: rotation_function(),
+        began: at(1),
+        deadline: Some(at(5)),
+        reason: Some(RetirementReason::Consumers),
+        retry_at: Some(at(3)),
+        last_failure: Some(retirement_failure()),
+        retired: Some(at(4)),
+    }))
 }
 
 pub(super) fn outcomes() -> Vec<(&'static str, Outcome)> {
@@ -86,6 +139,7 @@ pub(super) fn job_in_progress() -> RotationJob {
             step: RotationStep::SetSecret,
             at: at(3),
             reason: "the database does not answer".into(),
+            message: None,
         }),
         ended: None,
     }

@@ -1,9 +1,11 @@
-//! Real PostgreSQL, MariaDB, MySQL and MongoDB servers for tests. Each has its own directory, TLS and a superuser.
+//! Real PostgreSQL, MariaDB, MySQL, MongoDB and Redis servers for tests. Each has its own directory, TLS and a
+//! superuser.
 //!
 //! If the tests run as root, PostgreSQL and MariaDB run as `nobody`, because they refuse to run as root. Durability is
 //! turned off, since no test depends on it.
 
 mod pooler;
+mod redis;
 mod replica_set;
 mod template;
 mod users;
@@ -26,6 +28,7 @@ use crate::process::signal;
 use crate::wait::{WAIT_TIMEOUT, until_async};
 
 pub use pooler::Pooler;
+pub use redis::{RedisServer, UserFile};
 pub use users::UserChangeLock;
 
 /// The name of the superuser on every server.

@@ -193,6 +193,14 @@ impl DatabaseServer {
         Ok(rows)
     }
 
+    /// Runs a statement as MySQL's or MariaDB's local root, which unlike the superuser may grant proxies.
+    pub async fn query_as_root(&self, statement: &str) -> Result<()> {
+        let socket = self.dir.path().join("socket").display().to_string();
+        let mut connection = Conn::new(OptsBuilder::default().socket(Some(socket)).user(Some("root"))).await?;
+        connection.query_drop(statement).await?;
+        Ok(connection.disconnect().await?)
+    }
+
     /// Runs a MongoDB command as the superuser.
     pub async fn command(&self, command: Document) -> Result<Document> {
         Ok(self.mongodb(Some((MASTER, MASTER_PASSWORD)), command).await?)

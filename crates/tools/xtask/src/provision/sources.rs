@@ -42,6 +42,7 @@ pub(crate) const MARIADB: Source = Debian {
 pub(crate) const MYSQL: Source = Conda { packages: &["mysql-server=9"], path: "bin" };
 pub(crate) const MONGODB: Source =
     Choice(|_| installed_or(|| directory_of("mongod"), Conda { packages: &["mongodb=8"], path: "bin" }));
+pub(crate) const REDIS: Source = Choice(redis);
 /// Older database versions that are still in common use, with the name of the tool that each one replaces.
 pub(crate) const OLDER_DATABASES: [(&str, Source); 5] = [
     ("postgres", Conda { packages: &["postgresql=17"], path: "bin" }),
@@ -161,6 +162,15 @@ fn postgres(target: &Path) -> Source {
         return Conda { packages, path: "bin" };
     }
     Debian { packages: &["postgresql"], find: newest_postgres }
+}
+
+/// Prefers conda-forge's build, which is newer and needs no root.
+fn redis(target: &Path) -> Source {
+    let packages = &["redis-server=8"];
+    if conda::can_provide(target, packages) {
+        return Conda { packages, path: "bin/redis-server" };
+    }
+    Debian { packages: &["redis-server"], find: || on_path("redis-server") }
 }
 
 /// Finds the latest installed PostgreSQL. Distributions install versions side by side, outside `PATH`.

@@ -32,6 +32,7 @@ pub(super) const TOOLS: &[Tool] = &[
     Tool::new("mariadb", sources::MARIADB),
     Tool::new("mysql", sources::MYSQL),
     Tool::new("mongodb", sources::MONGODB),
+    Tool::new("redis", sources::REDIS),
     Tool::new("softhsm", sources::SOFTHSM),
     Tool::new("seaweedfs", sources::SEAWEEDFS),
     Tool::new("rsyslog", sources::RSYSLOG),

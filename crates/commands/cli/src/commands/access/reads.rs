@@ -78,6 +78,7 @@ impl Source for ClusterTrail<'_> {
             doubt: secret.doubt,
             known_keys: secret.known_keys,
             rotations_remaining: secret.rotations_remaining.into(),
+            retirable: secret.retirable,
         });
         Ok(Comparison { findings: findings.collect(), examined: response.examined as usize })
     }

@@ -16,7 +16,7 @@ use crate::commands::audit::ClusterTrail;
 use crate::commands::iam::sessions::subject;
 use crate::error::{Incomplete, with_hint};
 use crate::output::{Output, Table, stdio, warn};
-use crate::prompt;
+use crate::{prompt, repeat};
 
 /// How many subjects a hint names.
 const HINTED_SUBJECTS: usize = 10;
@@ -150,6 +150,7 @@ fn write_known(out: &mut dyn Write, identity: &str, known: &KnownSecrets) -> io:
     if !exposure.secrets.is_empty() {
         writeln!(out, "Change these secrets. {identity} knows values that are still in use:")?;
         write_secrets(out, &exposure.secrets)?;
+        write_commands(out, &exposure.secrets)?;
     }
     if !exposure.changed.is_empty() {
         writeln!(out, "Review these secrets. The old values that {identity} knows may still be valid elsewhere:")?;
@@ -169,6 +170,16 @@ fn write_sign_ins(out: &mut dyn Write, sign_ins: &[SignIn]) -> io::Result<()> {
         [subject.subject.clone(), subject.provider.clone(), sessions.to_owned()]
     });
     Table::new(["SUBJECT", "PROVIDER", "SESSIONS"]).with(rows).write(out)
+}
+
+fn write_commands(out: &mut dyn Write, secrets: &[ExposedSecret]) -> io::Result<()> {
+    let mut commands = secrets.iter().flat_map(|secret| &secret.commands).peekable();
+    if commands.peek().is_some() {
+        writeln!(out, "These commands revoke known credentials, even if consumers still use them.")?;
+        writeln!(out, "Run them, and then repeat this command to see what remains:")?;
+    }
+    let cluster = repeat::cluster_options();
+    commands.try_for_each(|command| writeln!(out, "  {command}{cluster}"))
 }
 
 fn write_secrets(out: &mut dyn Write, secrets: &[ExposedSecret]) -> io::Result<()> {

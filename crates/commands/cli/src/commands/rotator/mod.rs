@@ -1,24 +1,33 @@
-//! `conclave rotator`: managing and testing rotators.
+//! `conclave rotator`: managing, testing and serving rotators.
 
 pub mod args;
+mod generator;
+mod serve;
 mod update;
 
 use std::time::Duration;
 
-use client::{Client, CreateRotator, RotatorDescription, RotatorKind};
+use client::{Client, CreateRotator, Generator, RotatorDescription, RotatorKind};
 use serde_json::{Value, json};
 use types::ErrorCode;
 use types::format::counted;
 use types::report::Usage;
 
-use self::args::{NewRotator, RotatorCommand};
+use self::args::{NewRotator, RotatorArgs, RotatorCommand};
 use super::{block_on, connect};
-use crate::connection::Connection;
+use crate::connection::{Connection, Environment};
 use crate::output::format::date;
 use crate::output::{Output, Table};
 use crate::{input, prompt};
 
-pub fn run(command: RotatorCommand, connection: &Connection, output: Output) -> anyhow::Result<()> {
+pub fn run(args: RotatorArgs, output: Output) -> anyhow::Result<()> {
+    let RotatorArgs { mut command, connection: mut options } = args;
+    match &mut command {
+        RotatorCommand::Create { rotator, .. } => rotator.generator.claim_key(&mut options),
+        RotatorCommand::Update { changes, .. } => changes.generator.claim_key(&mut options),
+        _ => {}
+    }
+    let connection = &Connection::find(options, Environment::from_process());
     block_on(Box::pin(async move {
         match command {
             RotatorCommand::Create { name, rotator, account } => {
@@ -31,7 +40,7 @@ pub fn run(command: RotatorCommand, connection: &Connection, output: Output) -> 
             }
             RotatorCommand::Update { name, changes, account } => {
                 let rotator = update::update(&connect(connection)?, &name, *changes, account.as_deref()).await?;
-                let kind = rotator.kind.as_ref().map(describe_kind).unwrap_or_default();
+                let kind = describe(&rotator);
                 output.print(&json!({ "arn": rotator.arn }), |out| writeln!(out, "updated {name}: {kind}"))
             }
             RotatorCommand::List { account } => list(&connect(connection)?, account.as_deref(), output).await,
@@ -41,8 +50,9 @@ pub fn run(command: RotatorCommand, connection: &Connection, output: Output) -> 
                     output.print(&json!({ "passed": false, "failure": failure }), |_| Ok(()))?;
                     anyhow::bail!("{failure}");
                 }
-                output.print(&json!({ "passed": true }), |out| writeln!(out, "{name} can log in with {secret_id}"))
+                output.print(&json!({ "passed": true }), |out| writeln!(out, "{secret_id} passed the test of {name}"))
             }
+            RotatorCommand::Serve { name, program } => Box::pin(serve::serve(connection, &name, program)).await,
             RotatorCommand::Delete { name, yes, account } => {
                 let client = connect(connection)?;
                 if !yes {
@@ -79,21 +89,27 @@ async fn confirm_deletion(client: &Client, name: &str, account: Option<&str>) ->
 }
 
 fn request(name: String, new: NewRotator) -> anyhow::Result<CreateRotator> {
-    let kind = match (new.builtin, new.lambda_url, new.grpc_url) {
-        (Some(database), _, _) => RotatorKind::BuiltIn {
+    let mut request = if let Some(generator) = new.generator.to_generator()? {
+        CreateRotator::generator(name, generator)
+    } else if let Some(worker) = new.worker {
+        CreateRotator::worker(name, worker)
+    } else if let Some(database) = new.builtin {
+        let kind = RotatorKind::BuiltIn {
             database: database.name().to_owned(),
             allow_hosts: new.allow_hosts,
             allow_cidrs: new.allow_cidrs,
             allow_users: new.allow_users,
             master_secrets: new.master_secrets,
-        },
-        (None, Some(url), _) => RotatorKind::Lambda { url },
-        (None, None, Some(url)) => RotatorKind::Grpc { url },
-        (None, None, None) => {
-            return Err(Usage("specify a rotator type with --builtin, --lambda-url or --grpc-url".to_owned()).into());
-        }
+        };
+        CreateRotator::new(name, kind)
+    } else if let Some(url) = new.lambda_url {
+        CreateRotator::new(name, RotatorKind::Lambda { url })
+    } else if let Some(url) = new.grpc_url {
+        CreateRotator::new(name, RotatorKind::Grpc { url })
+    } else {
+        let message = "specify a rotator type with --builtin, --worker, --generate, --lambda-url or --grpc-url";
+        return Err(Usage(message.to_owned()).into());
     };
-    let mut request = CreateRotator::new(name, kind);
     if let Some(ca) = &new.rotator_ca {
         request = request.ca(input::read_certificates(ca)?);
     }
@@ -112,14 +128,26 @@ fn request(name: String, new: NewRotator) -> anyhow::Result<CreateRotator> {
 async fn list(client: &Client, account: Option<&str>, output: Output) -> anyhow::Result<()> {
     let rotators = client.rotators(account).await?;
     let json: Vec<Value> = rotators.iter().map(rotator_json).collect();
-    let what = |rotator: &RotatorDescription| {
-        rotator.kind.as_ref().map_or_else(|| "unknown to this node".to_owned(), describe_kind)
-    };
     output.print_table(
         &json!({ "rotators": json }),
-        || Table::new(["NAME", "ROTATES"]).with(rotators.iter().map(|rotator| [rotator.name.clone(), what(rotator)])),
-        |out| rotators.iter().try_for_each(|rotator| writeln!(out, "{:<24} {}", rotator.name, what(rotator))),
+        || {
+            Table::new(["NAME", "ROTATES"])
+                .with(rotators.iter().map(|rotator| [rotator.name.clone(), describe(rotator)]))
+        },
+        |out| rotators.iter().try_for_each(|rotator| writeln!(out, "{:<24} {}", rotator.name, describe(rotator))),
     )
+}
+
+fn describe(rotator: &RotatorDescription) -> String {
+    if let Some(worker) = &rotator.worker {
+        return format!("a program served by {worker}");
+    }
+    if let Some(Generator { format, length, key, .. }) = &rotator.generator {
+        let length = length.map(|length| format!(" of {length} characters")).unwrap_or_default();
+        let key = key.as_ref().map(|key| format!(" in the key {key}")).unwrap_or_default();
+        return format!("generated {format} values{length}{key}");
+    }
+    rotator.kind.as_ref().map_or_else(|| "unknown to this node".to_owned(), describe_kind)
 }
 
 fn describe_kind(kind: &RotatorKind) -> String {
@@ -134,8 +162,14 @@ fn describe_kind(kind: &RotatorKind) -> String {
     }
 }
 
-fn rotator_json(rotator: &RotatorDescription) -> Value {
-    let kind = rotator.kind.as_ref().map(|kind| match kind {
+fn kind_json(rotator: &RotatorDescription) -> Option<Value> {
+    if let Some(worker) = &rotator.worker {
+        return Some(json!({ "worker": worker }));
+    }
+    if let Some(Generator { format, length, key, .. }) = &rotator.generator {
+        return Some(json!({ "generate": format, "length": length, "key": key }));
+    }
+    rotator.kind.as_ref().map(|kind| match kind {
         RotatorKind::BuiltIn { database, allow_hosts, allow_cidrs, allow_users, master_secrets } => json!({
             "builtin": database,
             "allow_hosts": allow_hosts,
@@ -145,11 +179,14 @@ fn rotator_json(rotator: &RotatorDescription) -> Value {
         }),
         RotatorKind::Lambda { url } => json!({ "lambda_url": url }),
         RotatorKind::Grpc { url } => json!({ "grpc_url": url }),
-    });
+    })
+}
+
+fn rotator_json(rotator: &RotatorDescription) -> Value {
     json!({
         "name": rotator.name,
         "arn": rotator.arn,
-        "kind": kind,
+        "kind": kind_json(rotator),
         "has_ca": rotator.ca.is_some(),
         "tls_mode": rotator.tls_mode,
         "timeout_s": rotator.timeout.as_secs(),

@@ -3,23 +3,46 @@
 use std::path::Path;
 use std::time::Duration;
 
-use clap::{Args, value_parser};
+use clap::{ArgGroup, Args, value_parser};
 use client::{Client, RotatorDescription, RotatorKind};
 use types::ErrorCode;
 use types::report::Usage;
 
+use super::generator::GeneratorArgs;
 use crate::error::not_found;
 use crate::input::read_certificates;
 
+/// The options of which at least one is required.
+const CHANGES: [&str; 13] = [
+    "lambda_url",
+    "grpc_url",
+    "worker",
+    "generate",
+    "length",
+    "allow_hosts",
+    "allow_cidrs",
+    "allow_users",
+    "master_secrets",
+    "rotator_ca",
+    "tls_mode",
+    "timeout",
+    "at_once",
+];
+
 #[derive(Debug, Default, Args)]
-#[group(required = true, multiple = true)]
-pub struct RotatorChanges {
+#[command(group = ArgGroup::new("changes").required(true).multiple(true).args(CHANGES))]
+pub(super) struct RotatorChanges {
     /// URL of the AWS Lambda rotation function.
     #[arg(long, value_name = "URL")]
     lambda_url: Option<String>,
     /// URL of the gRPC service.
     #[arg(long, value_name = "URL")]
     grpc_url: Option<String>,
+    /// User or role that runs the steps with `conclave rotator serve`.
+    #[arg(long, value_name = "NAME")]
+    worker: Option<String>,
+    #[command(flatten)]
+    pub(super) generator: GeneratorArgs,
     /// Host that the rotator may connect to (repeatable).
     #[arg(long = "allow-host", value_name = "H")]
     allow_hosts: Option<Vec<String>>,
@@ -58,6 +81,12 @@ pub(super) async fn update(
         return Err(not_found(ErrorCode::ResourceNotFound, message).into());
     };
     let mut updated = current.clone();
+    if let Some(generator) = &mut updated.generator {
+        std::mem::take(&mut changes.generator).apply_to(generator)?;
+    }
+    if let Some(worker) = changes.worker.take_if(|_| current.worker.is_some()) {
+        updated.worker = Some(worker);
+    }
     changes.apply_to_kind(updated.kind.as_mut())?;
     if let Some(path) = changes.rotator_ca {
         updated.ca = if path.is_empty() { None } else { Some(read_certificates(Path::new(&path))?) };
@@ -88,6 +117,9 @@ impl RotatorChanges {
         let unused = [
             ("--lambda-url", self.lambda_url.is_some()),
             ("--grpc-url", self.grpc_url.is_some()),
+            ("--worker", self.worker.is_some()),
+            ("--generate", self.generator.generate.is_some()),
+            ("--length", self.generator.length.is_some()),
             ("--allow-host", self.allow_hosts.is_some()),
             ("--allow-cidr", self.allow_cidrs.is_some()),
             ("--allow-user", self.allow_users.is_some()),

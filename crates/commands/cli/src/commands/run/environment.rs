@@ -4,6 +4,7 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, anyhow, ensure};
+use client::holdings::HeldVersion;
 use client::{Client, ErrorCode, Refusal, Secret};
 use env_file::name;
 use inject::fetch::Unreadable;
@@ -50,6 +51,8 @@ pub(super) struct Environment {
     pub(super) withheld: BTreeSet<String>,
     /// Every value that comes from a secret, even if a later source overrides its variable.
     pub(super) secret_values: Vec<Zeroizing<String>>,
+    /// The version of each secret that was read.
+    pub(super) versions: Vec<HeldVersion>,
     pub(super) warnings: Vec<String>,
     /// Whether a path may also hold secrets that the caller cannot find.
     pub(super) is_limited: bool,
@@ -109,15 +112,24 @@ impl Plan {
             let secret = &secrets[&source];
             warnings.extend(variables::dotenv_warning(&secret.name, &secret.value));
         }
+        let mut mixed = BTreeSet::new();
         for (group, old) in derived.iter_mut().zip(previous.iter().flat_map(|previous| &previous.derived)) {
+            let found = group.len();
             warnings.extend(keep_missing(group, old));
+            mixed.extend(group[found..].iter().filter_map(|kept| kept.origin.split('#').next().map(str::to_owned)));
         }
+        // The program has no single version of a secret from which it keeps an earlier key.
+        let version = |secret: &Secret| match mixed.contains(&secret.name) {
+            true => HeldVersion::unknown(&secret.arn),
+            false => HeldVersion::of(secret),
+        };
         let read = |Reference { source, key }: &Reference| {
             Variable::named("", &source.secret_id, &secrets[source].value, key.as_deref())
         };
         let mut environment = self.combine(derived, &read)?;
         environment.warnings.extend(warnings);
         environment.is_limited = is_limited;
+        environment.versions = secrets.values().map(version).collect();
         Ok(environment)
     }
 

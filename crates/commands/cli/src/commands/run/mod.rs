@@ -18,7 +18,7 @@ mod supervised;
 #[cfg(unix)]
 mod supervisor;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -33,6 +33,7 @@ use types::report::Usage;
 
 use self::environment::{Inheritance, Plan};
 use self::mask::Masks;
+pub(crate) use self::mask::printed_forms;
 use self::selection::Selection;
 use self::sources::Sources;
 #[cfg(unix)]
@@ -209,7 +210,8 @@ fn start(args: &RunArgs, facts: &Facts<'_>, output: Output) -> anyhow::Result<Ex
     expired_login::log_in_if_expired(&connection, facts.variables)?;
     block_on(async {
         let client = connect(&connection)?;
-        let environment = plan.resolve(&client, None).await.map_err(|error| plan.with_selection(error))?;
+        let reader = if args.on_change.is_some() { client.watching() } else { client.clone() };
+        let environment = plan.resolve(&reader, None).await.map_err(|error| plan.with_selection(error))?;
         launch::check(args, &environment)?;
         if let Some(masks) = masks {
             masks.register(&environment.secret_values).await?;
@@ -251,6 +253,12 @@ fn plan(
 
 fn is_isolated(args: &RunArgs, project: Option<&Project>) -> bool {
     args.isolate || !args.no_isolate && project.and_then(|project| project.settings.isolate).unwrap_or(true)
+}
+
+/// Returns the variables of this process that hold Conclave's connection settings or credentials.
+pub(crate) fn own_variables(connection: &Connection) -> BTreeSet<String> {
+    let facts = isolation::Facts::collect(connection, Environment::from_process());
+    isolation::own_variables(&inherited_variables(), &facts)
 }
 
 /// Returns a copy for making decisions. The program inherits the originals, which need not be Unicode.

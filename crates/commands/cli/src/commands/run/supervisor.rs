@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use client::Client;
+use client::holdings::Holder;
 use platform::{Limitation, programs};
 use rustix::process::{Pid, Signal};
 use tokio::sync::watch;
@@ -40,6 +41,8 @@ pub(super) async fn supervise(
         signals: Signals::new()?,
         children: Children::new()?,
         environment: receiver,
+        running: environment.clone(),
+        holder: client.holdings().holder(),
         grace_period: args.grace_period.unwrap_or(GRACE_PERIOD),
         may_restart: true,
     };
@@ -50,7 +53,7 @@ pub(super) async fn supervise(
     }
 }
 
-/// Publishes each change of the variables. After a failure, the last values stay in effect.
+/// Publishes the variables after each read. After a failure, the last values stay in effect.
 async fn follow(
     client: &Client,
     plan: &Plan,
@@ -63,13 +66,13 @@ async fn follow(
     let mut last_failure = None;
     loop {
         changes.wait().await;
-        let mut result = resolve_update(client, plan, args, &current).await;
+        let mut result = resolve_update(&changes.reader(), plan, args, &current).await;
         if let Some(max_delay) =
             args.restart_delay.filter(|_| result.as_ref().is_ok_and(|new| new.variables != current.variables))
         {
             sleep(max_delay.mul_f64(fastrand::f64())).await;
             // The program should start with the newest values.
-            result = resolve_update(client, plan, args, &current).await;
+            result = resolve_update(&changes.reader(), plan, args, &current).await;
         }
         if let Ok(new) = &result
             && let Some(masks) = masks
@@ -83,9 +86,7 @@ async fn follow(
                     note("conclave: the secrets are usable again");
                 }
                 new.warnings.iter().filter(|message| !current.warnings.contains(message)).for_each(|it| warn(it));
-                if new.variables != current.variables {
-                    sender.send_replace(new.clone());
-                }
+                sender.send_replace(new.clone());
                 current = new;
             }
             Err(error) => {
@@ -124,6 +125,10 @@ struct Supervisor {
     signals: Signals,
     children: Children,
     environment: watch::Receiver<Environment>,
+    /// The environment that the program was started with.
+    running: Environment,
+    /// Tells the cluster which versions that environment has.
+    holder: Holder,
     grace_period: Duration,
     /// False if the program was asked to terminate while it was being stopped.
     may_restart: bool,
@@ -131,7 +136,8 @@ struct Supervisor {
 
 impl Supervisor {
     async fn run(mut self, args: &RunArgs, action: OnChange) -> anyhow::Result<u8> {
-        self.children.start(args, &self.environment.borrow_and_update())?;
+        self.start(args)?;
+        let mut handled = self.running.variables.clone();
         loop {
             tokio::select! {
                 biased;
@@ -145,6 +151,13 @@ impl Supervisor {
                     }
                 }
                 Ok(()) = self.environment.changed() => {
+                    let Environment { variables, versions, .. } = self.environment.borrow_and_update().clone();
+                    if variables == self.running.variables {
+                        self.holder.hold(versions);
+                    }
+                    if std::mem::replace(&mut handled, variables) == handled {
+                        continue;
+                    }
                     if !self.may_restart {
                         warn("a secret changed, but the program has received SIGTERM and is left to exit");
                         continue;
@@ -160,10 +173,19 @@ impl Supervisor {
                     if action == OnChange::Exit || !self.may_restart {
                         return Ok(code);
                     }
-                    self.children.start(args, &self.environment.borrow_and_update())?;
+                    self.start(args)?;
+                    handled.clone_from(&self.running.variables);
                 }
             }
         }
+    }
+
+    /// Starts the program with the latest variables.
+    fn start(&mut self, args: &RunArgs) -> anyhow::Result<()> {
+        self.running = self.environment.borrow_and_update().clone();
+        self.children.start(args, &self.running)?;
+        self.holder.hold(self.running.versions.clone());
+        Ok(())
     }
 
     /// Stops the program unless it has exited with `code`, then the processes that it left. Returns its exit code.

@@ -6,9 +6,11 @@ use clap::{ArgGroup, Args, Subcommand};
 use inject::{Reference, Source, Version};
 
 use super::compare::DiffArgs;
+use super::consumers::ConsumersArgs;
 use super::copy::CopyArgs;
 use super::edit::EditArgs;
 use super::expires::ExpiresArgs;
+use super::list::ListArgs;
 use super::policy::PolicyCommand;
 use super::rollback::{RollbackArgs, UndoArgs};
 use super::rotation::{ProgressArgs, RotationArgs};
@@ -103,33 +105,10 @@ pub enum SecretCommand {
         #[command(flatten)]
         freshness: FreshnessArgs,
     },
-    /// List secrets.
-    List {
-        /// Filter by name prefix.
-        #[arg(long, value_name = "PREFIX")]
-        name: Option<String>,
-        /// Filter by tag (repeatable).
-        #[arg(long = "tag", value_name = "KEY[=VALUE]")]
-        tags: Vec<String>,
-        /// Search names, descriptions and tags for words that start with the given words.
-        #[arg(long, value_name = "WORDS")]
-        search: Option<String>,
-        /// List only secrets that expire within this period or by this date, such as 30d or 2027-06-30, have expired
-        /// or have an unreadable expiry date.
-        #[arg(long, value_name = "AGE|TIME")]
-        expiring: Option<AgeOrTime>,
-        /// Also show each secret's modification time and description.
-        #[arg(long, short)]
-        long: bool,
-        /// Include secrets that are scheduled for deletion.
-        #[arg(long)]
-        include_planned_deletion: bool,
-        /// List only the secrets that you may describe, even if you may list all secrets.
-        #[arg(long)]
-        accessible: bool,
-        #[command(flatten)]
-        freshness: FreshnessArgs,
-    },
+    /// List secrets, with their rotation status.
+    ///
+    /// A secret must match every filter. `--output csv` adds the age of each value and the dates of its rotation.
+    List(ListArgs),
     /// Schedule a secret for deletion.
     ///
     /// Reads fail immediately. The secret can be restored until the recovery window ends. A permanent deletion needs
@@ -250,7 +229,8 @@ pub enum SecretCommand {
     },
     /// Show who has read a secret and who still has an old version.
     ///
-    /// `conclave policy who` shows who is allowed to read it.
+    /// A reader is current only if all of its instances are, which `consumers` lists. `conclave policy who` shows who is
+    /// allowed to read it.
     Access {
         /// Secret name or ARN.
         secret_id: String,
@@ -258,9 +238,13 @@ pub enum SecretCommand {
         #[arg(long, value_name = "AGE|TIME", default_value = "90d")]
         since: AgeOrTime,
     },
-    /// List secrets that have not been read recently.
+    /// Show which version of a secret each running instance holds.
+    ///
+    /// An instance is `current`, `old`, or `unknown` if there is no evidence. Exits 6 if the report is incomplete.
+    Consumers(ConsumersArgs),
+    /// List secrets that have been neither read nor watched recently.
     Unused {
-        /// Minimum number of days without a read.
+        /// Minimum number of days without a read or an open watch.
         #[arg(long, value_name = "N", default_value_t = 90)]
         days: u32,
     },
@@ -301,7 +285,7 @@ pub enum SecretCommand {
         #[command(flatten)]
         rotation: RotationArgs,
     },
-    /// Inspect, retry, cancel or roll back a secret's latest rotation.
+    /// Inspect, retry, cancel or roll back a secret's latest rotation, or retire the previous credential.
     ///
     /// Without options, shows the rotation's progress and explains why if it is stuck.
     Rotation {
@@ -363,6 +347,10 @@ pub enum SecretCommand {
 }
 
 impl SecretCommand {
+    pub const fn has_csv(&self) -> bool {
+        matches!(self, Self::List(_))
+    }
+
     /// Splits `NAME#KEY`, if the command accepts a key and has none yet.
     pub(super) fn split_key(&mut self) {
         if let Self::Get { secret_id, field, .. } | Self::Set(SetArgs { secret_id, field, .. }) = self
@@ -390,6 +378,7 @@ impl SecretCommand {
             | Self::Diff(DiffArgs { secret_id, .. })
             | Self::Rollback(RollbackArgs { secret_id, .. })
             | Self::Access { secret_id, .. }
+            | Self::Consumers(ConsumersArgs { secret_id, .. })
             | Self::Stage { secret_id, .. }
             | Self::Restore { secret_id }
             | Self::Tag { secret_id, .. }
@@ -405,7 +394,7 @@ impl SecretCommand {
             | Self::Create { .. }
             | Self::Copy(_)
             | Self::Undo(_)
-            | Self::List { .. }
+            | Self::List(_)
             | Self::Unused { .. }
             | Self::Watch { .. }
             | Self::Policy(_)

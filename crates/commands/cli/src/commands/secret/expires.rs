@@ -8,6 +8,7 @@ use std::time::Duration;
 use anyhow::Context;
 use clap::Args;
 use client::console::ExplainOwnAccessRequest;
+use client::console::FoundSecret;
 use client::{Client, SecretDescription, SecretValue};
 use expiry::{Expiry, ExpiryDate, InvalidAgeOrTime, TAG};
 use types::report::Usage;
@@ -147,6 +148,10 @@ async fn describe_if_allowed(client: &Client, arn: &str) -> Option<SecretDescrip
 
 pub(super) fn of_secret(secret: &SecretDescription) -> Option<Expiry> {
     Expiry::from_tags(secret.tags.iter().flatten().map(|(key, value)| (key.as_str(), value.as_str())))
+}
+
+pub(super) fn of_found(secret: &FoundSecret) -> Option<Expiry> {
+    Expiry::from_tags(secret.tags.iter().map(|tag| (tag.key.as_str(), tag.value.as_str())))
 }
 
 /// Formats an expiry date as `2027-06-30 (in 12 days)`.

@@ -69,6 +69,7 @@ pub(super) fn need_of(command: &SecretCommand) -> Need {
         | Command::Untag { .. } => Need::WriteWithExpiry,
         Command::Set(_)
         | Command::Edit(_)
+        | Command::Consumers(_)
         | Command::Rollback(_)
         | Command::Undo(_)
         | Command::Stage { .. }

@@ -7,9 +7,11 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use client::{Secret, SecretDescription, VersionDescription};
 use expiry::Expiry;
 use serde_json::{Map, Value, json};
+use types::Timestamp;
 
 use super::{expires, replication, rotation};
 use crate::output::format::date;
+use crate::period;
 
 /// Formats a secret and its value as a GetSecretValue response.
 pub(super) fn secret_json(secret: &Secret) -> Value {
@@ -54,6 +56,12 @@ pub(super) fn description_json(secret: &SecretDescription) -> Value {
         member("CreatedDate", Some(json!(date(secret.created_date))));
         member("LastChangedDate", Some(json!(date(secret.last_changed_date))));
     }
+    // A secret without a value has a status, so a node that reports neither is too old to know them.
+    if secret.value_date.is_some() || !secret.statuses.is_empty() {
+        member("Status", Some(json!(secret.statuses)));
+    }
+    member("ValueDate", secret.value_date.map(|at| json!(date(at))));
+    member("ValueAgeDays", secret.value_date.map(|at| json!(age_in_days(period::timestamp(at), period::now()))));
     member("Dependents", secret.dependents.first().map(|_| json!(secret.dependents)));
     member("LastAccessedDate", secret.last_accessed_date.map(|at| json!(date(at))));
     member("DeletedDate", secret.deleted_date.map(|at| json!(date(at))));
@@ -69,6 +77,11 @@ pub(super) fn description_json(secret: &SecretDescription) -> Value {
     let versions = &secret.version_ids_to_stages;
     member("VersionIdsToStages", (!versions.is_empty()).then(|| json!(versions)));
     Value::Object(json)
+}
+
+/// Returns the number of whole days since a value was stored.
+pub(super) fn age_in_days(stored: Timestamp, now: Timestamp) -> u64 {
+    now.since(stored).as_secs() / 86_400
 }
 
 pub(super) fn version_json(version: &VersionDescription) -> Value {

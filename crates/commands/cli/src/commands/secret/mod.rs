@@ -3,6 +3,7 @@
 mod access;
 pub mod args;
 mod compare;
+mod consumers;
 mod copy;
 mod delete;
 mod edit;
@@ -31,7 +32,6 @@ use client::{
     ChangedSecret, Client, CreateSecret, CreatedSecret, GetRandomPassword, GetSecretValue, ListSecretVersionIds,
     PutSecretValue, Secret, SecretDescription, SecretValue, SecretVersion, UpdateSecret, UpdateSecretVersionStage,
 };
-use inject::listing::Filter;
 use inject::{Source, fetch, variables};
 use serde_json::{Value, json};
 use types::Plaintext;
@@ -168,21 +168,8 @@ fn execute(
                 let description = connect_for(connection, freshness)?.describe_secret(secret_id).await?;
                 output.print(&description_json(&description), |out| describe(out, &description))
             }
-            SecretCommand::List {
-                name,
-                tags,
-                search,
-                expiring,
-                long,
-                include_planned_deletion,
-                accessible,
-                freshness,
-            } => {
-                let prefix = name.unwrap_or_default();
-                let filter =
-                    Filter { prefix, words: search, tags, include_planned_deletion, accessible_only: accessible };
-                list::list(&connect_for(connection, freshness)?, filter, expiring, long, output).await
-            }
+            SecretCommand::List(args) => list::list(&connect_for(connection, args.freshness)?, &args, output).await,
+            SecretCommand::Consumers(args) => Box::pin(consumers::run(&connect(connection)?, &args, output)).await,
             SecretCommand::Access { secret_id, since } => {
                 access::access(&connect(connection)?, &secret_id, since, output).await
             }
@@ -531,6 +518,9 @@ fn describe(out: &mut dyn Write, secret: &SecretDescription) -> io::Result<()> {
     }
     writeln!(out, "created      {}", format_seconds(secret.created_date))?;
     writeln!(out, "changed      {}", format_seconds(secret.last_changed_date))?;
+    if let Some(stored) = secret.value_date {
+        writeln!(out, "value stored {}", format_seconds(stored))?;
+    }
     writeln!(out, "last read    {}", secret.last_read_date.map_or_else(|| "never".to_owned(), day))?;
     for dependent in &secret.dependents {
         writeln!(out, "needed by    {dependent}")?;
@@ -543,6 +533,9 @@ fn describe(out: &mut dyn Write, secret: &SecretDescription) -> io::Result<()> {
     }
     for status in &secret.replication_status {
         writeln!(out, "replica      {} {}", status.region, status.status)?;
+    }
+    if !secret.statuses.is_empty() {
+        writeln!(out, "status       {}", secret.statuses.join(", "))?;
     }
     if let Some(rotation) = &secret.rotation {
         let function = rotation.lambda_arn.as_deref().unwrap_or_default();

@@ -1,20 +1,25 @@
 //! `conclave secret rotate`, `conclave secret rotation` and `conclave secret cancel-rotate`.
 
+mod report;
 mod wait;
 
-use std::io::{self, Write};
+use std::time::Duration;
 
 use clap::Args;
-use client::{Client, ErrorCode, RotateSecret, RotatedSecret, RotationDescription, RotationProgress, RotationReport};
+use client::{Client, ErrorCode, RotateSecret, RotatedSecret, RotationDescription};
 use serde_json::{Value, json};
-use types::format::counted;
+use types::limits::RETIRE_AFTER_SECONDS;
 use types::shell::quoted;
 
-use self::wait::{Job, WaitArgs};
-use crate::error::with_hint;
+use self::report::{report_json, show};
+use self::wait::{Job, Outcome, WaitArgs};
+use crate::error::{from_new_operation, node_too_old, with_hint};
 use crate::output::Output;
-use crate::output::format::date;
 use crate::output::progress::report_progress;
+use crate::period;
+use crate::values::parse_duration;
+
+const RETIRE: &str = "retire a credential";
 
 /// Rotator and schedule options.
 #[derive(Debug, Args)]
@@ -31,6 +36,10 @@ pub struct RotationArgs {
     /// Length of the rotation window in hours, such as `3h`.
     #[arg(long, value_name = "HOURS")]
     pub(crate) duration: Option<String>,
+    /// Longest time for which this and later rotations keep the previous credential valid, 10s to 30d. It is retired
+    /// sooner once all consumers have moved [default: 24h, or until the next rotation with alternating users].
+    #[arg(long, value_name = "DURATION", value_parser = parse_retire_after)]
+    pub(crate) retire_after: Option<Duration>,
     /// Save the configuration and test the connection, but do not rotate until the next rotation window.
     #[arg(long)]
     pub(crate) no_rotate_immediately: bool,
@@ -56,8 +65,18 @@ pub struct ProgressArgs {
     /// Test the connection with the current value, and record the result as the rotation status.
     #[arg(long, group = "action")]
     pub(crate) dry_run: bool,
+    /// Revoke the credential that the last rotation left valid, even if consumers still hold it.
+    #[arg(long, group = "action")]
+    pub(crate) retire_now: bool,
     #[command(flatten)]
     wait: WaitArgs,
+}
+
+fn parse_retire_after(text: &str) -> anyhow::Result<Duration> {
+    let limit = parse_duration(text)?;
+    let is_allowed = i64::try_from(limit.as_secs()).is_ok_and(|seconds| RETIRE_AFTER_SECONDS.contains(&seconds));
+    anyhow::ensure!(is_allowed, "expected a duration from 10s to 30d");
+    Ok(limit)
 }
 
 /// Expands the name of a rotator in the secret's account and region to its ARN.
@@ -99,6 +118,11 @@ pub(crate) async fn rotate(
     if args.no_rotate_immediately {
         request = request.not_immediately();
     }
+    if let Some(limit) = args.retire_after {
+        // An older node would start the rotation, and ignore the limit.
+        period::cluster_time(client).await?.ok_or_else(|| node_too_old(RETIRE))?;
+        request = request.retire_after(limit);
+    }
     let mut started = client.rotate_secret(request.clone()).await;
     // After a corrected value was stored, the failed rotation has to be rolled back first.
     let is_rejected = started.as_ref().is_err_and(|error| error.code() == Some(ErrorCode::InvalidRequest));
@@ -117,11 +141,29 @@ pub(crate) async fn rotate(
             });
         }
     };
+    if args.retire_after.is_some() {
+        ensure_retire_after_is_stored(client, &secret_id).await?;
+    }
     if !args.wait.wait {
         return print(&started, output);
     }
     let job = started.version_id.map(|version_id| Job { version_id, task: "rotation".to_owned() });
-    print_outcome(client, &secret_id, job, &args.wait, output).await
+    print_outcome(wait::follow(client, &secret_id, job, args.wait.timeout(), output).await?, output)
+}
+
+/// Detects that a failover has taken the request to an older node.
+async fn ensure_retire_after_is_stored(client: &Client, secret_id: &str) -> anyhow::Result<()> {
+    match client.describe_rotation(secret_id).await {
+        Ok(report) if report.retire_after.is_none() => {
+            anyhow::bail!("the request has succeeded, but a node that is older than 0.8.0 has ignored --retire-after")
+        }
+        Ok(_) => Ok(()),
+        // Starting a rotation does not require permission to describe it.
+        Err(error) if error.code() == Some(ErrorCode::AccessDenied) => Ok(()),
+        Err(error) => {
+            Err(anyhow::Error::from(error).context("the request has succeeded, but --retire-after is unconfirmed"))
+        }
+    }
 }
 
 async fn is_rolling_back(client: &Client, secret_id: &str) -> bool {
@@ -165,15 +207,8 @@ async fn rejection_hint(
     }
 }
 
-/// Waits for a job and prints its outcome. JSON output has the rotation's status even if the job failed.
-async fn print_outcome(
-    client: &Client,
-    secret_id: &str,
-    job: Option<Job>,
-    args: &WaitArgs,
-    output: Output,
-) -> anyhow::Result<()> {
-    let (report, result) = wait::follow(client, secret_id, job, args.timeout(), output).await?;
+/// JSON output has the rotation's status even if the job failed.
+fn print_outcome((report, result): Outcome, output: Output) -> anyhow::Result<()> {
     output.print(&report_json(&report), |out| result.iter().try_for_each(|sentence| writeln!(out, "{sentence}")))?;
     result.map(drop)
 }
@@ -201,7 +236,7 @@ async fn start_test(client: &Client, secret_id: &str) -> anyhow::Result<()> {
     Err(with_hint(anyhow::anyhow!("cannot start a dry run for {secret_id}: {cause}"), hint))
 }
 
-/// Retries, cancels, rolls back or tests a rotation, or shows its status.
+/// Retries, cancels, rolls back or tests a rotation, retires the previous credential, or shows the status.
 pub(crate) async fn progress(
     client: &Client,
     secret_id: String,
@@ -211,7 +246,14 @@ pub(crate) async fn progress(
     if args.cancel {
         return cancel(client, secret_id, output).await;
     }
-    if args.dry_run {
+    if args.retire_now {
+        let retiring = client.retire_credential(secret_id.as_str()).await;
+        let version_id = retiring.map_err(|error| from_new_operation(error, RETIRE))?;
+        if args.wait.wait {
+            let outcome = wait::follow_retirement(client, &secret_id, &version_id, args.wait.timeout(), output).await?;
+            return print_outcome(outcome, output);
+        }
+    } else if args.dry_run {
         start_test(client, &secret_id).await?;
     } else if args.retry {
         client.retry_rotation(secret_id.as_str()).await?;
@@ -219,87 +261,10 @@ pub(crate) async fn progress(
         client.roll_back_rotation(secret_id.as_str()).await?;
     }
     if args.wait.wait {
-        return print_outcome(client, &secret_id, None, &args.wait, output).await;
+        return print_outcome(wait::follow(client, &secret_id, None, args.wait.timeout(), output).await?, output);
     }
     let report = client.describe_rotation(secret_id).await?;
     output.print(&report_json(&report), |out| show(out, &report))
-}
-
-fn report_json(report: &RotationReport) -> Value {
-    let progress = report.progress.as_ref().map(|progress| {
-        let done = progress.done.iter().map(|done| json!({ "step": done.step, "at": date(done.at) }));
-        let failure = progress.last_failure.as_ref();
-        json!({
-            "version_id": progress.version_id,
-            "task": progress.task,
-            "began": date(progress.began),
-            "until": progress.until.map(date),
-            "step": progress.step,
-            "failures": progress.failures,
-            "retry_at": progress.retry_at.map(date),
-            "done": done.collect::<Vec<_>>(),
-            "last_failure": failure.map(|it| json!({ "step": it.step, "at": date(it.at), "reason": it.reason })),
-            "ended": progress.ended.as_ref().map(|(at, _)| date(*at)),
-            "result": progress.ended.as_ref().map(|(_, result)| result),
-        })
-    });
-    json!({
-        "arn": report.arn,
-        "name": report.name,
-        "enabled": report.enabled,
-        "lambda_arn": report.lambda_arn,
-        "last_rotated_date": report.last_rotated_date.map(date),
-        "next_rotation_date": report.next_rotation_date.map(date),
-        "pending_version_id": report.pending_version_id,
-        "progress": progress,
-    })
-}
-
-fn show(out: &mut dyn Write, report: &RotationReport) -> io::Result<()> {
-    let Some(enabled) = report.enabled else {
-        return writeln!(out, "{} was never configured for rotation", report.name);
-    };
-    let function = report.lambda_arn.as_deref().unwrap_or("-");
-    writeln!(out, "{}: {} by {function}", report.name, if enabled { "rotated" } else { "no longer rotated" })?;
-    if let Some(next) = report.next_rotation_date {
-        writeln!(out, "next rotation by {}", date(next))?;
-    }
-    let Some(progress) = &report.progress else { return Ok(()) };
-    writeln!(out, "{} of version {}, started {}", progress.task, progress.version_id, date(progress.began))?;
-    for done in &progress.done {
-        writeln!(out, "  {:<13} done {}", done.step, date(done.at))?;
-    }
-    write_state(out, report, progress)
-}
-
-/// Prints a rotation's current state and, if it is stuck, how to proceed.
-fn write_state(out: &mut dyn Write, report: &RotationReport, progress: &RotationProgress) -> io::Result<()> {
-    if let Some(failure) = &progress.last_failure {
-        writeln!(out, "  {:<13} failed {}: {}", failure.step, date(failure.at), failure.reason)?;
-    }
-    match (&progress.ended, progress.retry_at) {
-        (None, Some(at)) => writeln!(
-            out,
-            "{} has failed {}; next attempt at {}, or use --retry to retry now",
-            progress.step,
-            counted(progress.failures, "time"),
-            date(at)
-        ),
-        (None, None) => writeln!(out, "{} is in progress", progress.step),
-        (Some((at, result)), _) => {
-            writeln!(out, "{result} {}", date(*at))?;
-            if (progress.task.as_str(), result.as_str()) == ("test", "failed") {
-                return writeln!(out, "fix the cause, then use --dry-run --wait to test again");
-            }
-            let Some(version) = &report.pending_version_id else { return Ok(()) };
-            let by_itself = report.next_rotation_date.map_or("", |_| "it will be retried in the next window; ");
-            writeln!(
-                out,
-                "version {version} is still labeled AWSPENDING: {by_itself}use --retry to retry now or --rollback \
-                 to discard it"
-            )
-        }
-    }
 }
 
 fn print(rotated: &RotatedSecret, output: Output) -> anyhow::Result<()> {
@@ -318,4 +283,15 @@ pub(crate) fn rules_json(rotation: &RotationDescription) -> Option<Value> {
     let expression = rules.schedule_expression.as_ref().map(|expression| ("ScheduleExpression", json!(expression)));
     let members = [days, duration, expression].into_iter().flatten();
     Some(members.map(|(name, value)| (name.to_owned(), value)).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn retirement_limit_is_bounded() {
+        let accepted = ["9s", "10s", "30d", "31d", "10"].map(|text| parse_retire_after(text).is_ok());
+        assert_eq!(accepted, [false, true, true, false, false]);
+    }
 }

@@ -16,8 +16,8 @@ use crate::output::format::{date, format_seconds};
 use crate::output::{Output, Table, note, progress};
 use crate::period::AgeOrTime;
 
-/// Lists secrets that have not been read in any region for `days` days. Secrets created more recently count as used,
-/// and so do those that a rotator or the backup schedule needs.
+/// Lists secrets that have not been read in any region for `days` days. The nodes count an open watch as a read. Secrets
+/// created more recently count as used, and so do those that a rotator or the backup schedule needs.
 pub(crate) async fn unused(client: &Client, days: u32, output: Output) -> anyhow::Result<()> {
     let age = Duration::from_secs(u64::from(days) * 86_400);
     let limit = SystemTime::now().checked_sub(age).unwrap_or(SystemTime::UNIX_EPOCH);
@@ -47,7 +47,7 @@ pub(crate) async fn unused(client: &Client, days: u32, output: Output) -> anyhow
         || {
             let last = |at: Option<SystemTime>| at.map_or_else(|| "never".to_owned(), format_seconds);
             let rows = found.iter().map(|secret| [secret.name.clone(), last(secret.last_read_date)]);
-            Table::new(["NAME", "LAST READ"]).with(rows)
+            Table::new(["NAME", "LAST USED"]).with(rows)
         },
         |out| found.iter().try_for_each(|secret| writeln!(out, "{}", secret.name)),
     );

@@ -5,12 +5,12 @@ use super::quoting::{hash, literal};
 /// How the master user sets an account's password.
 #[derive(Debug)]
 pub(super) enum Method {
-    /// MariaDB, with the cleartext password. `SET PASSWORD` leaves only a hash in the binary log.
+    /// MariaDB, with the cleartext password. The binary log records it, so this is only for temporary passwords.
     MariaDb,
     /// MySQL, with this authentication plugin and the cleartext password. Old clients do not support every plugin, so
     /// the alternate gets the same one as the original user.
     MySql(String),
-    /// `mysql_native_password` with a precomputed hash, for insecure connections.
+    /// `mysql_native_password` with a precomputed hash.
     Hash,
 }
 
@@ -24,11 +24,9 @@ impl Method {
         }
     }
 
-    /// Returns the statement that changes an account's password.
+    /// Returns the statement that changes an account's password. Unlike `SET PASSWORD FOR`, it needs only the
+    /// `CREATE USER` privilege.
     pub(super) fn change(&self, account: &str, password: &str) -> String {
-        match self {
-            Self::MariaDb => format!("SET PASSWORD FOR {account} = PASSWORD({})", literal(password)),
-            Self::MySql(_) | Self::Hash => format!("ALTER USER {account} {}", self.identified(password)),
-        }
+        format!("ALTER USER {account} {}", self.identified(password))
     }
 }

@@ -10,9 +10,23 @@ use crate::diagnosis::connection_lost;
 pub(super) const EXPIRED: u16 = 1820;
 /// ER_MISSING_CURRENT_PASSWORD: the user must supply the current password.
 pub(super) const MISSING_CURRENT_PASSWORD: u16 = 3892;
+/// ER_CANNOT_USER, which is all that MariaDB's `ALTER USER` reports when the password policy rejects a password or a hash.
+pub(super) const CANNOT_USER: u16 = 1396;
+/// ER_INVALID_ROLE: the role does not exist, or is not granted to the user.
+pub(super) const INVALID_ROLE: u16 = 1959;
+/// The errors that report a missing grant in a `REVOKE`.
+const NO_SUCH_GRANT: [u16; 3] = [1141, 1147, 1403];
 
 /// The errors that report a missing privilege.
-const ACCESS_DENIED: [u16; 7] = [1044, 1045, 1142, 1143, 1227, 1370, 1410];
+const ACCESS_DENIED: [u16; 8] = [1044, 1045, 1142, 1143, 1227, 1370, 1410, 1698];
+
+pub(super) fn is_access_denied(error: &Error) -> bool {
+    matches!(error, Error::Server(error) if ACCESS_DENIED.contains(&error.code))
+}
+
+pub(super) fn is_already_revoked(error: &Error) -> bool {
+    matches!(error, Error::Server(error) if NO_SUCH_GRANT.contains(&error.code))
+}
 
 pub(super) fn login_error(error: &ServerError) -> LoginError {
     LoginError::refused(describe_error(error), matches!(error.code, 1045 | 1698))
@@ -67,6 +81,11 @@ const fn meaning(code: u16) -> (&'static str, &'static str) {
         1290 | 1836 => (
             "a server option such as read_only forbids this",
             r#"check that "host" in the secret names the primary and not a replica"#,
+        ),
+        CANNOT_USER => (
+            "the database refused to change the account",
+            "check that its password policy accepts 35 letters and digits, followed by underscores; a policy also \
+             rejects the hash that is sent without trusted TLS",
         ),
         1524 => ("the user's authentication plugin is not loaded", "load it, or switch the user to another plugin"),
         1792 => ("the transaction is read-only", r#""testquery" must not write"#),

@@ -38,6 +38,25 @@ pub(super) fn split_unquoted<'a>(statement: &'a str, at: &str) -> Option<(&'a st
     None
 }
 
+/// Splits a list at the commas that are outside quotes and parentheses.
+pub(super) fn split_list(list: &str) -> Vec<&str> {
+    let mut elements = Vec::new();
+    let mut start = 0;
+    let mut rest = list;
+    let mut is_nested = false;
+    while let Some((part, after)) = split_unquoted(rest, ",") {
+        is_nested = (is_nested || has_unquoted(part, "(")) && !has_unquoted(part, ")");
+        rest = after;
+        if !is_nested {
+            let end = list.len() - rest.len();
+            elements.push(list.get(start..end - 1).unwrap_or_default().trim());
+            start = end;
+        }
+    }
+    elements.push(list.get(start..).unwrap_or_default().trim());
+    elements
+}
+
 /// Returns whether a statement contains `words` outside quotes.
 pub(super) fn has_unquoted(statement: &str, words: &str) -> bool {
     split_unquoted(statement, words).is_some()

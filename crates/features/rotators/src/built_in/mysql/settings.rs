@@ -5,6 +5,7 @@
 
 use rotation::Failure;
 
+use super::grants::Grant;
 use super::quoting::{has_unquoted, split_unquoted};
 use crate::built_in::UNKNOWN_USER;
 
@@ -25,23 +26,25 @@ const RESET_CLAUSES: [(&str, &str); 9] = [
     (" PASSWORD EXPIRE", "PASSWORD EXPIRE DEFAULT"),
 ];
 
-/// An account's settings, as SQL that applies them to another account.
+/// An account's privileges and settings.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Settings {
     /// Privileges and granted roles.
-    grants: Vec<String>,
-    /// The statement that sets the default roles.
+    pub(super) grants: Vec<Grant>,
+    /// MariaDB's default role.
     default_role: Option<String>,
+    /// MySQL's default roles.
+    default_roles: Option<String>,
     /// The `ALTER USER` clauses for all other settings.
     options: String,
 }
 
 impl Settings {
-    /// Parses the output of `SHOW GRANTS` and `SHOW CREATE USER`, rewriting it for the account `to`.
+    /// Parses the output of `SHOW GRANTS` and `SHOW CREATE USER`.
     ///
     /// # Errors
     /// Fails on unrecognized output. Skipping it could drop a privilege that the application needs.
-    pub(super) fn read(shown_grants: &[String], created: &str, to: &str) -> Result<Self, Failure> {
+    pub(super) fn read(shown_grants: &[String], created: &str) -> Result<Self, Failure> {
         let unknown = || {
             Failure::new(
                 "cannot copy the user's privileges: SHOW GRANTS returned a statement that the rotator does not \
@@ -50,19 +53,21 @@ impl Settings {
         };
         let mut grants = Vec::new();
         let mut default_role = None;
-        for grant in shown_grants {
-            let statement = rewrite_grant(grant, to).ok_or_else(unknown)?;
-            if statement.starts_with("SET ") { default_role = Some(statement) } else { grants.push(statement) }
+        for line in shown_grants {
+            if let Some(rest) = line.strip_prefix("SET DEFAULT ROLE ") {
+                let (role, _) = split_unquoted(rest, " FOR ").ok_or_else(unknown)?;
+                default_role = Some(role.to_owned());
+            } else {
+                grants.extend(Grant::parse(line).ok_or_else(unknown)?);
+            }
         }
         let begin = OPTION_KEYWORDS.iter().find_map(|words| {
             let (before, _) = split_unquoted(created, words)?;
             Some(before.len())
         });
         let (before, options) = created.split_at_checked(begin.unwrap_or(created.len())).ok_or_else(unknown)?;
-        if let Some((_, roles)) = split_unquoted(before, " DEFAULT ROLE ") {
-            default_role = Some(format!("ALTER USER {to} DEFAULT ROLE {roles}"));
-        }
-        Ok(Self { grants, default_role, options: options.to_owned() })
+        let default_roles = split_unquoted(before, " DEFAULT ROLE ").map(|(_, roles)| roles.to_owned());
+        Ok(Self { grants, default_role, default_roles, options: options.to_owned() })
     }
 
     /// Returns whether an administrator has locked the account.
@@ -70,19 +75,19 @@ impl Settings {
         has_unquoted(&self.options, " ACCOUNT LOCK")
     }
 
-    /// Returns the statements that change the account `to` from its current settings, `has`, to `self`. The last
-    /// statement also clears a lockout caused by failed logins.
+    /// Returns the statement with which a MariaDB account that `has` other settings adopts this default role. Setting
+    /// another account's default role would need the privilege to write the grant tables.
+    pub(super) fn own_change(&self, has: &Self) -> Option<String> {
+        let role = self.default_role.as_deref().unwrap_or("NONE");
+        (self.default_role != has.default_role).then(|| format!("SET DEFAULT ROLE {role}"))
+    }
+
+    /// Returns the statements that change the account `to` from its current settings, `has`, to `self`, except for its
+    /// grants. The last statement also clears a lockout caused by failed logins.
     pub(super) fn changes(&self, has: &Self, to: &str) -> Vec<String> {
-        let is_missing = |grant: &&String| !has.grants.contains(grant);
-        // A partial revoke must be repeated after the grant that it restricts.
-        let is_any_missing = self.grants.iter().any(|grant| is_missing(&grant));
-        let is_due = |grant: &&String| is_missing(grant) || is_any_missing && grant.starts_with("REVOKE ");
-        let mut changes: Vec<_> = self.grants.iter().filter(is_due).cloned().collect();
-        match (&self.default_role, &has.default_role) {
-            (Some(wanted), had) if had.as_ref() != Some(wanted) => changes.push(wanted.clone()),
-            (None, Some(had)) if had.starts_with("SET ") => changes.push(format!("SET DEFAULT ROLE NONE FOR {to}")),
-            (None, Some(_)) => changes.push(format!("ALTER USER {to} DEFAULT ROLE NONE")),
-            _ => {}
+        let mut changes = Vec::new();
+        if self.default_roles != has.default_roles {
+            changes.push(format!("ALTER USER {to} DEFAULT ROLE {}", self.default_roles.as_deref().unwrap_or("NONE")));
         }
         let is_lost = |words: &str| has_unquoted(&has.options, words) && !has_unquoted(&self.options, words);
         let lost = RESET_CLAUSES.into_iter().filter(|(words, _)| is_lost(words));
@@ -91,24 +96,6 @@ impl Settings {
         changes.push(format!("ALTER USER {to}{options}"));
         changes
     }
-}
-
-/// Rewrites a line of `SHOW GRANTS` for another user, without its password and connection options. Returns `None` if
-/// the line is not recognized.
-fn rewrite_grant(grant: &str, user: &str) -> Option<String> {
-    let (word, between) = match grant.split(' ').next()? {
-        "GRANT" => ("GRANT", " TO "),
-        "REVOKE" => ("REVOKE", " FROM "),
-        "SET" => ("SET", " FOR "),
-        _ => return None,
-    };
-    let (rights, of) = split_unquoted(grant, between)?;
-    let option = match word {
-        "GRANT" if has_unquoted(of, " GRANT OPTION") => " WITH GRANT OPTION",
-        "GRANT" if has_unquoted(of, " ADMIN OPTION") => " WITH ADMIN OPTION",
-        _ => "",
-    };
-    Some(format!("{rights}{between}{user}{option}"))
 }
 
 /// Selects the host part of the alternating accounts, given the hosts for which each user has an account.
@@ -141,29 +128,7 @@ mod tests {
 
     fn read(grants: &[&str], created: &str) -> Settings {
         let grants: Vec<_> = grants.iter().map(|&grant| grant.to_owned()).collect();
-        Settings::read(&grants, created, B).unwrap()
-    }
-
-    #[test]
-    fn grants_are_copied_without_passwords() {
-        for (grant, passed) in [
-            ("GRANT USAGE ON *.* TO `app`@`%` IDENTIFIED BY PASSWORD '*94BDCEBE'", "GRANT USAGE ON *.* TO 'b'@'%'"),
-            (
-                "GRANT SELECT ON `a TO b`.* TO `app`@`%` WITH GRANT OPTION",
-                "GRANT SELECT ON `a TO b`.* TO 'b'@'%' WITH GRANT OPTION",
-            ),
-            (
-                "GRANT USAGE ON *.* TO `x`@`%` REQUIRE SUBJECT 'a WITH GRANT OPTION' WITH MAX_USER_CONNECTIONS 5",
-                "GRANT USAGE ON *.* TO 'b'@'%'",
-            ),
-            ("GRANT ALL ON `a``b TO c`.`d` TO `x TO `@`%`", "GRANT ALL ON `a``b TO c`.`d` TO 'b'@'%'"),
-            ("GRANT `role` TO `app`@`%` WITH ADMIN OPTION", "GRANT `role` TO 'b'@'%' WITH ADMIN OPTION"),
-            ("SET DEFAULT ROLE `role` FOR `app`@`%`", "SET DEFAULT ROLE `role` FOR 'b'@'%'"),
-            ("REVOKE SELECT ON `m`.* FROM `app`@`%`", "REVOKE SELECT ON `m`.* FROM 'b'@'%'"),
-        ] {
-            assert_eq!(rewrite_grant(grant, B).as_deref(), Some(passed), "{grant}");
-        }
-        assert_eq!(rewrite_grant("DROP USER x", B), None);
+        Settings::read(&grants, created).unwrap()
     }
 
     /// The statement comes from MySQL 9.6.
@@ -184,7 +149,6 @@ mod tests {
         assert_eq!(
             user.changes(&new, B),
             [
-                "GRANT `r1`@`%` TO 'b'@'%'",
                 "ALTER USER 'b'@'%' DEFAULT ROLE `mand`@`%`,`r1`@`%`",
                 "ALTER USER 'b'@'%' FAILED_LOGIN_ATTEMPTS 0",
                 "ALTER USER 'b'@'%' PASSWORD_LOCK_TIME 0",
@@ -208,8 +172,6 @@ mod tests {
         assert_eq!(
             user.changes(&new, B),
             [
-                "GRANT `r1` TO 'b'@'%'",
-                "SET DEFAULT ROLE `r1` FOR 'b'@'%'",
                 "ALTER USER 'b'@'%' REQUIRE NONE",
                 "ALTER USER 'b'@'%' PASSWORD EXPIRE DEFAULT",
                 "ALTER USER 'b'@'%' WITH MAX_USER_CONNECTIONS 7",
@@ -217,7 +179,8 @@ mod tests {
         );
         let plain = read(&[], "CREATE USER `a`@`%` IDENTIFIED BY PASSWORD '*B69027D4'");
         assert_eq!(plain.changes(&plain, B), ["ALTER USER 'b'@'%' REQUIRE NONE"]);
-        assert!(plain.changes(&user, B).contains(&"SET DEFAULT ROLE NONE FOR 'b'@'%'".to_owned()));
+        assert_eq!(user.own_change(&new).unwrap(), "SET DEFAULT ROLE `r1`");
+        assert_eq!(plain.own_change(&user).unwrap(), "SET DEFAULT ROLE NONE");
     }
 
     #[test]

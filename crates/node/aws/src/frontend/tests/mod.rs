@@ -110,6 +110,8 @@ fn version() -> VersionId {
 fn description() -> SecretDescription {
     SecretDescription {
         usage: service::api::SecretUsage::default(),
+        statuses: Vec::new(),
+        value_date: None,
         arn: arn(),
         name: name(),
         description: None,
@@ -204,6 +206,7 @@ fn scripted(input: &dyn Any) -> Box<dyn Output> {
             value: SecretValue::String(Plaintext::copy_from(b"hunter2")),
             version_stages: vec![StagingLabel::Current],
             created_date: NOW,
+            rotation_step: None,
         })
     } else if let Some(input) = input.downcast_ref::<BatchGetSecretValueInput>() {
         assert_eq!(input.secret_id_list.as_deref(), Some(&["prod/db".to_owned()][..]));

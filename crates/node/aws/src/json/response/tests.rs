@@ -41,12 +41,15 @@ fn value(value: SecretValue, version_stages: Vec<StagingLabel>) -> String {
         value,
         version_stages,
         created_date: CREATED,
+        rotation_step: None,
     })
 }
 
 fn description() -> SecretDescription {
     SecretDescription {
         usage: service::api::SecretUsage::default(),
+        statuses: Vec::new(),
+        value_date: None,
         arn: SecretArn::from_stored(ARN),
         name: name(),
         description: None,
@@ -151,6 +154,7 @@ fn batch_includes_empty_lists() {
             value,
             version_stages: vec![StagingLabel::Current],
             created_date: CREATED,
+            rotation_step: None,
         });
     }
     batch.errors.push(BatchErrorOutput { secret_id: "nope".to_owned(), error: ApiError::secret_not_found() });
@@ -200,6 +204,7 @@ fn non_utf8_string_is_internal_error() {
         value: SecretValue::String(Plaintext::copy_from(b"\xff")),
         version_stages: Vec::new(),
         created_date: CREATED,
+        rotation_step: None,
     };
     assert_eq!(write(&output).unwrap_err().code, ErrorCode::InternalService);
 }

@@ -29,6 +29,14 @@ struct Page<'a> {
     next: String,
 }
 
+impl Page<'_> {
+    /// Returns the commands that revoke the known credentials, one per line.
+    fn commands(&self) -> String {
+        let commands = self.exposure.secrets.iter().flat_map(|secret| &secret.commands);
+        commands.map(String::as_str).collect::<Vec<_>>().join("\n")
+    }
+}
+
 /// `removed` is the response of RemoveIdentity. The removal has succeeded, so a failed search is only a warning.
 pub(super) async fn show(visit: &Visit<'_>, removed: &Doc, next: String) -> Result<Response, ApiError> {
     let name = removed["IdentityName"].text();
@@ -119,6 +127,7 @@ impl Source for ClusterTrail<'_> {
             doubt: optional(&secret["Doubt"]),
             known_keys: secret["KnownKeys"].list().iter().map(Doc::to_string).collect(),
             rotations_remaining: secret["RotationsRemaining"].integer(),
+            retirable: secret["Retirable"].is_present(),
         });
         Ok(Comparison { findings: findings.collect(), examined: count(&response["Examined"]) })
     }

@@ -1,5 +1,6 @@
 //! The pages of a single secret.
 
+mod consumers;
 mod editor;
 mod import;
 pub(super) mod invisible;

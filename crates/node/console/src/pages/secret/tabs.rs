@@ -5,9 +5,9 @@ use api::console::DescribeSecretHistoryInput;
 use api::secrets::{DescribeSecretInput, RestoreSecretInput};
 use axum::response::Response;
 use service::{Action, Permission, Resource};
-use types::{ApiError, ErrorCode};
+use types::{ApiError, ErrorCode, SecretStatus};
 
-use super::{editor, settings, upload, value, versions};
+use super::{consumers, editor, settings, upload, value, versions};
 use crate::confirmation::AffectedSecret;
 use crate::form::query;
 use crate::pages::failure::with_grant_hint;
@@ -19,10 +19,11 @@ use crate::response_tree::Doc;
 pub(super) const CURRENT: &str = "AWSCURRENT";
 
 /// Each tab's query parameter and label, and the actions of which any one makes it useful.
-const TABS: [(&str, &str, &[Action]); 5] = [
+const TABS: [(&str, &str, &[Action]); 6] = [
     ("value", "Value", &[Action::DescribeSecret, Action::GetSecretValue, Action::PutSecretValue]),
     ("versions", "Versions", &[Action::ListSecretVersionIds]),
     ("rotation", "Rotation", &[Action::DescribeSecret]),
+    ("consumers", "Consumers", &[Action::DescribeSecret]),
     ("access", "Access", &[Action::GetResourcePolicy]),
     ("more", "Settings", &[Action::DescribeSecret]),
 ];
@@ -47,7 +48,7 @@ pub(crate) struct Head {
     /// The secret's metadata. Holds only `Name` if the user may not describe the secret.
     pub(crate) secret: Doc,
     pub(crate) tab: &'static str,
-    /// Whether the latest rotation failed or is retrying a failed step.
+    /// Whether the secret has the status `failing`, or its latest connection test has failed.
     pub(crate) is_failing: bool,
     /// Whether the secret is about to be created by an import.
     pub(super) is_new: bool,
@@ -68,7 +69,8 @@ impl Head {
             true => call_optional!(visit, DescribeSecretHistoryInput { secret_id: visit.name() })?,
             false => Doc::Absent,
         };
-        let is_failing = history["Rotations"].list().first().is_some_and(rotation::has_failed);
+        let is_failing = secret["Statuses"].has(SecretStatus::Failing.name())
+            || history["Rotations"].list().first().is_some_and(rotation::has_failed);
         let denied = ACTIONS.into_iter().filter(|action| !can(*action));
         Ok(Self {
             secret,
@@ -92,6 +94,7 @@ impl Head {
     /// Returns the tabs that the user can open.
     pub(crate) fn tabs(&self, visit: &Visit<'_>) -> Vec<Tab> {
         let usable = TABS.into_iter().filter(|(.., actions)| !self.is_new && can_use(visit, actions));
+        let usable = usable.filter(|(name, ..)| *name != "consumers" || consumers::is_allowed(visit));
         let url = |tab| visit.regional_url("secret", &[("name", visit.name()), ("tab", tab)]);
         usable.map(|(name, label, _)| Tab { label, url: url(name), is_current: name == self.tab }).collect()
     }
@@ -111,6 +114,10 @@ impl Head {
             start = end + 1;
         }
         folders
+    }
+
+    pub(crate) fn is_half_applied(&self) -> bool {
+        self.secret["Statuses"].has(SecretStatus::HalfApplied.name())
     }
 
     pub(crate) fn is_described(&self) -> bool {
@@ -197,6 +204,7 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     match visit.query.get("tab") {
         "versions" => versions::show(visit).await,
         "rotation" => rotation::show(visit).await,
+        "consumers" => consumers::show(visit).await,
         "access" => secret_access::show(visit).await,
         "more" => settings::show(visit).await,
         "upload" => upload::show(visit).await,

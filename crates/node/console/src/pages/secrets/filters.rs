@@ -1,8 +1,8 @@
 //! The filters of the secrets list. The URL holds the entire search state, and every link keeps the other filters.
 
 use api::console::SearchSecretsInput;
-use types::ApiError;
 use types::shell::quoted;
+use types::{ApiError, SecretStatus};
 
 use crate::form::{Fields, query};
 use crate::request::{form_error, input};
@@ -16,12 +16,18 @@ const FILTERS: [(&str, &str); 6] = [
     ("state", "Status"),
     ("unread", "Not read for"),
 ];
+/// The `state` filter for everything that has gone wrong. Only `failed` includes connection tests.
+pub(crate) const ANY_FAILURE: &str = "failed,failing,half-applied";
 /// The values of the `state` filter, with their labels.
-pub(super) const STATES: [(&str, &str); 6] = [
+pub(super) const STATES: [(&str, &str); 10] = [
     ("rotating", "Rotation enabled"),
-    ("late", "Rotation overdue"),
-    ("failed", "Rotation failed"),
     ("not-rotating", "Rotation disabled"),
+    (ANY_FAILURE, "Rotation or test failed"),
+    ("failing", "Failing"),
+    ("half-applied", "Half-applied"),
+    ("overdue", "Rotation overdue"),
+    ("never-rotated", "Never rotated"),
+    ("retiring", "Retiring"),
     ("expiring", "Expiring"),
     ("deleted", "Pending deletion"),
 ];
@@ -159,6 +165,8 @@ impl Filters {
             ("tag", tag) => Some(format!(" --tag {}", quoted(tag))),
             ("state", "expiring") => Some(" --expiring 30d".to_owned()),
             ("state", "deleted") => Some(" --include-planned-deletion".to_owned()),
+            ("state", ANY_FAILURE) => Some(" --status failing,half-applied".to_owned()),
+            ("state", state) => SecretStatus::from_name(state).map(|status| format!(" --status {}", status.name())),
             _ => None,
         };
         format!("conclave secret list --long{}", self.pairs().filter_map(option).collect::<String>())
@@ -193,11 +201,11 @@ mod tests {
 
     #[test]
     fn chip_removes_only_its_filter() {
-        let chips = filters("tag=a&tag=b&tag=a&state=late&sort=read").chips();
+        let chips = filters("tag=a&tag=b&tag=a&state=overdue&sort=read").chips();
         let chips: Vec<_> = chips.iter().map(|chip| (chip.label.as_str(), chip.url.as_str())).collect();
         let expected = [
-            ("Tag: a", "?tag=b&state=late&sort=read"),
-            ("Tag: b", "?tag=a&state=late&sort=read"),
+            ("Tag: a", "?tag=b&state=overdue&sort=read"),
+            ("Tag: b", "?tag=a&state=overdue&sort=read"),
             ("Status: Rotation overdue", "?tag=a&tag=b&sort=read"),
         ];
         assert_eq!(chips, expected);

@@ -134,7 +134,7 @@ impl Page<'_> {
         chip_tags(secret).count().saturating_sub(TAGS_PER_ROW)
     }
 
-    fn states(&self) -> [(&'static str, &'static str); 6] {
+    fn states(&self) -> [(&'static str, &'static str); STATES.len()] {
         STATES
     }
 

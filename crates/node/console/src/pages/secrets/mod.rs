@@ -3,7 +3,7 @@
 mod bulk;
 mod compare;
 mod comparison;
-mod filters;
+pub(super) mod filters;
 mod key;
 pub(super) mod key_picker;
 pub(super) mod keys;

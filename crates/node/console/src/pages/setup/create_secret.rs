@@ -216,14 +216,19 @@ async fn create_key(visit: &Visit<'_>, alias: &str) -> Result<(), ApiError> {
     }
 }
 
-/// Returns the master secret's ARN if database credentials are to be rotated with alternating users.
+/// Returns the master secret's ARN if database credentials are to be rotated by another user.
 async fn master_secret(visit: &Visit<'_>) -> Result<Option<String>, ApiError> {
     let form = &visit.form;
-    if !(form.has("rotates") && form.get("type") == "database" && form.get("strategy") == "alternating") {
+    // The form offers no strategy for Redis, whose user keeps two passwords instead.
+    let is_redis = matches!(form.get("engine"), "redis" | "valkey");
+    if !(form.has("rotates") && form.get("type") == "database" && (is_redis || form.get("strategy") == "alternating")) {
         return Ok(None);
     }
-    let master = form.non_empty("master").ok_or_else(|| form_error("Alternating users require a master secret."))?;
-    master_arn(visit, &master).await.map(Some)
+    match form.non_empty("master") {
+        Some(master) => master_arn(visit, &master).await.map(Some),
+        None if is_redis => Ok(None),
+        None => Err(form_error("Alternating users require a master secret.")),
+    }
 }
 
 /// Returns the secret value from the selected input mode.

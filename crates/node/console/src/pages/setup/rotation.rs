@@ -1,7 +1,9 @@
 //! A secret's Rotation tab.
 
 use api::console::DescribeSecretHistoryInput;
-use api::rotations::{DescribeRotationInput, RetryRotationInput, RollBackRotationInput, TestRotatorInput};
+use api::rotations::{
+    DescribeRotationInput, RetireCredentialInput, RetryRotationInput, RollBackRotationInput, TestRotatorInput,
+};
 use api::secrets::{CancelRotateSecretInput, DescribeSecretInput, GetSecretValueInput, RotateSecretInput};
 use askama::Template;
 use axum::response::Response;
@@ -10,6 +12,7 @@ use types::{ApiError, ErrorCode};
 
 use super::progress::Progress;
 use super::rotation_form::{RotationForm, RotationPlan, list_rotators};
+use super::rotators::worker_commands;
 use super::schedule::Schedule;
 use crate::confirmation::{AffectedSecret, Confirmation};
 use crate::pages::secret::tabs::Head;
@@ -18,7 +21,7 @@ use crate::response_tree::Doc;
 
 const STEPS: [&str; 4] = ["createSecret", "setSecret", "testSecret", "finishSecret"];
 /// The fields of the settings form, which a confirmation page carries over. None of them holds a secret value.
-const SETTINGS: [&str; 24] = [
+const SETTINGS: [&str; 28] = [
     "token",
     "settings",
     "immediately",
@@ -31,6 +34,10 @@ const SETTINGS: [&str; 24] = [
     "allow_users",
     "master_secrets",
     "rotator_url",
+    "worker",
+    "generated_format",
+    "generated_length",
+    "generated_key",
     "tls_mode",
     "rotator_ca",
     "timeout",
@@ -53,6 +60,8 @@ struct Page<'a> {
     visit: &'a Visit<'a>,
     head: Head,
     history: Doc,
+    /// The response of DescribeRotation, if rotation was ever configured.
+    report: Doc,
     rotators: Doc,
     rotation: RotationForm,
     token: String,
@@ -147,17 +156,47 @@ impl Page<'_> {
         if rules.is_present() { Schedule::from_rules(rules).summary() } else { "On demand only".to_owned() }
     }
 
-    /// Returns whether the secret's rotator is registered, or `None` if the rotators could not be listed.
-    fn has_rotator(&self) -> Option<bool> {
+    fn rotator(&self) -> Option<&Doc> {
         let arn = self.head.secret["RotationLambdaARN"].text();
-        let is_listed = self.rotators["Rotators"].list().iter().any(|listed| listed["Arn"].text() == arn);
-        self.rotators.is_present().then_some(is_listed)
+        let listed = self.rotators["Rotators"].list().iter().find(|listed| listed["Arn"].text() == arn);
+        listed.map(|listed| &listed["Rotator"])
     }
 
-    /// Returns whether the latest rotation is expected to finish within seconds.
+    /// Returns whether the secret's rotator is registered, or `None` if the rotators could not be listed.
+    fn has_rotator(&self) -> Option<bool> {
+        self.rotators.is_present().then(|| self.rotator().is_some())
+    }
+
+    fn worker_commands(&self) -> Option<String> {
+        let rotator = self.rotator().filter(|rotator| rotator["Worker"].is_present())?;
+        Some(worker_commands(self.visit, rotator, self.head.secret["Name"].text()))
+    }
+
+    /// Returns the rotator's own explanation of the latest rotation's failure, if the user may see it.
+    fn rotator_message(&self) -> &str {
+        self.report["Progress"]["LastFailure"]["RotatorMessage"].text()
+    }
+
+    fn retirement(&self) -> Option<&Doc> {
+        Some(&self.report["Retirement"]).filter(|retirement| retirement.is_present())
+    }
+
+    fn retirement_reason(retirement: &Doc) -> &'static str {
+        match retirement["Reason"].text() {
+            "consumers" => ", because its consumers had moved",
+            "deadline" => ", at its deadline",
+            "requested" => ", on request",
+            _ => "",
+        }
+    }
+
+    /// Returns whether the latest rotation, or a retirement that was just requested, is expected to finish within seconds.
     fn is_running(&self) -> bool {
         let latest = self.history["Rotations"].list().first();
+        let is_retiring =
+            |retirement: &Doc| !retirement["RetiredAt"].is_present() && !retirement["LastFailure"].is_present();
         latest.is_some_and(|rotation| !rotation["Ended"].is_present() && !has_failed(rotation))
+            || self.visit.query.get("done") == "retirement-started" && self.retirement().is_some_and(is_retiring)
     }
 }
 
@@ -177,10 +216,14 @@ async fn render(
         true => call_optional!(visit, DescribeSecretHistoryInput { secret_id: visit.name() })?,
         false => Doc::Failed("The history requires the secretsmanager:ListSecretVersionIds permission.".to_owned()),
     };
+    let report = match head.secret["RotationLambdaARN"].is_present() {
+        true => call_optional!(visit, DescribeRotationInput { secret_id: visit.name() })?,
+        false => Doc::Absent,
+    };
     let rotation = typed.unwrap_or_else(|| RotationForm::for_secret(visit, &head.secret, &rotators));
     // Keeping the token makes it safe to repeat a request whose outcome is unknown.
     let token = visit.form.non_empty("token").unwrap_or_else(new_token);
-    visit.show(&Page { visit, head, history, rotators, rotation, token, success })
+    visit.show(&Page { visit, head, history, report, rotators, rotation, token, success })
 }
 
 pub(crate) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
@@ -198,6 +241,10 @@ pub(crate) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
             call!(visit, CancelRotateSecretInput { secret_id: name })?;
             return Ok(visit.redirect_back("rotation-off"));
         }
+        "retire" => {
+            call!(visit, RetireCredentialInput { secret_id: name })?;
+            return Ok(visit.redirect_back("retirement-started"));
+        }
         "rotate" => call!(visit, RotateSecretInput { secret_id: name, client_request_token: token }),
         "retry" => call!(visit, RetryRotationInput { secret_id: name }),
         "go-back" => call!(visit, RollBackRotationInput { secret_id: name }),
@@ -210,7 +257,14 @@ pub(crate) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
 fn confirmation(action: &str, name: &str) -> Option<Confirmation> {
     Some(match action {
         "rotate" => Confirmation::new(format!("Rotate {name} now?"), ROTATION_EFFECT, "Rotate now")
-            .note("With alternating users, the old value keeps working until the next rotation."),
+            .note("With alternating users, Redis, a script or a generated value, the old value works until it is retired."),
+        "retire" => Confirmation::new(
+            format!("Retire the previous credential of {name}?"),
+            "The credential that the last rotation replaced is revoked immediately. Applications that still hold it fail \
+             to log in until they read the secret again.",
+            "Retire now",
+        )
+        .note("This cannot be undone. The Consumers tab shows who still holds it."),
         "cancel" => Confirmation::new(
             format!("Turn off rotation for {name}?"),
             "Scheduled rotations stop immediately. If a rotation is in progress, the database may be left with a \

@@ -114,7 +114,7 @@ impl RotationPlan {
     ) -> Result<(), ApiError> {
         let arn = match self.rotator.starts_with("arn:") {
             true => self.rotator,
-            false => format!("arn:aws:lambda:{}:{}:function:{}", visit.region, visit.visitor.account, self.rotator),
+            false => rotator_form::arn(visit, &self.rotator),
         };
         let result = call!(
             visit,

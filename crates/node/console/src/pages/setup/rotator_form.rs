@@ -1,8 +1,8 @@
 //! The form for a new rotator, which has the same options as `conclave rotator create`.
 
-use api::rotations::{BuiltInInput, CreateRotatorInput, RotatorInput};
+use api::rotations::{BuiltInInput, CreateRotatorInput, GeneratorInput, RotatorInput};
 use api::secrets::DescribeSecretInput;
-use types::{ApiError, ErrorCode, limits};
+use types::{ApiError, ErrorCode, GeneratedFormat, limits};
 
 use super::choice::{Choice, choices};
 use crate::form::Fields;
@@ -10,12 +10,21 @@ use crate::request::{Visit, call, form_error, input, partial_failure};
 
 /// The wizard's rotator type, which takes its settings from the credentials being stored.
 pub(super) const FROM_SECRET: &str = "secret";
-pub(super) const KINDS: [(&str, &str); 5] = [
+pub(super) const KINDS: [(&str, &str); 8] = [
     ("postgres", "PostgreSQL or Redshift"),
     ("mysql", "MySQL or MariaDB"),
     ("mongodb", "MongoDB or DocumentDB"),
+    ("redis", "Redis or Valkey"),
+    ("worker", "Your own script"),
+    ("generator", "Generated value"),
     ("lambda", "Lambda function"),
     ("grpc", "Custom gRPC service"),
+];
+const FORMATS: [(GeneratedFormat, &str); 4] = [
+    (GeneratedFormat::Password, "Letters and digits"),
+    (GeneratedFormat::Hex, "Hexadecimal"),
+    (GeneratedFormat::Base64, "Base64"),
+    (GeneratedFormat::Ed25519, "Ed25519 private key"),
 ];
 const TLS_MODES: [(&str, &str); 6] = [
     ("", "Automatic"),
@@ -38,6 +47,10 @@ pub(super) struct RotatorForm {
     pub(super) users: String,
     pub(super) masters: String,
     pub(super) url: String,
+    pub(super) worker: String,
+    format: String,
+    pub(super) length: String,
+    pub(super) json_key: String,
     tls_mode: String,
     pub(super) ca: String,
     pub(super) timeout: String,
@@ -55,6 +68,10 @@ impl RotatorForm {
             users: field("allow_users"),
             masters: field("master_secrets"),
             url: field("rotator_url"),
+            worker: field("worker"),
+            format: field("generated_format"),
+            length: field("generated_length"),
+            json_key: field("generated_key"),
             tls_mode: field("tls_mode"),
             ca: field("rotator_ca"),
             timeout: field("timeout"),
@@ -86,6 +103,7 @@ impl RotatorForm {
             "postgres" | "aurora-postgresql" | "redshift" => "postgres",
             "mysql" | "aurora-mysql" | "mariadb" => "mysql",
             "mongo" => "mongodb",
+            "redis" | "valkey" => "redis",
             _ => return Err(form_error("This engine has no built-in rotator. Choose another rotator type.")),
         };
         // An allowlist would read these as a pattern or as several entries.
@@ -94,9 +112,12 @@ impl RotatorForm {
                 "The secret's host, user name and master secret must not contain * or a line break.",
             ));
         }
-        let hosts: Vec<_> = if kind == "mongodb" { host.split(',').map(without_port).collect() } else { vec![host] };
+        let has_host_list = matches!(kind, "mongodb" | "redis");
+        let mut hosts: Vec<_> = if has_host_list { host.split(',').map(without_port).collect() } else { vec![host] };
+        hosts.dedup();
         // Allowing a user also allows its alternate, but not the other way around.
-        let user = if master.is_empty() { user } else { user.strip_suffix("_clone").unwrap_or(user) };
+        let alternates = !master.is_empty() && kind != "redis";
+        let user = if alternates { user.strip_suffix("_clone").unwrap_or(user) } else { user };
         self.kind = kind.to_owned();
         self.hosts = hosts.join("\n");
         self.networks = String::new();
@@ -118,7 +139,10 @@ impl RotatorForm {
             "lambda" | "grpc" if self.url.is_empty() => Err(form_error("Enter the rotator's URL.")),
             "lambda" => Ok(RotatorInput { lambda_url: text(&self.url), ..common }),
             "grpc" => Ok(RotatorInput { grpc_url: text(&self.url), ..common }),
-            "postgres" | "mysql" | "mongodb" => Ok(RotatorInput {
+            "worker" if self.worker.is_empty() => Err(form_error("Enter the user or role that runs the script.")),
+            "worker" => Ok(RotatorInput { worker: text(&self.worker), ca: None, ..common }),
+            "generator" => Ok(RotatorInput { generator: Some(self.generator()?), ca: None, ..common }),
+            "postgres" | "mysql" | "mongodb" | "redis" => Ok(RotatorInput {
                 built_in: Some(self.built_in(visit).await?),
                 tls_mode: text(&self.tls_mode),
                 ..common
@@ -127,12 +151,22 @@ impl RotatorForm {
         }
     }
 
+    fn generator(&self) -> Result<GeneratorInput, ApiError> {
+        let has_length = self.format != GeneratedFormat::Ed25519.name();
+        let length = if has_length { positive(&self.length, "The length")? } else { None };
+        let key = (!self.json_key.is_empty()).then(|| self.json_key.clone());
+        Ok(input!(GeneratorInput { format: self.format.as_str(), length: length, key: key }))
+    }
+
     async fn built_in(&self, visit: &Visit<'_>) -> Result<BuiltInInput, ApiError> {
         let [hosts, networks, users, masters] =
             [&self.hosts, &self.networks, &self.users, &self.masters].map(|text| entries(text));
         // A development cluster would accept empty lists and allow every local user.
         if users.is_empty() || hosts.is_empty() && networks.is_empty() {
             return Err(form_error("A built-in rotator needs an allowed host or network, and an allowed user."));
+        }
+        if self.kind == "redis" && masters.is_empty() {
+            return Err(form_error("A Redis rotator needs a master secret, whose user may change other users."));
         }
         if masters.len() > MAX_MASTER_SECRETS {
             return Err(form_error(format!("Enter at most {MAX_MASTER_SECRETS} master secrets.")));
@@ -155,6 +189,10 @@ impl RotatorForm {
         choices(from_secret.into_iter().chain(KINDS), &self.kind)
     }
 
+    pub(super) fn formats(&self) -> Vec<Choice> {
+        choices(FORMATS.map(|(format, label)| (format.name(), label)), &self.format)
+    }
+
     pub(super) fn tls_modes(&self) -> Vec<Choice> {
         choices(TLS_MODES, &self.tls_mode)
     }
@@ -162,6 +200,11 @@ impl RotatorForm {
     pub(super) fn has_limits(&self) -> bool {
         !self.timeout.is_empty() || !self.concurrency.is_empty()
     }
+}
+
+/// Returns the ARN of a rotator in the user's account and the page's region.
+pub(super) fn arn(visit: &Visit<'_>, name: &str) -> String {
+    format!("arn:aws:lambda:{}:{}:function:{name}", visit.region, visit.visitor.account)
 }
 
 /// Registers a rotator. Repeating the call with the same settings succeeds.
@@ -199,7 +242,7 @@ fn positive(text: &str, label: &str) -> Result<Option<i64>, ApiError> {
     }
 }
 
-/// Returns the host of a MongoDB replica set member: `HOST`, `HOST:PORT` or `[IPV6]:PORT`.
+/// Returns the host in an entry of a host list: `HOST`, `HOST:PORT` or `[IPV6]:PORT`.
 fn without_port(member: &str) -> &str {
     let host = match member.trim().rsplit_once(':') {
         Some((host, _)) if !host.contains(':') || host.ends_with(']') => host,
@@ -228,6 +271,10 @@ mod tests {
             ["postgres", "::1", "", "app", "arn:m"]
         );
         assert_eq!(restricted("mongo", "a:1, b,[::1]:2", "app", "").unwrap(), ["mongodb", "a\nb\n::1", "", "app", ""]);
+        assert_eq!(
+            restricted("valkey", "a:1,a:2", "b_clone", "arn:m").unwrap(),
+            ["redis", "a", "", "b_clone", "arn:m"]
+        );
     }
 
     #[test]

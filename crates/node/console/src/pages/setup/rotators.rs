@@ -2,11 +2,12 @@
 //!
 //! The first account manages a tenant's rotators by adding the `account` query parameter.
 
+use api::console::SearchSecretsInput;
 use api::rotations::{DeleteRotatorInput, ListRotatorsInput};
-use api::secrets::ListSecretsInput;
 use askama::Template;
 use axum::response::Response;
 use service::Action;
+use types::shell::quoted;
 use types::{ApiError, ErrorCode};
 
 use super::rotator_form::{self, KINDS, RotatorForm};
@@ -15,9 +16,8 @@ use crate::form::query;
 use crate::request::{Visit, call, call_optional, redirect_to, unknown_action};
 use crate::response_tree::Doc;
 
-const SECRETS_PER_PAGE: i64 = 100;
-/// Maximum number of `ListSecrets` requests in the search for a rotator's secrets, for which there is no filter.
-const MAX_PAGES: usize = 20;
+/// How many of a rotator's secrets a page names.
+const MAX_SECRETS: i64 = 200;
 
 #[derive(Template)]
 #[template(path = "rotators.html")]
@@ -87,48 +87,45 @@ async fn confirm_deletion(visit: &Visit<'_>) -> Result<Response, ApiError> {
     if let Some(note) = usage.note() {
         page = page.note(note);
     }
-    page.secrets(usage.secrets.iter().map(AffectedSecret::described)).require_typing(visit.name()).show(visit)
+    let page = page.secrets(usage.secrets.iter().map(AffectedSecret::described)).unlisted(usage.unlisted);
+    page.require_typing(visit.name()).show(visit)
 }
 
 /// The secrets that the page's rotator rotates.
 struct Usage {
     secrets: Vec<Doc>,
+    /// The number of further secrets that were found.
+    unlisted: u64,
     /// Why there may be more.
     incomplete: Option<String>,
 }
 
 impl Usage {
     async fn find(visit: &Visit<'_>) -> Result<Self, ApiError> {
-        let partial = |secrets, reason: &str| Ok(Self { secrets, incomplete: Some(reason.to_owned()) });
+        let unknown = |reason: &str| Ok(Self { secrets: Vec::new(), unlisted: 0, incomplete: Some(reason.to_owned()) });
         if account(visit).is_some() {
-            return partial(Vec::new(), "The secrets of another account cannot be listed.");
+            return unknown("The secrets of another account cannot be listed.");
         }
         if !visit.can(Action::ListSecrets) {
-            return partial(Vec::new(), "Finding them requires the secretsmanager:ListSecrets permission.");
+            return unknown("Finding them requires the secretsmanager:ListSecrets permission.");
         }
-        let uses_rotator = |secret: &&Doc| {
-            secret["RotationEnabled"].is_present() && secret["RotationLambdaARN"].last_part() == visit.name()
-        };
-        let mut secrets = Vec::new();
-        let mut token = None::<String>;
-        for _ in 0..MAX_PAGES {
-            let page = call_optional!(visit, ListSecretsInput { max_results: SECRETS_PER_PAGE, next_token: token })?;
-            if let Some(reason) = page.error() {
-                return partial(secrets, reason);
-            }
-            secrets.extend(page["SecretList"].list().iter().filter(uses_rotator).cloned());
-            if !page["NextToken"].is_present() {
-                return Ok(Self { secrets, incomplete: None });
-            }
-            token = Some(page["NextToken"].to_string());
+        let arn = rotator_form::arn(visit, visit.name());
+        let found =
+            call_optional!(visit, SearchSecretsInput { words: arn, state: "rotating", max_results: MAX_SECRETS })?;
+        if let Some(reason) = found.error() {
+            return unknown(reason);
         }
-        partial(secrets, "The region has too many secrets to check them all.")
+        let page = found["Secrets"].list();
+        // The ARN can also occur in a description or a tag.
+        let secrets = page.iter().filter(|secret| secret["Rotator"].text() == visit.name()).cloned().collect();
+        let unlisted = found["TotalCount"].integer().saturating_sub(page.len() as u64);
+        Ok(Self { secrets, unlisted, incomplete: None })
     }
 
     fn note(&self) -> Option<String> {
         match &self.incomplete {
             Some(reason) => Some(format!("Secrets that are not listed here may use this rotator. {reason}")),
-            None => self.secrets.is_empty().then(|| "No secret uses this rotator.".to_owned()),
+            None => (self.secrets.is_empty() && self.unlisted == 0).then(|| "No secret uses this rotator.".to_owned()),
         }
     }
 }
@@ -146,10 +143,22 @@ fn url(visit: &Visit<'_>, parameter: &str, value: &str) -> String {
     format!("/{}/rotators{}{query}", visit.region, if query.is_empty() { "" } else { "?" })
 }
 
+/// Returns the commands that let a rotator's worker rotate `secret`, one per line.
+pub(super) fn worker_commands(visit: &Visit<'_>, rotator: &Doc, secret: &str) -> String {
+    let [secret, worker, name] = [secret, rotator["Worker"].text(), rotator["Name"].text()].map(quoted);
+    format!(
+        "conclave access grant {secret} --to {worker} --write\n\
+         conclave rotator serve {name}{} -- ./rotate.sh    # as the worker",
+        visit.region_option()
+    )
+}
+
 /// Returns the display name of a rotator's type.
 fn kind(rotator: &Doc) -> &'static str {
     let kind = match rotator["BuiltIn"]["Database"].text() {
         "" if rotator["GrpcUrl"].is_present() => "grpc",
+        "" if rotator["Worker"].is_present() => "worker",
+        "" if rotator["Generator"].is_present() => "generator",
         "" => "lambda",
         database => database,
     };

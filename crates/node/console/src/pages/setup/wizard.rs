@@ -21,12 +21,14 @@ use crate::pages::secrets::key_picker::encryption_aliases;
 use crate::request::{Visit, is_signed_out, new_token, redirect_to};
 use crate::response_tree::Doc;
 
-const ENGINES: [(&str, &str); 6] = [
+const ENGINES: [(&str, &str); 8] = [
     ("postgres", "PostgreSQL"),
     ("mysql", "MySQL"),
     ("mariadb", "MariaDB"),
     ("mongo", "MongoDB"),
     ("redshift", "Redshift"),
+    ("redis", "Redis"),
+    ("valkey", "Valkey"),
     ("", "Other"),
 ];
 

@@ -1,6 +1,6 @@
 //! Builds the caller identity of an audit record.
 
-use audit::{Actor, ActorKind, SessionIssuer};
+use audit::{Actor, ActorKind, Kind, Record, SessionIssuer};
 use types::{Principal, Timestamp};
 
 use crate::pipeline::authenticate::session::{Federation, Session};
@@ -81,6 +81,16 @@ pub(super) fn web_identity_actor(actor: Actor, federation: &Federation) -> Actor
         session: None,
         ..actor
     }
+}
+
+/// Returns the principal and the name under which a caller appears among a secret's readers. `is_foreign` says that the
+/// secret belongs to another account.
+pub(crate) fn reader_identity(principal: &Principal, is_foreign: bool) -> (String, String) {
+    let mut record = Record::new(Timestamp::ZERO, Kind::Call, String::new());
+    let actor = authenticated_actor(record.actor, principal, Timestamp::ZERO);
+    record.actor = if is_foreign { as_other_account(&actor) } else { actor };
+    let name = record.caller_name();
+    (record.actor.arn.or(record.actor.id).unwrap_or_else(|| name.clone()), name)
 }
 
 /// Redacts the caller for the copy of a record that goes to the resource's owner.

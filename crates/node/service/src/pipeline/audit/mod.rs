@@ -49,9 +49,10 @@ use request_fields::Parameters;
 use response_fields::RecordedResponse;
 use rotation_event::RotationEvent;
 
+pub(crate) use actor::reader_identity;
 pub use counters::{RequestMetrics, Totals};
 pub use recorder::Rejected;
-pub(crate) use recorder::{DeletionEvent, REVOCATION_REPEATED, Recording, flush_pending_records};
+pub(crate) use recorder::{DeletionEvent, REVOCATION_REPEATED, Recording, WATCH_CLOSED, flush_pending_records};
 pub(crate) use resources::of_cluster;
 #[cfg(test)]
 pub(crate) use resources::{Subject, subject};
@@ -634,9 +635,10 @@ fn shortened(text: &str) -> String {
 /// Returns whether CloudTrail marks an operation as read-only. CloudTrail treats creating a role session as read-only,
 /// but not creating a user session.
 fn is_read_only(name: &str) -> bool {
-    const READS: [&str; 20] = [
+    const READS: [&str; 21] = [
         "AssumeRole",
         "BatchGet",
+        "Claim",
         "Decrypt",
         "Describe",
         "Digest",

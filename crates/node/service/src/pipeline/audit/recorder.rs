@@ -19,7 +19,7 @@ use types::{
 
 use super::misplaced::is_generated_key_id;
 use super::request_fields::Members;
-use super::rotation_event::RotationEvent;
+use super::rotation_event::{RetirementEvent, RotationEvent};
 use super::unauthenticated::UnauthenticatedLimiter;
 use super::{Recorder, failure_of, is_read_only, issued_resource, shortened};
 use crate::pipeline::Pipeline;
@@ -36,6 +36,8 @@ const GLOBAL_REGION: &str = "us-east-1";
 const UNKNOWN: (&str, &str) = ("conclave", "UnknownOperation");
 /// The event that marks a lost revocation as being in effect again.
 pub(crate) const REVOCATION_REPEATED: &str = "RepeatRevocation";
+/// The event that marks an instance as no longer following a secret.
+pub(crate) const WATCH_CLOSED: &str = "WatchClosed";
 
 /// The audit sinks, and the node information needed to build records.
 pub(crate) struct Recording {
@@ -200,6 +202,29 @@ impl Recording {
         record.failure =
             event.reason.map(|reason| Failure { code: String::new(), message: shortened(reason), reason: None });
         drop(self.trail.add(record));
+    }
+
+    pub(crate) fn credential_retired(&self, event: &RetirementEvent<'_>) {
+        let mut record = self.secret_event("CredentialRetired", event.secret);
+        let count =
+            |(state, count): (&str, usize)| (state.to_owned(), Value::Integer(count.try_into().unwrap_or(i64::MAX)));
+        record.version_id = Some(event.version.to_string());
+        record.details.extend([
+            ("versionId".to_owned(), Value::Text(event.version.to_string())),
+            ("reason".to_owned(), Value::Text(event.reason.name().to_owned())),
+            ("consumers".to_owned(), Value::Map(event.consumers.map(count).into())),
+            ("complete".to_owned(), Value::Bool(event.is_complete)),
+        ]);
+        drop(self.trail.add(record));
+    }
+
+    /// Records that an instance has closed its watch of a secret, which started at log index `start_index`, and has not
+    /// opened another on this node.
+    pub(crate) fn watch_closed(&self, secret: &SecretArn, principal: &str, instance: &str, start_index: u64) {
+        let mut record = self.secret_event(WATCH_CLOSED, secret);
+        let details = [("principal", principal), ("instance", instance)];
+        record.details.extend(details.map(|(name, text)| (name.to_owned(), Value::Text(text.to_owned()))));
+        drop(self.trail.add(Record { read_only: true, applied_index: Some(start_index), ..record }));
     }
 
     /// Records the cluster's own attempt to read a secret. `consumer` says which part of the cluster needs the value.

@@ -99,7 +99,10 @@ pub(crate) fn subject(action: &str) -> Option<Subject> {
         ("conclave", "UpdateSettings") => Cluster("settings", &[]),
         ("conclave", "CreateAccount" | "CloseAccount" | "ReopenAccount") => Cluster("account", &["accountId"]),
         ("conclave", "CreateRotator") => Cluster("rotator", &["rotator", "name"]),
-        ("conclave", "DeleteRotator" | "TestRotator") => Cluster("rotator", &["name"]),
+        (
+            "conclave",
+            "DeleteRotator" | "TestRotator" | "ServeRotator" | "ClaimRotationStep" | "CompleteRotationStep",
+        ) => Cluster("rotator", &["name"]),
         (
             "conclave",
             "DescribeCluster" | "CheckpointCluster" | "CompactCluster" | "DigestCluster" | "SealCluster"

@@ -1,6 +1,6 @@
 //! Rotation events, as recorded in the audit trail.
 
-use state::{RotationJob, RotationResult, RotationTask};
+use state::{RetirementReason, RotationJob, RotationResult, RotationTask};
 use types::{SecretArn, VersionId};
 
 /// A rotation event type, named as in AWS.
@@ -46,6 +46,18 @@ impl RotationEventKind {
             (_, RotationResult::Cancelled | RotationResult::Superseded | RotationResult::RolledBack) => Self::Abandoned,
         }
     }
+}
+
+/// The revocation of the credential that a rotation had left valid.
+pub(crate) struct RetirementEvent<'a> {
+    pub(crate) secret: &'a SecretArn,
+    /// The version that holds the credential.
+    pub(crate) version: &'a VersionId,
+    pub(crate) reason: RetirementReason,
+    /// The number of consumers in each state, just before the revocation.
+    pub(crate) consumers: [(&'static str, usize); 3],
+    /// False if there may have been more consumers.
+    pub(crate) is_complete: bool,
 }
 
 /// A rotation event initiated by the cluster, for auditing.

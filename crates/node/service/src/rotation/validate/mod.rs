@@ -2,12 +2,13 @@
 
 pub(crate) mod rotator;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use rotation::{InvalidSchedule, Schedule};
 use state::{RotationRules, RotationSchedule};
 use types::{AccountId, ApiError, ErrorCode, Namespace, VersionId, limits};
 
+use super::consumers::Report;
 use crate::pipeline::resource_id::{SecretTarget, take_secret_id, target};
 use crate::pipeline::validate::{Constraints, Pattern};
 use crate::secrets::messages::{
@@ -30,7 +31,6 @@ const EXPRESSION: Pattern = Pattern {
     matches: |text| !text.is_empty() && text.bytes().all(|b| b.is_ascii_alphanumeric() || b"()#?*-/, ".contains(&b)),
 };
 
-#[derive(Debug)]
 pub(crate) struct RotateSecretRequest {
     pub(crate) secret: SecretTarget,
     /// The ClientRequestToken.
@@ -41,6 +41,9 @@ pub(crate) struct RotateSecretRequest {
     pub(crate) rules: Result<Option<RotationRules>, ApiError>,
     /// Whether to start a rotation now.
     pub(crate) immediately: bool,
+    pub(crate) retire_after_seconds: Option<u32>,
+    /// The secret's consumers, once planning has needed them.
+    pub(crate) consumers: Arc<OnceLock<Report>>,
 }
 
 #[derive(Debug)]
@@ -60,6 +63,8 @@ pub(crate) fn rotate_secret(input: RotateSecretInput, namespace: &Namespace) -> 
     let role = input.external_secret_rotation_role_arn;
     let is_external = role.is_some() || metadata.is_some_and(|items| !items.is_empty());
     constraints.text("externalSecretRotationRoleArn", role, limits::ROLE_ARN_CHARS);
+    let retire_after =
+        constraints.number("retireAfterSeconds", input.retire_after_seconds, limits::RETIRE_AFTER_SECONDS);
     constraints.finish()?;
 
     let secret = target(secret_id, namespace)?;
@@ -74,6 +79,8 @@ pub(crate) fn rotate_secret(input: RotateSecretInput, namespace: &Namespace) -> 
         function: function.filter(|arn| !arn.is_empty()).map(Into::into),
         rules,
         immediately: input.rotate_immediately.unwrap_or(true),
+        retire_after_seconds: retire_after.and_then(|seconds| seconds.try_into().ok()),
+        consumers: Arc::default(),
     })
 }
 

@@ -3,25 +3,29 @@
 use std::time::Duration;
 
 use rotators::{Config, Database, Kind, RotatorAllowlist};
-use types::{ApiError, ErrorCode, TlsMode, limits};
+use types::{ApiError, ErrorCode, GeneratedFormat, TlsMode, limits};
 
-use crate::rotation::messages::{BuiltInInput, RotatorInput};
+use crate::rotation::messages::{BuiltInInput, GeneratorInput, RotatorInput};
 
-const NO_KIND: &str = "A rotator requires exactly one of built_in, lambda_url and grpc_url.";
-const NO_TLS_MODE: &str =
-    "A TLS mode applies only to built-in rotators. For other rotators, the URL determines whether TLS is used.";
+const NO_KIND: &str = "A rotator requires exactly one of built_in, lambda_url, grpc_url, generator and worker.";
+const NO_TLS_MODE: &str = "A TLS mode applies only to built-in database rotators. For a function or service, the URL determines whether TLS is used.";
 
 /// Parses a rotator's configuration. It does not check that the configuration is usable.
 pub(crate) fn rotator(input: RotatorInput) -> Result<Config, ApiError> {
     let invalid = |message| Err(ApiError::new(ErrorCode::InvalidParameter, message));
     let tls_mode = input.tls_mode.as_deref().map(tls_mode).transpose()?;
-    let kind = match (input.built_in, input.lambda_url, input.grpc_url) {
-        (Some(built_in), None, None) => self::built_in(built_in, tls_mode)?,
-        (None, Some(_), None) | (None, None, Some(_)) if tls_mode.is_some() => return invalid(NO_TLS_MODE),
-        (None, Some(url), None) => Kind::Lambda { url },
-        (None, None, Some(url)) => Kind::Grpc { url },
-        _ => return invalid(NO_KIND),
-    };
+    let kinds = [
+        input.built_in.map(|input| built_in(input, tls_mode)).transpose()?,
+        input.lambda_url.map(|url| Kind::Lambda { url }),
+        input.grpc_url.map(|url| Kind::Grpc { url }),
+        input.generator.map(generator).transpose()?,
+        input.worker.map(|identity| Kind::Worker { identity }),
+    ];
+    let mut kinds = kinds.into_iter().flatten();
+    let (Some(kind), None) = (kinds.next(), kinds.next()) else { return invalid(NO_KIND) };
+    if tls_mode.is_some() && !matches!(kind, Kind::BuiltIn { .. }) {
+        return invalid(NO_TLS_MODE);
+    }
     let timeout = match input.timeout_ms.unwrap_or_default() {
         0 => limits::DEFAULT_ROTATION_STEP,
         milliseconds => Duration::from_millis(milliseconds.cast_unsigned()),
@@ -38,8 +42,11 @@ fn built_in(input: BuiltInInput, tls_mode: Option<TlsMode>) -> Result<Kind, ApiE
         Some("postgres") => Database::Postgres,
         Some("mysql") => Database::MySql,
         Some("mongodb") => Database::MongoDb,
+        Some("redis") => Database::Redis,
         _ => {
-            return Err(ApiError::validation("The database of a built-in rotator must be postgres, mysql or mongodb."));
+            return Err(ApiError::validation(
+                "The database of a built-in rotator must be postgres, mysql, mongodb or redis.",
+            ));
         }
     };
     let reach = RotatorAllowlist {
@@ -51,11 +58,18 @@ fn built_in(input: BuiltInInput, tls_mode: Option<TlsMode>) -> Result<Kind, ApiE
     Ok(Kind::BuiltIn { database, reach, tls_mode })
 }
 
+fn generator(input: GeneratorInput) -> Result<Kind, ApiError> {
+    let format = input.format.as_deref().and_then(GeneratedFormat::from_name);
+    let format = format.ok_or_else(|| ApiError::validation("The format must be password, hex, base64 or ed25519."))?;
+    let length = input.length.map(|length| u32::try_from(length).unwrap_or(u32::MAX));
+    Ok(Kind::Generator { format, length, key: input.key })
+}
+
 /// Returns the default concurrency. The Lambda runtime interface emulator handles only one invocation at a time.
 const fn default_concurrency(kind: &Kind) -> u32 {
     match kind {
         Kind::Lambda { .. } => 1,
-        Kind::BuiltIn { .. } | Kind::Grpc { .. } => limits::DEFAULT_ROTATOR_CONCURRENCY,
+        _ => limits::DEFAULT_ROTATOR_CONCURRENCY,
     }
 }
 

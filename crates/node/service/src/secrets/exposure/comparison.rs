@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use state::{Secret, Version};
-use types::{ApiError, StagingLabel, limits};
+use types::{ApiError, StagingLabel, VersionId, limits};
 
 use super::contents::{Contents, PASSWORD};
 use super::logins::{self, AcceptedLogin};
@@ -33,10 +33,19 @@ pub(super) async fn compare(
     for sighting in &knowledge.sightings {
         if live.iter().any(|version| is_same_version(version, sighting.version)) {
             finding.add_reason((!sighting.is_certain).then_some(UNKNOWN_VERSION));
+            finding.is_retirable |= retiring_version(secret, ctx) == Some(&sighting.version.id);
         }
     }
     if let Some(obstacle) = compare_values(secret, &live, knowledge, &mut finding, ctx).await? {
         finding.add_reason(Some(obstacle));
+    }
+    let rotator = secret.rotation.as_ref().and_then(|it| ctx.state().rotator(&secret.namespace, &it.function));
+    let current = secret.version_with_label(&StagingLabel::Current);
+    if rotator.is_some_and(|rotator| rotator.settings.kind.always_retires())
+        && knowledge.sightings.iter().any(|sighting| Some(&sighting.version.id) == current)
+    {
+        // The first rotation leaves the credential valid, and the second retires it at the latest.
+        finding.rotations_remaining = finding.rotations_remaining.max(2);
     }
     Ok(finding)
 }
@@ -46,12 +55,17 @@ pub(super) fn has_budget(ctx: &RequestContext<'_>) -> bool {
     ctx.work.steps.left() > limits::REQUEST_STEPS / 8
 }
 
-/// Returns the current version, and then those that may become current or may have been set on the target service.
+/// Returns the current version, and then those that may become current, may have been set on the target service or
+/// await their retirement.
 fn live_versions<'v>(secret: &'v Secret, ctx: &RequestContext<'_>) -> Vec<&'v Version> {
     let labelled = [StagingLabel::Current, StagingLabel::Pending].map(|label| secret.version_with_label(&label));
     let job = ctx.state().rotation_job(secret.uid).filter(|job| job.may_be_set_on_target(secret));
-    let ids = labelled.into_iter().flatten().chain(job.map(|job| &job.token));
+    let ids = labelled.into_iter().flatten().chain(job.map(|job| &job.token)).chain(retiring_version(secret, ctx));
     ids.filter_map(|id| versions(secret).find(|version| version.id == *id)).collect()
+}
+
+fn retiring_version<'v>(secret: &Secret, ctx: &'v RequestContext<'_>) -> Option<&'v VersionId> {
+    ctx.state().retirement(secret.uid).filter(|retirement| retirement.is_scheduled()).map(|it| &it.version)
 }
 
 /// Adds what the values show to `finding`. Returns the obstacle if that is not everything.
@@ -91,12 +105,15 @@ async fn compare_values(
             continue;
         };
         let doubt = (!sighting.is_certain).then_some(UNKNOWN_VERSION);
-        for value in &values {
+        for (version, value) in live.iter().zip(&values) {
             match known_keys(value, &seen, ctx) {
                 None => obstacle = Some(NOT_COMPARABLE),
                 Some(known) if known.is_empty() => {}
                 Some(known) => {
                     finding.add_reason(doubt);
+                    // A part that the current value still has is not revoked with the previous one.
+                    let is_retiring = retiring_version(secret, ctx) == Some(&version.id);
+                    finding.is_retirable |= is_retiring && !known.is_subset(&keys);
                     keys.extend(known);
                 }
             }
@@ -105,6 +122,7 @@ async fn compare_values(
         for accepted in logins.iter().filter(|accepted| Some(&accepted.login.password) == password) {
             finding.add_reason(doubt.or((!accepted.is_certain).then_some(UNCONFIRMED)));
             finding.rotations_remaining = finding.rotations_remaining.max(accepted.rotations);
+            finding.is_retirable |= accepted.is_retirable;
             keys.insert(PASSWORD);
         }
     }

@@ -9,7 +9,7 @@ use crate::secrets::encryption;
 
 pub(super) const PASSWORD: &str = "password";
 /// The fields of a database secret that say where and how to log in. No rotation replaces them, and none is a secret.
-const CONNECTION_FIELDS: [&str; 11] = [
+pub(crate) const CONNECTION_FIELDS: [&str; 11] = [
     "dbClusterIdentifier",
     "dbInstanceIdentifier",
     "dbname",
@@ -62,10 +62,13 @@ impl Login {
             let (_, value) = fields.iter().rfind(|(key, _)| key == name)?;
             (!value.is_empty()).then(|| value.clone())
         };
+        // Redis needs a master, but one user has both passwords.
+        let is_redis = field("engine")
+            .is_some_and(|engine| ["redis", "valkey"].map(|it| Part::new(it.to_owned())).contains(&engine));
         Some(Self {
             user: field("username")?,
             password: field(PASSWORD)?,
-            is_alternating: field("masterarn").is_some(),
+            is_alternating: field("masterarn").is_some() && !is_redis,
         })
     }
 }

@@ -1,7 +1,7 @@
 //! The passwords that a database may still accept.
 //!
-//! With alternating users, the previous password works until the next rotation. A version's password is therefore dead
-//! only once a later rotation has set another one for the same database user.
+//! With alternating users, the previous password works until the next rotation or its retirement. A version's password is therefore dead
+//! only once one of those has set another one for the same database user.
 
 use std::collections::BTreeMap;
 
@@ -19,6 +19,8 @@ pub(super) struct AcceptedLogin<'v> {
     pub(super) is_certain: bool,
     /// How many rotations it takes to replace the password, or 0 if none will.
     pub(super) rotations: u32,
+    /// True for the inactive user's password, which a retirement replaces.
+    pub(super) is_retirable: bool,
 }
 
 /// Returns nothing unless the secret is a login that rotates or has alternating users. Returns `None` if a version
@@ -32,6 +34,7 @@ pub(super) async fn accepted<'v>(
     let Some(current) = current else { return Ok(Some(accepted)) };
     let alternate = diff::Part::new(rotators::alternate_user(&current.user));
     let rotates = secret.rotation.is_some();
+    let retirement = ctx.state().retirement(secret.uid);
     let periods = current_periods(secret);
     let mut candidates: Vec<_> = versions(secret).collect();
     let last_use = |version: &Version| periods.get(&version.part).map_or(version.created, |(_, last)| *last);
@@ -54,6 +57,9 @@ pub(super) async fn accepted<'v>(
         };
         let Some(login) = contents.login else { continue };
         let slot = [&current.user, &alternate].iter().position(|user| **user == login.user);
+        if slot == Some(1) && retirement.is_some_and(|it| it.version == version.id) {
+            set_at[1] = set_at[1].max(retirement.and_then(|it| it.retired));
+        }
         let is_tracked = login.is_alternating || slot.is_some() && (rotates || current.is_alternating);
         if !is_tracked || slot.is_some_and(|slot| set_at[slot] > Some(last_use(version))) {
             continue;
@@ -75,7 +81,8 @@ pub(super) async fn accepted<'v>(
             Some(_) => u32::from(current.is_alternating),
             None => 0,
         };
-        accepted.push(AcceptedLogin { version, login, is_certain, rotations });
+        let is_retirable = rotates && current.is_alternating && slot == Some(1) && !is_pending;
+        accepted.push(AcceptedLogin { version, login, is_certain, rotations, is_retirable });
     }
     Ok(Some(accepted))
 }

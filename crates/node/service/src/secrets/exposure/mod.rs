@@ -23,6 +23,8 @@ use crate::pipeline::resource_id::{SecretTarget, invalid_name, secret_target};
 use crate::pipeline::validate::Constraints;
 use crate::pipeline::{Read, RequestContext};
 
+pub(crate) use contents::CONNECTION_FIELDS;
+
 const MAX_SECRETS: usize = 100;
 const MAX_VERSIONS: usize = 100;
 /// Cost of finding a secret in one region.
@@ -231,11 +233,13 @@ struct Finding {
     doubt: Option<&'static str>,
     known_keys: Vec<String>,
     rotations_remaining: u32,
+    /// True if a known credential is one that a rotation has replaced but left valid.
+    is_retirable: bool,
 }
 
 impl Finding {
     const fn of(liveness: Liveness) -> Self {
-        Self { liveness, doubt: None, known_keys: Vec::new(), rotations_remaining: 0 }
+        Self { liveness, doubt: None, known_keys: Vec::new(), rotations_remaining: 0, is_retirable: false }
     }
 
     fn doubtful(doubt: &'static str) -> Self {
@@ -274,5 +278,6 @@ responses! {
         "Doubt": secret.finding.doubt,
         "KnownKeys": secret.finding.known_keys,
         "RotationsRemaining": secret.finding.rotations_remaining,
+        "Retirable": secret.finding.is_retirable,
     }
 }

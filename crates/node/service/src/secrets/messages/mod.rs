@@ -13,7 +13,10 @@ pub use resource_policies::{
 pub use watch::{ChangedSecret, UnseenSecret, WatchEvent, WatchMessage, WatchSecretsInput};
 
 use api::{Entries, Output, ToValue, Value, Writer, omit_if_empty, responses};
-use types::{ApiError, Plaintext, Reason, Region, SecretArn, SecretName, StagingLabel, Tag, Timestamp, VersionId};
+use types::{
+    ApiError, Plaintext, Reason, Region, RotationStep, SecretArn, SecretName, SecretStatus, StagingLabel, Tag,
+    Timestamp, VersionId,
+};
 
 use crate::pipeline::encryption::SecretValue;
 use crate::rotation::messages::RotationDescription;
@@ -38,6 +41,8 @@ pub struct GetSecretValueOutput {
     pub version_stages: Vec<StagingLabel>,
     /// Creation time of the version.
     pub created_date: Timestamp,
+    /// The step that an unfinished rotation has reached. The AWS API does not return this.
+    pub rotation_step: Option<RotationStep>,
 }
 
 #[derive(Debug)]
@@ -92,6 +97,9 @@ pub struct SecretDescription {
     pub rotation: Option<RotationDescription>,
     /// Versions that have staging labels, in creation order. Omitted on the wire if empty.
     pub version_ids_to_stages: Vec<(VersionId, Vec<StagingLabel>)>,
+    pub statuses: Vec<SecretStatus>,
+    /// When the current version was created.
+    pub value_date: Option<Timestamp>,
     pub usage: SecretUsage,
 }
 
@@ -187,6 +195,7 @@ responses! {
         "SecretString": got.value.string(),
         "VersionId": got.version_id,
         "VersionStages": omit_if_empty(&got.version_stages),
+        ours "RotationStep": got.rotation_step.map(RotationStep::name),
     }
     BatchGetSecretValueOutput: |batch| {
         "SecretValues": batch.secret_values,
@@ -246,6 +255,10 @@ responses! {
     }
 }
 
+pub(crate) fn status_names(statuses: &[SecretStatus]) -> Vec<&'static str> {
+    statuses.iter().map(|status| status.name()).collect()
+}
+
 /// The wire representation of a secret's metadata.
 struct SecretFields<'a> {
     secret: &'a SecretDescription,
@@ -278,6 +291,8 @@ responses! {
         ours "HasDependents": described.secret.usage.has_dependents.then_some(true),
         ours "Dependents": omit_if_empty(&described.secret.usage.dependents),
         ours "HasDenyStatement": described.secret.usage.has_deny_statement.then_some(true),
+        ours "Statuses": status_names(&described.secret.statuses),
+        ours "ValueDate": described.secret.value_date,
     }
 }
 

@@ -1,6 +1,7 @@
 //! The WatchSecrets request and the messages of its response stream.
 
 use ::api::{Output, Value, Writer, responses};
+use net::DrainSignal;
 use types::{SecretArn, VersionId};
 
 use super::{GetSecretValueOutput, SecretDescription, SecretFields};
@@ -19,6 +20,10 @@ pub struct WatchSecretsInput {
     pub include_values: bool,
     /// Whether to report metadata changes too.
     pub include_metadata_changes: bool,
+    /// The version that the client uses of each secret, by its name or ARN.
+    pub held_versions: Vec<(String, String)>,
+    /// Tells a client that has stopped responding from one that has closed the watch.
+    pub connection: DrainSignal,
 }
 
 #[derive(Debug)]

@@ -11,6 +11,7 @@
 //! Watch        processes its marks and reports one secret at a time
 //!   |- request     the watched secrets
 //!   |- audit       the watch's audit records
+//!   |- holders     the versions that its client holds, for the report of a secret's consumers
 //!   `- visibility  what the watcher may see, reauthorized against each state
 //! ```
 //!
@@ -27,6 +28,7 @@
 mod audit;
 mod capacity;
 mod change_feed;
+mod holders;
 mod registry;
 mod request;
 mod stable_hash;
@@ -42,6 +44,7 @@ use state::{BeginHistory, Command, History, Secret, SecretUid};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use types::{ApiError, ErrorCode, Principal, ProposalId, SecretArn, StagingLabel, Timestamp};
 
+use self::holders::Holder;
 use self::registry::{MarkedState, WatcherRegistration};
 use self::request::WatchRequest;
 use self::stable_hash::stable_hash;
@@ -63,6 +66,7 @@ use crate::pipeline::{Call, DynRead, DynUseCase, Pipeline, RequestContext};
 use crate::service::Service;
 
 pub use capacity::WatchUsage;
+pub(crate) use holders::{Holders, INTERRUPTED_FOR, sweep};
 pub(crate) use registry::{Watchers, quota_key};
 
 /// Minimum interval between a watcher's checks of its marks. Changes within an interval are coalesced.
@@ -97,6 +101,9 @@ pub(crate) struct Watch<R: Replicated + 'static> {
     caller: Caller,
     request: WatchRequest,
     registration: WatcherRegistration,
+    holder: Holder,
+    /// The latest day on which the state showed a read of every secret that the client follows.
+    touched_on: Option<Timestamp>,
     /// Log index of the initial read barrier.
     begun_at: u64,
     /// ID of the history that the indexes belong to. It is sent with the first message.
@@ -147,6 +154,7 @@ struct PendingEvent {
 struct PreparedWatch {
     request: WatchRequest,
     registration: WatcherRegistration,
+    holder: Holder,
     begun_at: u64,
     history: Vec<u8>,
     stage: Stage,
@@ -166,13 +174,15 @@ impl<R: Replicated + 'static> Watch<R> {
         let action = if input.name_prefixes.is_empty() { Action::DescribeSecret } else { Action::ListSecrets };
         let mut record = pipeline.open_record(action, &caller);
         let started = prepare(&pipeline, &caller, input, &mut record).await;
-        let PreparedWatch { request, registration, begun_at, history, stage, known_through } =
+        let PreparedWatch { request, registration, holder, begun_at, history, stage, known_through } =
             record.end(started).await?;
         Ok(Self {
+            touched_on: None,
             pipeline,
             caller,
             request,
             registration,
+            holder,
             begun_at,
             history: Some(history),
             stage,
@@ -193,7 +203,10 @@ impl<R: Replicated + 'static> Watch<R> {
             let mut watch = watch?;
             match watch.next().await {
                 Ok(message) => Some((Ok(message), Some(watch))),
-                Err(error) => Some((Err(error), None)),
+                Err(error) => {
+                    watch.holder.fail();
+                    Some((Err(error), None))
+                }
             }
         });
         messages.boxed()
@@ -226,6 +239,7 @@ impl<R: Replicated + 'static> Watch<R> {
                 }
                 Stage::Syncing => {
                     self.stage = Stage::Waiting;
+                    self.request.forget_held_versions();
                     return Ok(self.message(now, WatchEvent::Synced));
                 }
                 Stage::Waiting if std::mem::take(&mut self.has_progress) => {
@@ -260,6 +274,11 @@ impl<R: Replicated + 'static> Watch<R> {
         let MarkedState { state, marks, is_confirmed } = self.registration.take();
         self.caller.arrived = std::time::Instant::now();
         let ctx = view_of(&self.pipeline, &self.caller, state)?;
+        self.holder.seen_at(ctx.clock.now());
+        let today = Some(ctx.now.start_of_day());
+        if self.stage == Stage::Waiting && self.touched_on < today && touch_followed(&self.holder, &ctx) {
+            self.touched_on = today;
+        }
         let earlier = self.known_through;
         let is_first = self.stage == Stage::Starting;
         let now = ctx.index();
@@ -345,6 +364,7 @@ impl<R: Replicated + 'static> Watch<R> {
         let (secret, access) = match visibility {
             SecretVisibility::Shown(secret, access) => (secret, access),
             SecretVisibility::Missing => {
+                self.holder.release(due.uid);
                 let was_known = self.reported.remove(&due.uid).is_some() || due.may_be_known;
                 let gone = ctx.state().gone(due.uid).map(|gone| gone_event(&gone.arn, gone.name.as_str()));
                 if was_known && gone.is_none() {
@@ -369,6 +389,9 @@ impl<R: Replicated + 'static> Watch<R> {
                 return Ok((was_reported || may_know).then(|| gone_event(&secret.arn, secret.name.as_str())));
             }
         };
+        if access.is_readable() {
+            self.holder.hold(due.uid, self.request.take_holding(&secret, &ctx.namespace));
+        }
         let is_value_only = matches!(access, Access::ValueOnly(_));
         let is_listable =
             scope == PrefixScope::All && secret.namespace == ctx.namespace && self.request.has_prefix_of(&secret.name);
@@ -387,7 +410,7 @@ impl<R: Replicated + 'static> Watch<R> {
             return Ok(None);
         }
         let is_readable = access.is_readable();
-        let described = if is_value_only { describe_current_value(&secret) } else { describe(&secret, ctx.state()) };
+        let described = if is_value_only { describe_current_value(&secret) } else { describe(&secret, &ctx) };
         let current_version_id = secret.version_with_label(&StagingLabel::Current).cloned();
         // Request the value even if the watcher may not read it, so that the denial is audited.
         let with_value = self.request.with_values && (is_readable || current_version_id.is_some());
@@ -412,6 +435,24 @@ impl<R: Replicated + 'static> Watch<R> {
     }
 }
 
+/// Counts a watch as a read of the secrets that its client follows, because the client need not read them again.
+///
+/// Returns whether the state already shows these reads. A mark can get lost, or be stored with an earlier date.
+fn touch_followed(holder: &Holder, ctx: &RequestContext<'_>) -> bool {
+    let mut is_stored = true;
+    for (uid, version) in holder.followed() {
+        let Some(secret) = ctx.state().secret(uid).filter(|secret| !secret.is_scheduled_for_deletion()) else {
+            continue;
+        };
+        let mut versions = version.iter().chain(secret.version_with_label(&StagingLabel::Current));
+        if let Some(entry) = versions.find_map(|id| secret.version(id)) {
+            is_stored &= secret.last_accessed >= Some(ctx.now.start_of_day());
+            ctx.touch(secret, entry);
+        }
+    }
+    is_stored
+}
+
 fn earliest(one: Option<Timestamp>, other: Option<Timestamp>) -> Option<Timestamp> {
     one.into_iter().chain(other).min()
 }
@@ -423,6 +464,7 @@ async fn prepare<R: Replicated + 'static>(
     input: WatchSecretsInput,
     record: &mut OpenRecord<'_>,
 ) -> Result<PreparedWatch, ApiError> {
+    let connection = input.connection.clone();
     let _turn = pipeline.enter(caller)?;
     let mut ctx = pipeline.linearizable_view(caller, record).await?;
     pipeline.throttle.charge(&ctx.principal, caller.arrived)?;
@@ -445,13 +487,17 @@ async fn prepare<R: Replicated + 'static>(
     let topics = request.topics(&ctx.namespace);
     let headers = [&caller.user_agent, &caller.host, &caller.consistency].into_iter().flatten().map(String::len);
     let bytes = request.bytes() + headers.sum::<usize>();
-    let (registration, is_first) =
-        pipeline.extension::<Arc<Watchers>>().join(pipeline.replicated.local_state(), &ctx.principal, topics, bytes)?;
+    let holders = pipeline.extension::<Arc<Holders>>();
+    let (registration, is_first) = pipeline
+        .extension::<Arc<Watchers>>()
+        .join(pipeline.replicated.local_state(), &ctx.principal, topics, bytes)
+        .inspect_err(|_| holders.note_refusal(request.named_secrets(&ctx)))?;
     if is_first {
         pipeline.supervisor.isolated().spawn("change feed", change_feed::follow(pipeline.clone()));
     }
+    let holder = holders.track(connection, &ctx);
     let stage = if is_lost { Stage::Resetting } else { Stage::Starting };
-    Ok(PreparedWatch { request, registration, begun_at: ctx.index(), history: name, stage, known_through })
+    Ok(PreparedWatch { request, registration, holder, begun_at: ctx.index(), history: name, stage, known_through })
 }
 
 /// Makes the cluster start tracking changes.

@@ -1,12 +1,13 @@
 //! Parsing and matching of watch requests.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use state::{GoneSecret, Secret, SecretUid};
-use types::{ApiError, ErrorCode, NameError, Namespace, SecretArn, SecretId, SecretName, limits};
+use types::{ApiError, ErrorCode, NameError, Namespace, SecretArn, SecretId, SecretName, VersionId, limits};
 
 use super::capacity::Reservation;
+use super::holders::Holding;
 use super::registry::Topic;
 use crate::pipeline::RequestContext;
 use crate::pipeline::authorize::name_ranges::{NameRange, NameSet};
@@ -22,6 +23,8 @@ pub(super) const SECRETS_PER_YIELD: usize = 1_000;
 const WATCH_OVERHEAD_BYTES: usize = 2 << 10;
 /// Memory used by the sets and indexes for one name, ARN or prefix, in bytes.
 const ENTRY_OVERHEAD_BYTES: usize = 512;
+/// Memory used for one held version, apart from its secret's name or ARN, in bytes.
+const HELD_OVERHEAD_BYTES: usize = 160;
 /// Maximum number of copies that a watch holds of each name, ARN or prefix.
 const ENTRY_COPIES: usize = 3;
 
@@ -37,6 +40,8 @@ pub(super) struct WatchRequest {
     pub(super) after: Option<(u64, Vec<u8>)>,
     pub(super) with_values: bool,
     pub(super) with_metadata: bool,
+    /// The reported versions by name or ARN, until they have been matched with secrets.
+    held: BTreeMap<String, VersionId>,
 }
 
 impl WatchRequest {
@@ -44,6 +49,7 @@ impl WatchRequest {
         let mut constraints = Constraints::default();
         constraints.list_length("secretIds", Some(input.secret_ids.len()), 0..=limits::WATCHED_IDS);
         constraints.list_length("namePrefixes", Some(input.name_prefixes.len()), 0..=limits::WATCHED_PREFIXES);
+        constraints.list_length("heldVersions", Some(input.held_versions.len()), 0..=limits::HELD_VERSIONS);
         let mut member = |path, text, min, max| constraints.text(path, Some(text), min..=max);
         let ids = input.secret_ids.into_iter();
         let ids: Vec<_> = ids.filter_map(|id| member("secretIds.member", id, 1, limits::SECRET_ID_CHARS)).collect();
@@ -60,6 +66,11 @@ impl WatchRequest {
         let targets = ids.into_iter().map(|given| crate::pipeline::resource_id::target(given, namespace));
         let targets: Vec<_> =
             targets.map(|target| Ok(DescribeSecretRequest { secret: target? })).collect::<Result<_, ApiError>>()?;
+        let held = input.held_versions.into_iter().map(|(secret, version)| match VersionId::parse(&version) {
+            Ok(version) if secret.len() <= limits::SECRET_ID_CHARS => Ok((secret, version)),
+            _ => Err(ApiError::validation("Each held version must be a version ID, keyed by a secret's name or ARN.")),
+        });
+        let held = held.collect::<Result<_, _>>()?;
         let mut names = BTreeSet::new();
         let mut arns = BTreeSet::new();
         for target in &targets {
@@ -81,13 +92,41 @@ impl WatchRequest {
             after: input.after_index.map(|index| (index, input.history)),
             with_values: input.include_values,
             with_metadata: input.include_metadata_changes,
+            held,
         })
     }
 
     /// Returns an upper bound on the memory that a watch holds for this request.
     pub(super) fn bytes(&self) -> usize {
         let entries = self.targets.iter().map(|target| &target.secret.given).chain(&self.prefixes);
-        WATCH_OVERHEAD_BYTES + entries.map(|text| ENTRY_OVERHEAD_BYTES + ENTRY_COPIES * text.len()).sum::<usize>()
+        let held = self.held.keys().map(|secret| HELD_OVERHEAD_BYTES + secret.len());
+        let entries = entries.map(|text| ENTRY_OVERHEAD_BYTES + ENTRY_COPIES * text.len());
+        WATCH_OVERHEAD_BYTES + entries.chain(held).sum::<usize>()
+    }
+
+    /// Returns what the client holds of a secret that it may read.
+    pub(super) fn take_holding(&mut self, secret: &Secret, home: &Namespace) -> Holding {
+        let by_name = (secret.namespace == *home).then(|| self.held.remove(secret.name.as_str())).flatten();
+        let version = self.held.remove(secret.arn.as_str()).or(by_name);
+        Holding {
+            is_followed: version.is_some() || self.with_values || self.spells_out(secret),
+            is_foreign: secret.namespace.account != home.account,
+            // Share the ID's memory with the state.
+            version: version.map(|id| secret.version(&id).map_or(id.clone(), |entry| entry.version.id.clone())),
+        }
+    }
+
+    /// Returns the secrets of the caller's account that the request names or reports a version of.
+    pub(super) fn named_secrets(&self, ctx: &RequestContext<'_>) -> Vec<SecretUid> {
+        let home = &ctx.namespace;
+        let given = self.targets.iter().map(|target| &target.secret.given).chain(self.held.keys());
+        let secrets = given.filter_map(|id| ctx.state().find(home, &SecretId::parse(id, home).ok()?));
+        secrets.filter(|secret| secret.namespace.account == home.account).map(uid_of).collect()
+    }
+
+    /// Frees the reports that have matched no secret in the first scan.
+    pub(super) fn forget_held_versions(&mut self) {
+        self.held = BTreeMap::new();
     }
 
     /// Returns whether a secret is watched by its name or ARN, and not only by a prefix.

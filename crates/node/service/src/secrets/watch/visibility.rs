@@ -178,6 +178,8 @@ pub(super) fn describe_current_value(secret: &Secret) -> SecretDescription {
         last_accessed_date: None,
         deleted_date: None,
         primary_region: None,
+        statuses: Vec::new(),
+        value_date: None,
         replication_status: Vec::new(),
         rotation: None,
         usage: SecretUsage::default(),

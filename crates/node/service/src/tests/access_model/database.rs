@@ -72,6 +72,7 @@ impl Rotator for Databases {
                 }
                 Step::TestSecret => Ok(()),
                 Step::FinishSecret => store.finish().await,
+                Step::RetireSecret => Ok(()),
             }
         })
     }
@@ -83,6 +84,7 @@ impl RotationFunctions for Databases {
             arn: FUNCTION.into(),
             rotator: Arc::new(self.clone()),
             is_built_in: true,
+            has_worker: false,
             master_secrets: Vec::new(),
             timeout: Duration::from_secs(20),
             at_once: 1,

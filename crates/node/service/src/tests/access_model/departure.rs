@@ -217,6 +217,7 @@ impl Source for Administrator<'_> {
             doubt: secret["Doubt"].as_str().map(str::to_owned),
             known_keys: Vec::new(),
             rotations_remaining: secret["RotationsRemaining"].as_u64().unwrap(),
+            retirable: secret["Retirable"] == true,
         });
         Ok(Comparison { findings: findings.collect(), examined: count(&response["Examined"]) })
     }

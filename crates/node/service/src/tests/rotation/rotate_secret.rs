@@ -33,6 +33,7 @@ impl RotationFunctions for SingleFunction {
             arn: FUNCTION.into(),
             rotator: Arc::new(Self),
             is_built_in: false,
+            has_worker: false,
             master_secrets: Vec::new(),
             timeout: Duration::from_secs(1),
             at_once: 1,

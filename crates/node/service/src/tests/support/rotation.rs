@@ -37,10 +37,17 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(20);
 pub(crate) type Leader = Arc<Mutex<(u64, u64)>>;
 
 #[derive(Clone)]
-struct Member {
+pub(crate) struct Member {
     cluster: Arc<Cluster>,
     leader: Leader,
     id: u64,
+}
+
+impl Member {
+    /// Returns a member that is always the leader.
+    pub(crate) fn leader_of(cluster: Arc<Cluster>) -> Self {
+        Self { cluster, leader: Leader::new(Mutex::new((1, 1))), id: 1 }
+    }
 }
 
 impl Replicated for Member {
@@ -147,6 +154,7 @@ impl ScriptedRotator {
             Step::TestSecret if pending == Some(self.password(secret)) => Ok(()),
             Step::TestSecret => Err(Failure::new("the password is wrong")),
             Step::FinishSecret => store.finish().await,
+            Step::RetireSecret => Ok(()),
         }
     }
 }
@@ -218,6 +226,7 @@ impl RotationFixture {
             arn: FUNCTION.into(),
             rotator: rotator.clone(),
             is_built_in: true,
+            has_worker: false,
             master_secrets: Vec::new(),
             timeout: TIMEOUT,
             at_once: 4,

@@ -516,6 +516,25 @@ impl Raft for PeerService {
         Ok(self.respond(self.inner.reporter.own_settings_report()))
     }
 
+    async fn local_watchers(
+        &self,
+        request: Request<pb::LocalWatchersRequest>,
+    ) -> Result<Response<pb::LocalWatchersResponse>, Status> {
+        self.member(&request)?;
+        let watchers = self.inner.service_calls.get().and_then(|service| service.watchers(request.get_ref()));
+        Ok(self.respond(watchers.ok_or_else(|| Status::aborted("the node is not serving clients"))?))
+    }
+
+    async fn relay_worker(
+        &self,
+        request: Request<pb::RelayWorkerRequest>,
+    ) -> Result<Response<pb::RelayWorkerResponse>, Status> {
+        self.member(&request)?;
+        let not_leading = || Status::aborted("the node is not serving as the leader");
+        let service = self.inner.service_calls.get().ok_or_else(not_leading)?;
+        Ok(self.respond(service.relay_worker(request.into_inner()).await.ok_or_else(not_leading)?))
+    }
+
     async fn verify_trail(
         &self,
         request: Request<pb::VerifyTrailRequest>,

@@ -189,6 +189,20 @@ impl Raft for SealedPeer {
         sealed()
     }
 
+    async fn local_watchers(
+        &self,
+        _: Request<pb::LocalWatchersRequest>,
+    ) -> Result<Response<pb::LocalWatchersResponse>, Status> {
+        sealed()
+    }
+
+    async fn relay_worker(
+        &self,
+        _: Request<pb::RelayWorkerRequest>,
+    ) -> Result<Response<pb::RelayWorkerResponse>, Status> {
+        sealed()
+    }
+
     async fn local_clock(&self, _: Request<pb::LocalClockRequest>) -> Result<Response<pb::LocalClockResponse>, Status> {
         sealed()
     }

@@ -164,7 +164,14 @@ fn only_the_cluster_starts_a_rotation_above_the_quota() {
     node.create("a", "0", Some("v")).unwrap();
     let target = node.secret("a").arn.clone();
     let token = crate::support::node::token("1");
-    let rotate = state::RotateSecret { target, token, function: None, rules: None, immediately: true };
+    let rotate = state::RotateSecret {
+        target,
+        token,
+        function: None,
+        rules: None,
+        immediately: true,
+        retire_after_seconds: None,
+    };
     let of_user = node.proposal(Command::RotateSecret(rotate));
     let of_cluster = Proposal { principal: Principal::System, ..of_user.clone() };
     let fits = [of_user, of_cluster].map(|it| count(&node).clearly_fits(&it, 0, StorageQuotas::default()));

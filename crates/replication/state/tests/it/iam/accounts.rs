@@ -396,7 +396,14 @@ fn records_are_sorted_by_key() {
     node.run(Command::CreateRotator(CreateRotator { namespace: namespace(), name: "mine".into(), settings })).unwrap();
     let target = node.secret("a").arn.clone();
     let function = Some("arn:aws:lambda:::function:mine".into());
-    let rotate = RotateSecret { target, token: token("2"), function, rules: None, immediately: true };
+    let rotate = RotateSecret {
+        target,
+        token: token("2"),
+        function,
+        rules: None,
+        immediately: true,
+        retire_after_seconds: None,
+    };
     node.run(Command::RotateSecret(rotate)).unwrap();
     let kinds: BTreeSet<_> = records_of(&node.state).into_keys().map(|key| key.kind).collect();
     let of_late =

@@ -184,6 +184,7 @@ fn placeholder_needs_no_wrap() {
         function: Some("f".into()),
         rules: None,
         immediately: true,
+        retire_after_seconds: None,
     };
     node.run(Command::RotateSecret(rotation)).unwrap();
     change_key_of(&mut node, rewrap(own, &["1"])).unwrap();

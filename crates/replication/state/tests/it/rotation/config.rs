@@ -30,6 +30,7 @@ fn command(node: &Node, version: &str, rules: Option<RotationRules>) -> RotateSe
         function: Some(FUNCTION.into()),
         rules,
         immediately: true,
+        retire_after_seconds: None,
     }
 }
 
@@ -72,6 +73,7 @@ fn rotation_starts_with_placeholder() {
         last_rotated: None,
         function_since: None,
         reset_token: None,
+        retire_after_seconds: None,
     };
     assert_eq!(rotation(&node), expected);
 }

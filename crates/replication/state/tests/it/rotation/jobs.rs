@@ -29,6 +29,7 @@ fn rotate(node: &mut Node, version: &str, immediately: bool) -> Outcome {
         function: Some(FUNCTION.into()),
         rules: Some(RotationRules { schedule: RotationSchedule::AfterDays(30), duration: None }),
         immediately,
+        retire_after_seconds: None,
     }))
 }
 
@@ -45,7 +46,7 @@ fn done(node: &mut Node, version: &str, steps: &[RotationStep]) {
 }
 
 fn failed(step: RotationStep, retry_at: Option<Timestamp>) -> RotationChange {
-    RotationChange::Failed { step, reason: "no answer".into(), retry_at }
+    RotationChange::Failed { step, reason: "no answer".into(), message: None, retry_at }
 }
 
 fn begin(node: &Node) -> RotationChange {

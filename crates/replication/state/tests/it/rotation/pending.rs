@@ -11,7 +11,12 @@ fn to_resume(node: &Node) -> Option<VersionId> {
 }
 
 fn fail(node: &mut Node, version: &str, step: RotationStep) {
-    node.run(change(node, version, RotationChange::Failed { step, reason: "down".into(), retry_at: None })).unwrap();
+    node.run(change(
+        node,
+        version,
+        RotationChange::Failed { step, reason: "down".into(), message: None, retry_at: None },
+    ))
+    .unwrap();
 }
 
 /// The ways in which a writer can label a value that they know, after the rotation that created version 2.

@@ -34,7 +34,8 @@ fn register(node: &mut Node, name: &str) {
 pub(super) fn configure(node: &mut Node, rotator: &str, version: &str, immediately: bool) {
     let function = Some(format!("arn:aws:lambda:{}:{}:function:{rotator}", namespace().region, account()).into());
     let target = node.secret("a").arn.clone();
-    let rotate = RotateSecret { target, token: token(version), function, rules: None, immediately };
+    let rotate =
+        RotateSecret { target, token: token(version), function, rules: None, immediately, retire_after_seconds: None };
     node.run(Command::RotateSecret(rotate)).unwrap();
 }
 

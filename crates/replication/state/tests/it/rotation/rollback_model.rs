@@ -151,7 +151,14 @@ impl Model {
     fn rotate(&mut self, token: VersionId, steps: usize, rolls_back: bool) {
         let target = self.secret().arn.clone();
         let function = Some(FUNCTION.into());
-        let rotate = RotateSecret { target: target.clone(), token, function, rules: None, immediately: true };
+        let rotate = RotateSecret {
+            target: target.clone(),
+            token,
+            function,
+            rules: None,
+            immediately: true,
+            retire_after_seconds: None,
+        };
         self.node.run(Command::RotateSecret(rotate)).unwrap();
         // An unfinished rotation resumes with its own version.
         let version = self.node.state.rotation_job(self.secret().uid).unwrap().token.clone();
@@ -160,7 +167,7 @@ impl Model {
             match step {
                 RotationStep::CreateSecret => drop(self.node.put(NAME, version.as_str(), "new", "AWSPENDING").unwrap()),
                 RotationStep::SetSecret => self.database = version.clone(),
-                RotationStep::TestSecret => {}
+                RotationStep::TestSecret | RotationStep::RetireSecret => {}
                 RotationStep::FinishSecret => {
                     let current = self.current();
                     self.node.move_stage(NAME, "AWSCURRENT", version.as_str(), current.as_str()).unwrap();

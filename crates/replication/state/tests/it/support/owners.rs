@@ -65,6 +65,7 @@ fn owner(key: RecordKey, record: &Record) -> Option<Owner> {
         Record::ResourcePolicy(policy) => Secret(policy.secret),
         Record::Replica(replica) => Secret(replica.primary),
         Record::RotationJob(job) => Secret(job.secret),
+        Record::Retirement(retirement) => Secret(retirement.secret),
         Record::PastRotations(past) => Secret(past.secret),
         Record::BillingInterval(interval) => Secret(interval.secret),
         Record::Alias(alias) => Key(alias.key),

@@ -14,19 +14,23 @@ const MAX_DEPTH: usize = 32;
 /// The punctuation that shells and most encoders print as it is.
 const STABLE_PUNCTUATION: &str = "-_.:/=+@%";
 
-/// The runner matches each line of a log separately, so every line of a value needs its own command.
+/// Returns the commands that register the values with the runner.
 pub(super) fn commands(values: &[Zeroizing<String>]) -> Zeroizing<String> {
-    let mut texts = Vec::new();
-    for value in values {
-        collect_forms(value, MAX_DEPTH, &mut texts);
-    }
-    let lines = texts.iter().flat_map(|text| text.split(['\r', '\n'])).map(str::trim);
+    let lines: Vec<_> = values.iter().flat_map(|value| printed_forms(value)).collect();
     let mut commands = Zeroizing::new(String::new());
-    for line in lines.filter(|line| is_worth_masking(line)).collect::<BTreeSet<_>>() {
+    for line in lines.iter().map(|line| line.as_str()).collect::<BTreeSet<_>>() {
         let escaped = Zeroizing::new(line.replace('%', "%25"));
         commands.extend(["::add-mask::", &escaped, "\n"]);
     }
     commands
+}
+
+/// Returns the texts to mask for a value. Each line of a log is matched separately, so none has a line break.
+pub(crate) fn printed_forms(value: &str) -> Vec<Zeroizing<String>> {
+    let mut texts = Vec::new();
+    collect_forms(value, MAX_DEPTH, &mut texts);
+    let lines = texts.iter().flat_map(|text| text.split(['\r', '\n'])).map(str::trim);
+    lines.filter(|line| is_worth_masking(line)).map(|line| Zeroizing::new(line.to_owned())).collect()
 }
 
 fn is_worth_masking(text: &str) -> bool {

@@ -12,6 +12,7 @@ use anyhow::{Context, ensure};
 use clap::ValueEnum;
 use zeroize::Zeroizing;
 
+pub(crate) use self::forms::printed_forms;
 use self::streams::{Kind, Streams};
 use crate::connection::Environment;
 use crate::output::stdio;

@@ -1,5 +1,6 @@
-//! `--wait`: follows a rotation, connection test or rollback to its outcome.
+//! `--wait`: follows a rotation, connection test, rollback or retirement to its outcome.
 
+use std::ops::ControlFlow::{self, Break, Continue};
 use std::time::Duration;
 
 use anyhow::anyhow;
@@ -8,6 +9,7 @@ use client::{Client, RotationProgress, RotationReport};
 use tokio::time::{Instant, sleep, timeout};
 use types::shell::quoted;
 
+use super::report::cause;
 use crate::error::with_hint;
 use crate::output::Output;
 use crate::output::progress::report_progress;
@@ -56,24 +58,49 @@ pub(super) async fn follow(
     limit: Duration,
     output: Output,
 ) -> anyhow::Result<Outcome> {
+    let check = |report: &RotationReport| {
+        let Some(progress) = &report.progress else {
+            return Break(Err(anyhow!("{secret_id} has no rotation or connection test to wait for")));
+        };
+        let job =
+            job.get_or_insert_with(|| Job { version_id: progress.version_id.clone(), task: progress.task.clone() });
+        result(report, progress, job).map_or_else(|| Continue(describe_step(&progress.step)), Break)
+    };
+    poll(client, secret_id, limit, "--wait", output, check).await
+}
+
+/// Like [`follow`], for the retirement of the credential in a version.
+pub(super) async fn follow_retirement(
+    client: &Client,
+    secret_id: &str,
+    version_id: &str,
+    limit: Duration,
+    output: Output,
+) -> anyhow::Result<Outcome> {
+    let check = |report: &RotationReport| {
+        retirement_result(report, version_id).map_or_else(|| Continue(describe_step("retireSecret")), Break)
+    };
+    poll(client, secret_id, limit, "--retire-now --wait", output, check).await
+}
+
+/// Polls until `check` breaks with a result. Until then, it returns what the command is waiting for.
+async fn poll(
+    client: &Client,
+    secret_id: &str,
+    limit: Duration,
+    wait_options: &str,
+    output: Output,
+    mut check: impl FnMut(&RotationReport) -> ControlFlow<anyhow::Result<String>, String>,
+) -> anyhow::Result<Outcome> {
     let mut status = "the cluster has not responded".to_owned();
     let polling = async {
         let mut report_at = None;
         loop {
             let latest = match client.describe_rotation(secret_id).await {
-                Ok(report) => {
-                    let Some(progress) = &report.progress else {
-                        return Err(anyhow!("{secret_id} has no rotation or connection test to wait for"));
-                    };
-                    let job = job.get_or_insert_with(|| Job {
-                        version_id: progress.version_id.clone(),
-                        task: progress.task.clone(),
-                    });
-                    if let Some(result) = result(&report, progress, job) {
-                        return Ok((report, result));
-                    }
-                    describe_step(&progress.step)
-                }
+                Ok(report) => match check(&report) {
+                    Break(result) => return Ok((report, result)),
+                    Continue(latest) => latest,
+                },
                 Err(error @ client::Error::Refused(_)) => return Err(error.into()),
                 // The next leader resumes the job.
                 Err(error) => error.to_string(),
@@ -90,7 +117,8 @@ pub(super) async fn follow(
     let outcome = timeout(limit, Box::pin(polling)).await;
     outcome.unwrap_or_else(|_| {
         let error = anyhow!("stopped waiting after {} seconds: {status}", limit.as_secs());
-        let hint = format!("nothing was canceled; `conclave secret rotation {} --wait` waits again", quoted(secret_id));
+        let command = format!("conclave secret rotation {} {wait_options}", quoted(secret_id));
+        let hint = format!("nothing was canceled; `{command}` waits again");
         Err(with_hint(error, hint))
     })
 }
@@ -117,7 +145,8 @@ fn result(report: &RotationReport, progress: &RotationProgress, job: &Job) -> Op
         let message = format!("the outcome of {what} is unknown, because a later {} replaced it", progress.task);
         return failed(message, format!("`{command}` shows the current status"));
     }
-    let reason = progress.last_failure.as_ref().map_or("no cause was recorded", |failure| &failure.reason);
+    let reason = progress.last_failure.as_ref().map(|failure| cause(failure, progress.rotator_message.as_deref()));
+    let reason = reason.as_deref().unwrap_or("no cause was recorded");
     match (progress.ended.as_ref().map(|(_, result)| result.as_str()), job.task.as_str()) {
         (None, _) if progress.retry_at.is_none() => None,
         (Some("succeeded"), "test") => Some(Ok(format!("{name}: the connection test succeeded"))),
@@ -143,6 +172,22 @@ fn result(report: &RotationReport, progress: &RotationProgress, job: &Job) -> Op
         }
         (Some(other), _) => failed(format!("{what} was {other}"), format!("`{command}` shows the current status")),
     }
+}
+
+/// Returns the result of retiring the credential in a version, or `None` while that is in progress.
+fn retirement_result(report: &RotationReport, version_id: &str) -> Option<anyhow::Result<String>> {
+    let name = &report.name;
+    let command = format!("conclave secret rotation {}", quoted(name));
+    let Some(retirement) = report.retirement.as_ref().filter(|retirement| retirement.version_id == version_id) else {
+        let error = anyhow!("the outcome of the retirement is unknown, because the versions of {name} have changed");
+        return Some(Err(with_hint(error, format!("`{command}` shows the current status"))));
+    };
+    if retirement.retired_at.is_some() {
+        return Some(Ok(format!("{name}: the credential of version {version_id} is retired")));
+    }
+    let reason = cause(retirement.last_failure.as_ref()?, retirement.rotator_message.as_deref());
+    let error = anyhow!("the retirement failed, so the previous credential of {name} may still be valid: {reason}");
+    Some(Err(with_hint(error, format!("fix the cause, then run `{command} --retire-now --wait`"))))
 }
 
 #[cfg(test)]

@@ -1,12 +1,13 @@
 //! The overview cards about the user's own account and region.
 
 use api::console::SearchSecretsInput;
-use types::ApiError;
 use types::format::counted;
+use types::{ApiError, SecretStatus};
 
 use super::card::{MAX_ROWS, Row, Summary};
 use crate::pages::operations::alarms::{self, Alarm, AlarmPage};
 use crate::pages::operations::status::Status;
+use crate::pages::secrets::filters::ANY_FAILURE;
 use crate::request::{Visit, call};
 use crate::response_tree::Doc;
 
@@ -53,14 +54,18 @@ fn tally(alarms: &[Alarm]) -> String {
 
 pub(super) async fn rotations(visit: &Visit<'_>) -> Result<Summary, ApiError> {
     let page_size = i64::try_from(MAX_ROWS).ok();
-    let failed = call!(visit, SearchSecretsInput { state: "failed", max_results: page_size })?;
+    let failed = call!(visit, SearchSecretsInput { state: ANY_FAILURE, max_results: page_size })?;
     let late = call!(visit, SearchSecretsInput { state: "late", max_results: page_size })?;
     let rows = |found: &Doc, status, detail: &str| -> Vec<Row> {
-        let row = |name: &str| Row {
-            url: visit.can_open_secret(name).then(|| rotation_url(visit, name)),
-            ..Row::new(status, name, detail)
+        let row = |secret: &Doc| {
+            let name = secret["Name"].text();
+            let is_half_applied = secret["Statuses"].has(SecretStatus::HalfApplied.name());
+            Row {
+                url: visit.can_open_secret(name).then(|| rotation_url(visit, name)),
+                ..Row::new(status, name, if is_half_applied { "A rotation is half-applied" } else { detail })
+            }
         };
-        found["Secrets"].list().iter().map(|secret| row(secret["Name"].text())).collect()
+        found["Secrets"].list().iter().map(row).collect()
     };
     let region = &visit.region;
     let failures = failed["TotalCount"].integer();
@@ -75,7 +80,7 @@ pub(super) async fn rotations(visit: &Visit<'_>) -> Result<Summary, ApiError> {
         .rows(rows(&failed, Status::Problem, "The last rotation or connection test failed"))
         .rows(rows(&late, Status::Warning, "The rotation is overdue"));
     summary.omitted = (failures + delays).saturating_sub(summary.rows.len() as u64);
-    let lists = [("Failed rotations", "failed", failures), ("Overdue rotations", "late", delays)];
+    let lists = [("Failed rotations", ANY_FAILURE, failures), ("Overdue rotations", "overdue", delays)];
     for (label, state, _) in lists.into_iter().filter(|(_, _, total)| *total > 0) {
         summary = summary.link(label, format!("/{region}/secrets?state={state}"));
     }

@@ -45,7 +45,7 @@ const LONGEST_TURN: u64 = 1 << 27;
 const PROBE_STEPS: u64 = 2 * limits::DECISION_STEPS;
 
 /// Operations that bypass the table of use cases, each with a description of what limits its work.
-const OUTSIDE_THE_TABLE: [(&str, &str); 20] = [
+const OUTSIDE_THE_TABLE: [(&str, &str); 22] = [
     ("GrantAccess", "the step budget of its plan, and that of each IAM call"),
     ("GrantTemporaryAccess", "the step budget of its plan, and that of each IAM call"),
     ("RevokeAccess", "the step budget of its plan, and that of each IAM call"),
@@ -61,6 +61,8 @@ const OUTSIDE_THE_TABLE: [(&str, &str); 20] = [
     ("UpdateLoginProfile", "the pool of password hashes"),
     ("CreateRotator", "ROTATOR_ALLOWLIST_ENTRIES entries in each list"),
     ("TestRotator", "the step timeout of the rotator"),
+    ("ClaimRotationStep", "WORKER_POLL, and the pool of waiting claims"),
+    ("CompleteRotationStep", "the size at which the rotator's message is cut"),
     ("Subscribe", "the limits of SetSubscriptionAttributes, and the timeout of one name lookup"),
     ("RecoverSecret", "the pool of backup searches"),
     ("ShredStatus", "an input of fixed size"),

@@ -17,6 +17,8 @@
 //! (for any role), GetCallerIdentity (always root) and ExplainOwnAccess (without denials). Other operations fail with
 //! UnknownOperation.
 
+mod consumers;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::sync::Arc;
@@ -39,17 +41,18 @@ use tonic::{Request, Status};
 use types::{Consistency, ErrorCode};
 use uuid::Uuid;
 
+use self::consumers::{Reports, Rotation};
 use crate::cache::Cache;
 use crate::client::Client;
 use crate::endpoints::Endpoint;
 use crate::failover::{Cluster, DEFAULT_DEADLINE};
 use crate::link::{MessageStream, Transport};
+use crate::secrets::CURRENT;
 use crate::value::SecretValue;
 
 const HISTORY: &[u8] = b"test";
 const ACCOUNT: &str = "123456789012";
 const REGION: &str = "us-east-1";
-const CURRENT: &str = "AWSCURRENT";
 /// Interval between progress events on an idle watch.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -72,6 +75,9 @@ struct State {
     failure: Option<ErrorCode>,
     /// If set, new sessions fail with this code.
     session_failure: Option<ErrorCode>,
+    /// If set, new watches fail with this code.
+    watch_failure: Option<ErrorCode>,
+    reports: Reports,
 }
 
 struct StoredSecret {
@@ -81,6 +87,7 @@ struct StoredSecret {
     index: u64,
     /// If set, reading the value fails with this code.
     refusal: Option<ErrorCode>,
+    rotation: Rotation,
 }
 
 impl TestCluster {
@@ -161,13 +168,18 @@ impl TestCluster {
         self.change(|state| {
             let index = state.index;
             let refusal = state.secrets.get(&name).and_then(|stored| stored.refusal);
-            state.secrets.insert(name, StoredSecret { value, version_id, date, index, refusal });
+            state
+                .secrets
+                .insert(name, StoredSecret { value, version_id, date, index, refusal, rotation: Rotation::default() });
         })
     }
 
     /// Handles a unary call.
     pub(crate) fn respond(&self, path: &str, request: Request<Bytes>) -> Result<Bytes, Status> {
         self.lock().admit(&request)?;
+        if path == pb::GetSecretValueRequest::PATH {
+            self.lock().reports.on_read(&request);
+        }
         let message = request.into_inner();
         match path {
             pb::GetSecretValueRequest::PATH => serve(message, |request: pb::GetSecretValueRequest| self.get(&request)),
@@ -197,14 +209,16 @@ impl TestCluster {
     fn get(&self, request: &pb::GetSecretValueRequest) -> Result<pb::GetSecretValueResponse, ErrorCode> {
         let mut state = self.lock();
         let (name, stored) = state.find(&request.secret_id).ok_or(ErrorCode::ResourceNotFound)?;
-        let is_other_version = request.version_id.as_ref().is_some_and(|version| *version != stored.version_id);
-        if is_other_version || request.version_stage.as_ref().is_some_and(|label| label != CURRENT) {
+        let mut response = stored.respond(name, state.index);
+        stored
+            .select(request.version_stage.as_deref().unwrap_or(CURRENT), &mut response)
+            .ok_or(ErrorCode::ResourceNotFound)?;
+        if request.version_id.as_ref().is_some_and(|version| *version != response.version_id) {
             return Err(ErrorCode::ResourceNotFound);
         }
         if let Some(code) = stored.refusal {
             return Err(code);
         }
-        let response = stored.respond(name, state.index);
         state.reads += 1;
         Ok(response)
     }
@@ -295,6 +309,10 @@ impl TestCluster {
         self.lock().admit(&request)?;
         let request = pb::WatchSecretsRequest::decode(request.into_inner())
             .map_err(|_| Status::invalid_argument("malformed request"))?;
+        if let Some(code) = self.lock().watch_failure {
+            return Err(to_wire_error(&code.into(), "test"));
+        }
+        self.lock().reports.on_watch(&request);
         let mut watcher = Watcher {
             cluster: self.clone(),
             changed: self.changed.subscribe(),
@@ -350,20 +368,20 @@ impl StoredSecret {
         response.arn = arn(name);
         response.name = name.to_owned();
         response.version_id.clone_from(&self.version_id);
-        response.version_stages = vec![CURRENT.to_owned()];
+        response.version_stages = self.labels_of(&self.version_id);
+        response.rotation_step = self.rotation_step();
         response.created_date = Some(self.date);
         response.applied_index = applied_index;
         response
     }
 
     fn entry(&self, name: &str) -> pb::SecretEntry {
-        let stages = pb::Stages { stages: vec![CURRENT.to_owned()] };
         pb::SecretEntry {
             arn: arn(name),
             name: name.to_owned(),
             created_date: Some(self.date),
             last_changed_date: Some(self.date),
-            version_ids_to_stages: [(self.version_id.clone(), stages)].into(),
+            version_ids_to_stages: self.stages().collect(),
             ..Default::default()
         }
     }
