@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc/codes"
+
+	"conclave.invalid/conclave/secretsv1"
 )
 
 const defaultMaxStale = 24 * time.Hour
@@ -36,19 +38,24 @@ type Cached struct {
 	// reading is held during a read. Values come only from reads, so a late response cannot replace a newer value.
 	reading lock
 
-	// refreshing is held during Refresh, and guards the time and the result of its last read.
-	refreshing  lock
-	lastRefresh time.Time
-	refreshErr  error
+	// These combine the reads of concurrent calls of Refresh and Accepted.
+	refreshes, pendingReads, firstAccepted *sharedRead
+	callbacks                              []*callback
 
 	mutex sync.Mutex
 	// Either secret or refusal is set.
 	secret  *Secret
 	refusal error
+	others  otherVersions
+	version heldVersion
+	// received is the version that the receiver of changed knows. It is empty until Changed is first called.
+	received string
 	// confirmed is when the value was last known to be current, according to now.
 	confirmed time.Time
 	// watched is true while the watch covers the secret.
 	watched bool
+	// unwatchable is true once it is known that the watch does not. Reads then show the cluster which version is held.
+	unwatchable bool
 	// warned is true from the warning that the secret cannot be watched until a watch reports it.
 	warned bool
 	// announced counts the watch's requests for a read, and fetched is its value when the last successful read began.
@@ -69,14 +76,16 @@ func WithMaxStale(maxStale time.Duration) CacheOption {
 // only to the first read. Up to 1,000 results share one watch, but each makes its own reads, so call it once per secret.
 func (c *Client) Cached(ctx context.Context, name string, options ...CacheOption) (*Cached, error) {
 	cached := &Cached{
-		client:     c,
-		name:       name,
-		maxStale:   defaultMaxStale,
-		now:        bootClock,
-		changed:    make(chan struct{}, 1),
-		wake:       make(chan struct{}, 1),
-		reading:    make(lock, 1),
-		refreshing: make(lock, 1),
+		client:        c,
+		name:          name,
+		maxStale:      defaultMaxStale,
+		now:           bootClock,
+		changed:       make(chan struct{}, 1),
+		wake:          make(chan struct{}, 1),
+		reading:       make(lock, 1),
+		refreshes:     newSharedRead(),
+		pendingReads:  newSharedRead(),
+		firstAccepted: newSharedRead(),
 	}
 	for _, option := range options {
 		option(cached)
@@ -84,13 +93,19 @@ func (c *Client) Cached(ctx context.Context, name string, options ...CacheOption
 	if cached.maxStale <= 0 {
 		return nil, errors.New("conclave: the duration in WithMaxStale must be positive")
 	}
-	secret, err := c.Get(ctx, name)
+	began := time.Now()
+	secret, err := cached.get(ctx, nil)
 	if err != nil {
 		return nil, err
 	}
 	cached.secret, cached.confirmed = secret, cached.now()
 	cached.lifetime, cached.cancel = context.WithCancel(c.lifetime)
 	cached.partialARN = partialARN(secret.ARN)
+	cached.version = heldVersion{secret.ARN, secret.VersionID, began}
+	for _, callback := range cached.callbacks {
+		callback.held = []string{secret.VersionID}
+		go cached.keepApplying(callback)
+	}
 	cached.group = c.watches.add(cached)
 	go cached.keepReading()
 	return cached, nil
@@ -103,6 +118,12 @@ func (c *Client) Cached(ctx context.Context, name string, options ...CacheOption
 func (c *Cached) Current() (*Secret, error) {
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
+	c.confirmReceived()
+	return c.current()
+}
+
+// current implements Current. The caller holds the mutex.
+func (c *Cached) current() (*Secret, error) {
 	switch age := c.now().Sub(c.confirmed); {
 	case c.lifetime.Err() != nil:
 		return nil, ErrClosed
@@ -114,8 +135,7 @@ func (c *Cached) Current() (*Secret, error) {
 		message := fmt.Sprintf("no node has confirmed the cached value of %s for %v", c.name, age.Round(time.Second))
 		return nil, &Error{Code: codeUnavailable, Message: message, status: codes.Unavailable, cause: ErrStale}
 	default:
-		secret := *c.secret
-		return &secret, nil
+		return c.secret.clone(), nil
 	}
 }
 
@@ -123,20 +143,18 @@ func (c *Cached) Current() (*Secret, error) {
 //
 // Changes that occur while nobody receives are combined into one notification. Every call returns the same channel, so
 // use it from one goroutine. The channel is closed when c or the client is.
+//
+// Once this method has been called, the cluster lists the client as a consumer of the old version until the notification
+// has been received, and Current or Changed is called again. If applying a version takes time or can fail, use
+// [WithOnChange] instead.
 func (c *Cached) Changed() <-chan struct{} {
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	if c.received == "" {
+		c.received = c.version.id
+	}
+	c.confirmReceived()
 	return c.changed
-}
-
-// Refresh reads the secret now, for example after a database has rejected the password. It sends at most one request per
-// second, and concurrent callers share it. If it fails because of an outage, [Cached.Current] still returns the last value.
-func (c *Cached) Refresh(ctx context.Context) (*Secret, error) {
-	if c.lifetime.Err() != nil {
-		return nil, ErrClosed
-	}
-	if err := c.refresh(ctx); err != nil {
-		return nil, err
-	}
-	return c.Current()
 }
 
 // Close stops following the secret. It may be called more than once.
@@ -144,30 +162,7 @@ func (c *Cached) Close() {
 	c.cancel()
 }
 
-// refresh waits for a read that starts after this call does.
-func (c *Cached) refresh(ctx context.Context) error {
-	called := time.Now()
-	if err := c.refreshing.acquire(ctx); err != nil {
-		return err
-	}
-	defer c.refreshing.release()
-	if c.lastRefresh.After(called) && c.refreshErr != errAbandoned {
-		return c.refreshErr
-	}
-	if !sleep(ctx, time.Until(c.lastRefresh.Add(c.client.timing.refresh))) {
-		return unavailable(nil, ctx.Err())
-	}
-	c.lastRefresh = time.Now()
-	err := c.read(ctx)
-	if c.refreshErr = err; err != nil && ctx.Err() != nil {
-		c.refreshErr = errAbandoned
-	}
-	return err
-}
-
-// errAbandoned marks a result that other callers cannot share, because its caller's context cut the request short.
-var errAbandoned = errors.New("abandoned")
-
+// read reads the current version and, if the application wants it, the previous one.
 func (c *Cached) read(ctx context.Context) error {
 	if err := c.reading.acquire(ctx); err != nil {
 		return err
@@ -175,10 +170,49 @@ func (c *Cached) read(ctx context.Context) error {
 	defer c.reading.release()
 	c.mutex.Lock()
 	announced, began := c.announced, c.now()
+	wantsPrevious := c.others.isWanted
 	c.mutex.Unlock()
-	secret, err := c.client.Get(ctx, c.name)
+	secret, err := c.get(ctx, nil)
 	c.store(secret, err, announced, began)
+	if err != nil || !wantsPrevious || secret.isPrevious {
+		return err
+	}
+	return c.readLabel(ctx, previousLabel, c.others.onPrevious)
+}
+
+// readForCaller is like read, but leaves a retry to the background if it may have missed the previous version.
+func (c *Cached) readForCaller(ctx context.Context) error {
+	err := c.read(ctx)
+	c.mutex.Lock()
+	isIncomplete := err != nil && c.others.isKnown
+	c.mutex.Unlock()
+	if isIncomplete {
+		c.requestRead()
+	}
 	return err
+}
+
+// readLabel stores the version with a label, or nil if it is missing or denied. It holds the mutex while it calls store.
+func (c *Cached) readLabel(ctx context.Context, label string, store func(*Secret)) error {
+	secret, err := c.get(ctx, &label)
+	if err != nil && !isRefusal(err) {
+		return err
+	}
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	if c.secret != nil {
+		store(secret)
+	}
+	return nil
+}
+
+func (c *Cached) get(ctx context.Context, label *string) (*Secret, error) {
+	c.mutex.Lock()
+	if !c.unwatchable {
+		ctx = context.WithValue(ctx, watchingKey{}, true)
+	}
+	c.mutex.Unlock()
+	return c.client.get(ctx, c.name, label)
 }
 
 // store records the result of a read. The last two arguments describe the moment when the read began.
@@ -188,17 +222,34 @@ func (c *Cached) store(secret *Secret, err error, announced uint64, began time.T
 	switch {
 	case c.lifetime.Err() != nil:
 	case isRefusal(err):
-		c.secret, c.refusal = nil, err
+		c.refuse(err)
 		notify(c.wake)
 	case err == nil && announced >= c.deniedAt: // An earlier response must not undo a denial.
 		if c.secret == nil || c.secret.VersionID != secret.VersionID || c.secret.ARN != secret.ARN {
-			notify(c.changed)
+			c.notifyChange()
 		}
+		c.others.onCurrent(secret, c.secret)
+		c.version = heldVersion{secret.ARN, secret.VersionID, time.Now()}
 		c.secret, c.refusal, c.fetched = secret, nil, announced
 		if began.After(c.confirmed) {
 			c.confirmed = began
 		}
 	}
+}
+
+// notifyChange announces a new version. The caller holds the mutex.
+func (c *Cached) notifyChange() {
+	notify(c.changed)
+	for _, callback := range c.callbacks {
+		notify(callback.changed)
+	}
+	c.client.watches.scheduleReports()
+}
+
+// refuse drops the values. The caller holds the mutex.
+func (c *Cached) refuse(refusal error) {
+	c.secret, c.refusal = nil, refusal
+	c.others.clear()
 }
 
 // keepReading reads the secret when the watch asks for it, when it is due to be polled, and after a failure.
@@ -268,16 +319,20 @@ func (c *Cached) release() {
 	c.group.remove(c)
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
-	c.secret, c.refusal = nil, ErrClosed
+	c.refuse(ErrClosed)
 	close(c.changed)
 }
 
 // onChanged handles the watch's report of the secret's state.
-func (c *Cached) onChanged(arn, versionID string, refused bool) {
+func (c *Cached) onChanged(changed *secretsv1.Changed) {
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
+	refused := changed.ValueRefused
+	isSame := c.secret != nil && c.secret.ARN == changed.Secret.GetArn() && c.secret.VersionID == changed.CurrentVersionId
+	isInitial := !c.watched
 	c.watched, c.warned = true, false
-	if !refused && c.secret != nil && c.secret.ARN == arn && c.secret.VersionID == versionID {
+	c.unwatchable = false
+	if !refused && isSame && !c.others.isOutdatedBy(changed, isInitial) {
 		return
 	}
 	c.announced++
@@ -287,7 +342,7 @@ func (c *Cached) onChanged(arn, versionID string, refused bool) {
 	if refused && c.secret != nil {
 		// The read will supply the exact error, but an outage may prevent it.
 		message := fmt.Sprintf("the value of %s is no longer readable", c.name)
-		c.secret, c.refusal = nil, &Error{Code: "AccessDeniedException", Message: message, status: codes.PermissionDenied}
+		c.refuse(&Error{Code: "AccessDeniedException", Message: message, status: codes.PermissionDenied})
 	}
 	notify(c.wake)
 }
@@ -297,6 +352,7 @@ func (c *Cached) onSynced() {
 	c.mutex.Lock()
 	isNews := !c.watched && !c.warned
 	c.warned = !c.watched
+	c.unwatchable = !c.watched
 	c.mutex.Unlock()
 	if isNews {
 		log.Printf("conclave: cannot watch %s, which is missing or not permitted; polling it every minute instead", c.name)
@@ -306,8 +362,21 @@ func (c *Cached) onSynced() {
 
 // onUnwatched handles the loss of the watch's coverage. A read decides whether the value is still available.
 func (c *Cached) onUnwatched() {
-	c.onReset()
+	c.mutex.Lock()
+	c.watched = false
+	c.unwatchable = true
+	c.mutex.Unlock()
 	c.requestRead()
+}
+
+// onRefused handles each refusal of the watch, but reads only after the first.
+func (c *Cached) onRefused() {
+	c.mutex.Lock()
+	isNews := !c.unwatchable
+	c.mutex.Unlock()
+	if isNews {
+		c.onUnwatched()
+	}
 }
 
 // onReset stops the watch from confirming the value until it has reported the secret again.

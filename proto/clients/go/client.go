@@ -66,11 +66,13 @@ func newClient(getenv func(string) string, timing timing) (*Client, error) {
 	c.hedges = newHedgeBudget()
 	c.lifetime, c.cancel = context.WithCancel(context.Background())
 	c.watches.all = map[*watchGroup]bool{}
+	c.watches.reportInterval = timing.report
 	if config.webIdentity != nil {
 		c.keys = newSessions(c, *config.webIdentity)
 	}
+	userAgent := newUserAgent()
 	for _, address := range config.endpoints {
-		node, err := dial(address, config.tls)
+		node, err := dial(address, userAgent, config.tls)
 		if err != nil {
 			c.Close()
 			return nil, fmt.Errorf("conclave: cannot use the endpoint %s: %w", address, err)
@@ -84,7 +86,12 @@ func newClient(getenv func(string) string, timing timing) (*Client, error) {
 // Get reads the current version of the secret with this name or ARN. It tries other nodes for up to 15 seconds, or
 // until ctx ends. It can fail earlier while nodes throttle the client.
 func (c *Client) Get(ctx context.Context, name string) (*Secret, error) {
-	request, err := proto.Marshal(&secretsv1.GetSecretValueRequest{SecretId: name})
+	return c.get(ctx, name, nil)
+}
+
+// get reads the version with a label, or the current one if label is nil.
+func (c *Client) get(ctx context.Context, name string, label *string) (*Secret, error) {
+	request, err := proto.Marshal(&secretsv1.GetSecretValueRequest{SecretId: name, VersionStage: label})
 	if err != nil {
 		return nil, fmt.Errorf("conclave: invalid secret name %q: %w", redactSetting(name), err)
 	}

@@ -51,6 +51,10 @@ func (c *Client) withMetadata(
 	if c.region != "" && len(md.Get("conclave-region")) == 0 && len(md.Get("x-conclave-region")) == 0 {
 		md.Set("conclave-region", c.region)
 	}
+	if method == getSecretValue && ctx.Value(watchingKey{}) != nil {
+		// gRPC fixes the user agent for each channel, so the node appends this metadata to it.
+		md.Set("x-user-agent", "watching")
+	}
 	if key != nil {
 		key.sign(md, node.address, method, request, time.Now())
 	}

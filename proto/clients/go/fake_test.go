@@ -38,6 +38,7 @@ const waitTimeout = time.Minute
 // slowTiming has no timeout or interval that elapses during a test. Each test shortens the ones that it exercises.
 var slowTiming = timing{
 	hedge: time.Hour, deadline: time.Hour, streamIdle: time.Hour, poll: time.Hour, retry: time.Hour,
+	rotationWait: time.Hour, report: time.Hour,
 }
 
 var background = context.Background()
@@ -56,8 +57,11 @@ type fakeCluster struct {
 
 	mutex   sync.Mutex
 	version int
-	calls   []fakeCall
-	conns   []net.Conn
+	// labels holds the versions with other labels, and step is that of an unfinished rotation.
+	labels map[string]string
+	step   string
+	calls  []fakeCall
+	conns  []net.Conn
 	// intercept, if set, runs before each response is sent, and can replace it with an error.
 	intercept       func(context.Context, fakeCall) error
 	sessions        int
@@ -169,6 +173,9 @@ func (f *fakeCluster) handle(node int, stream grpc.ServerStream) error {
 			return err
 		}
 	}
+	if err, failed := response.(error); failed {
+		return err
+	}
 	if call.method != watchSecrets {
 		return stream.SendMsg(response)
 	}
@@ -188,11 +195,7 @@ func (f *fakeCluster) record(call fakeCall) (any, func(context.Context, fakeCall
 	defer f.mutex.Unlock()
 	f.calls = append(f.calls, call)
 	if call.method != assumeRoleWithWebIdentity {
-		value := fmt.Sprint("password", f.version)
-		name := string(field(call.request, 1))
-		response := &secretsv1.GetSecretValueResponse{Name: name, Arn: arnOf(name), VersionId: fmt.Sprint(f.version)}
-		response.SecretString = &value
-		return response, f.intercept
+		return f.value(call), f.intercept
 	}
 	f.sessions++
 	expiration, _ := proto.Marshal(timestamppb.New(time.Now().Add(f.sessionLifetime)))
@@ -200,6 +203,25 @@ func (f *fakeCluster) record(call fakeCall) (any, func(context.Context, fakeCall
 	session = appendField(appendField(session, 1, "ASIA"), 2, "session-secret")
 	session = appendField(appendField(session, 3, fmt.Sprint("session", f.sessions)), 4, string(expiration))
 	return appendField(nil, 1, string(session)), f.intercept
+}
+
+// value returns the response to a read, or its error.
+func (f *fakeCluster) value(call fakeCall) any {
+	version := fmt.Sprint(f.version)
+	if label := string(field(call.request, 3)); call.method == getSecretValue && label != "" {
+		version = f.labels[label]
+	}
+	if version == "" {
+		return notFound()
+	}
+	name := string(field(call.request, 1))
+	response := &secretsv1.GetSecretValueResponse{Name: name, Arn: arnOf(name), VersionId: version}
+	response.SecretString = proto.String("password" + version)
+	response.RotationStep = proto.String(f.step)
+	if f.labels[previousLabel] == version {
+		response.VersionStages = []string{previousLabel}
+	}
+	return response
 }
 
 // client returns a client that prefers node 0.

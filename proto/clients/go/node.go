@@ -27,7 +27,7 @@ type node struct {
 	watches sync.Map
 }
 
-func dial(address string, files tlsFiles) (*node, error) {
+func dial(address, userAgent string, files tlsFiles) (*node, error) {
 	tls := reloadingTLS{credentials.NewTLS(nil), files, new(atomic.Bool), new(atomic.Pointer[time.Time])}
 	// grpc.NewClient, which supersedes grpc.Dial, is missing from the versions that distributions ship.
 	conn, err := grpc.Dial("passthrough:///"+address,
@@ -42,6 +42,7 @@ func dial(address string, files tlsFiles) (*node, error) {
 			MinConnectTimeout: 20 * time.Second,
 		}),
 		grpc.WithDefaultCallOptions(grpc.ForceCodec(codec{}), grpc.CallContentSubtype(codec{}.Name())),
+		grpc.WithUserAgent(userAgent),
 		grpc.WithDisableRetry(),
 		grpc.WithNoProxy(),
 	)

@@ -17,6 +17,10 @@ type Secret struct {
 
 	value    concealed
 	isBinary bool
+	// isPrevious is true if the version had AWSPREVIOUS at the time of the read.
+	isPrevious bool
+	// rotationStep is the step that an unfinished rotation had reached by then.
+	rotationStep string
 }
 
 // concealed holds a string that reflection cannot reach. A String or Format method would not be enough, because fmt
@@ -29,6 +33,8 @@ func conceal(value string) concealed {
 
 func newSecret(response *secretsv1.GetSecretValueResponse) (*Secret, error) {
 	secret := &Secret{Name: response.Name, ARN: response.Arn, VersionID: response.VersionId}
+	secret.isPrevious = hasPreviousLabel(response.VersionStages)
+	secret.rotationStep = response.GetRotationStep()
 	switch {
 	case response.SecretString != nil:
 		secret.value = conceal(*response.SecretString)
@@ -38,6 +44,25 @@ func newSecret(response *secretsv1.GetSecretValueResponse) (*Secret, error) {
 		return nil, fmt.Errorf("conclave: the response for %s contains no value", response.Name)
 	}
 	return secret, nil
+}
+
+// clone returns a copy whose fields the application may change, or nil if s is nil.
+func (s *Secret) clone() *Secret {
+	if s == nil {
+		return nil
+	}
+	clone := *s
+	return &clone
+}
+
+// isTargetChanging reports whether a rotation's target may have had either password at the time of the read.
+func (s *Secret) isTargetChanging() bool {
+	return s.rotationStep == "setSecret"
+}
+
+// isTargetChanged reports whether it had the pending password.
+func (s *Secret) isTargetChanged() bool {
+	return s.rotationStep == "testSecret" || s.rotationStep == "finishSecret"
 }
 
 // Text returns the value of a string secret. It fails for a binary secret.

@@ -21,6 +21,11 @@ type timing struct {
 	retry time.Duration
 	// refresh is the minimum interval between the reads that Cached.Refresh makes.
 	refresh time.Duration
+	// rotationPoll replaces that interval while a rotation is changing its target, and rotationWait is how long
+	// Cached.Refresh waits for that change.
+	rotationPoll, rotationWait time.Duration
+	// report is the minimum interval between a stream and the one that replaces it to report other versions.
+	report time.Duration
 	// slotWait is how long a read of a value waits for the callLimit. Such reads make up an overload, and their backlog
 	// would prolong it.
 	slotWait time.Duration
@@ -30,14 +35,17 @@ type timing struct {
 }
 
 var defaultTiming = timing{
-	hedge:      2 * time.Second,
-	deadline:   15 * time.Second,
-	streamIdle: 30 * time.Second,
-	poll:       time.Minute,
-	retry:      time.Second,
-	refresh:    time.Second,
-	slotWait:   3 * time.Second,
-	startup:    30 * time.Second,
+	hedge:        2 * time.Second,
+	deadline:     15 * time.Second,
+	streamIdle:   30 * time.Second,
+	poll:         time.Minute,
+	retry:        time.Second,
+	refresh:      time.Second,
+	rotationPoll: 200 * time.Millisecond,
+	rotationWait: 5 * time.Second,
+	report:       time.Second,
+	slotWait:     3 * time.Second,
+	startup:      30 * time.Second,
 }
 
 const (

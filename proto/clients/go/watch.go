@@ -14,7 +14,7 @@ import (
 // watchDebounce lets secrets that are cached in quick succession share one new stream.
 const watchDebounce = 50 * time.Millisecond
 
-// errReplaced ends a healthy stream that lacks a secret or uses an old session.
+// errReplaced ends a healthy stream that lacks a secret, uses an old session or has reported old versions.
 var errReplaced = errors.New("replaced")
 
 // watch reports changes to a group of cached secrets, across successive streams from different nodes.
@@ -58,7 +58,13 @@ func (w *watch) run(ctx context.Context) {
 		} else if isRefusal(err) {
 			if refusals++; refusals == 1 {
 				log.Printf("conclave: cannot watch secrets; polling them instead: %v", err)
-				w.each((*Cached).onUnwatched)
+			}
+			if !rejectsCredential(err) {
+				w.each((*Cached).onRefused)
+			} else if refusals == 1 {
+				// The session may just have expired. A plain read would then count against a client that keeps watching.
+				w.each((*Cached).onReset)
+				w.each((*Cached).requestRead)
 			}
 			w.synced = false
 			delay = exponentialBackoff(refusals-1, client.timing.retry, client.timing.poll)
@@ -94,7 +100,7 @@ func (w *watch) stream(ctx context.Context) (opened bool, err error) {
 			opened = true
 			w.handle(response)
 			if w.synced {
-				w.group.onGrowth(replace)
+				w.group.onOutdated(replace)
 			}
 			// A stream ends when its session expires, which happens at the same time for clients that started together.
 			if response.GetProgress() != nil && client.keys.hasReplaced(call.key) {
@@ -116,7 +122,7 @@ func (w *watch) stream(ctx context.Context) (opened bool, err error) {
 
 func (w *watch) request() *secretsv1.WatchSecretsRequest {
 	members, grown := w.group.snapshot()
-	request := new(secretsv1.WatchSecretsRequest)
+	request := &secretsv1.WatchSecretsRequest{HeldVersions: w.group.report(members)}
 	named := map[string]bool{}
 	w.members = map[string][]*Cached{}
 	for _, cached := range members {
@@ -143,7 +149,7 @@ func (w *watch) handle(response *secretsv1.WatchSecretsResponse) {
 	case *secretsv1.WatchSecretsResponse_Changed:
 		arn := event.Changed.Secret.GetArn()
 		for _, cached := range w.members[partialARN(arn)] {
-			cached.onChanged(arn, event.Changed.CurrentVersionId, event.Changed.ValueRefused)
+			cached.onChanged(event.Changed)
 		}
 	case *secretsv1.WatchSecretsResponse_Gone:
 		for _, cached := range w.members[partialARN(event.Gone.Arn)] {

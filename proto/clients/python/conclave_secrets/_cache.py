@@ -36,6 +36,7 @@ class Cache(_fork.Participant):
             return entry
         _runtime.check_can_watch()
         new = Entry(self._cluster, secret_id, lambda: self._wake.set())
+        new.listeners.append(self._report)
         with self._lock:
             if self.is_closed:
                 raise _errors.closed()
@@ -51,7 +52,8 @@ class Cache(_fork.Participant):
         with self._lock:
             if self.is_closed:
                 raise _errors.closed()
-            self._callbacks.append(Callback(entry, on_change, version_id))
+            self._callbacks.append(Callback(entry, on_change, version_id, self._report))
+        self._report()
 
     def close(self) -> None:
         with self._lock:
@@ -84,8 +86,22 @@ class Cache(_fork.Participant):
             self._watch.stop()
         else:
             threading.Thread(target=self._poll, args=(self._wake,), name="conclave-poll", daemon=True).start()
-        self._watch = Watch(self._cluster, list(self._entries.values()))
+        self._watch = Watch(self._cluster, list(self._entries.values()), self._held_versions)
         self._wake.set()
+
+    def _report(self) -> None:
+        if watch := self._watch:
+            watch.report()
+
+    def _held_versions(self) -> dict[str, str]:
+        """Returns a version for each ARN: an outdated one if any entry or callback still holds one."""
+        versions = {entry: entry.version for entry in list(self._entries.values())}
+        newest = {version.arn: version.version_id for version in sorted(versions.values())}
+        held = [(version.arn, version.version_id) for version in versions.values()]
+        for callback in list(self._callbacks):
+            if version := versions.get(callback.entry):
+                held.extend((version.arn, version_id) for version_id in reversed(callback.held))
+        return {**newest, **{arn: version_id for arn, version_id in held if version_id != newest[arn]}}
 
     def _poll(self, wake: threading.Event) -> None:
         # A restart replaces the event. Under gevent, the previous poller outlives it.

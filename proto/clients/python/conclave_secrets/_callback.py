@@ -21,8 +21,13 @@ _log = logging.getLogger(__package__)
 class Callback:
     """Passes the latest version to a function, one call at a time. Retries until the function returns normally."""
 
-    def __init__(self, entry: Entry, function: Callable[[Secret], object], version_id: str) -> None:
-        self._entry = entry
+    def __init__(
+        self, entry: Entry, function: Callable[[Secret], object], version_id: str, on_return: Callable[[], None]
+    ) -> None:
+        self.entry = entry
+        # The version that the function last applied, followed by the one that it is applying, if any.
+        self.held: tuple[str, ...] = (version_id,)
+        self._on_return = on_return
         self._function = function
         self._delivered: str | None = version_id
         self._is_stopped = False
@@ -47,20 +52,26 @@ class Callback:
             wake.clear()
 
     def _deliver(self) -> bool:
-        secret = self._entry.value
+        secret = self.entry.value
         if not isinstance(secret, Secret):
             # Report the return of access, even with the same version.
             self._delivered = None
         elif secret.version_id != self._delivered:
+            self.held = (self.held[0], secret.version_id)
             try:
                 result = self._function(secret)
             except Exception as error:
                 # The exception's message may contain the secret, for example in a connection string.
                 stack = "".join(traceback.format_tb(error.__traceback__)).rstrip()
                 _log.error("on_change for %s raised %s; retrying\n%s", secret.name, type(error).__name__, stack)
+                self.held = self.held[:1]
+                self._on_return()
                 return False
             if inspect.iscoroutine(result):
                 result.close()
                 _log.error("on_change for %s returned a coroutine: use asyncio.run_coroutine_threadsafe", secret.name)
+            else:
+                self.held = (secret.version_id,)
             self._delivered = secret.version_id
+            self._on_return()
         return True

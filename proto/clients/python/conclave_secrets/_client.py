@@ -77,7 +77,8 @@ class Client:
         Args:
             secret_id: A name or ARN.
             on_change: Called on a background thread with each later version, and when lost access returns. Versions
-                that are replaced in the meantime are skipped. If it raises an exception, it is called again.
+                that are replaced in the meantime are skipped. If it raises an exception, it is called again. The
+                cluster lists this client as a consumer of the old version until it returns normally.
             max_stale: How many seconds the last value is served while no node can confirm it.
         """
         if inspect.iscoroutinefunction(on_change):
@@ -87,7 +88,8 @@ class Client:
         try:
             secret = cached.current()
         except Error:
-            secret = cached.refresh()
+            cached.refresh()
+            secret = cached.current()
         if on_change:
             self._cache.subscribe(entry, on_change, secret.version_id)
         return cached

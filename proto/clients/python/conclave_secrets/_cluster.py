@@ -25,12 +25,20 @@ class Cluster:
         self._access_key = credentials if isinstance(credentials, AccessKey) else None
         self._session = Session(self.nodes, credentials) if isinstance(credentials, WebIdentity) else None
 
-    def get(self, request: GetSecretValueRequest, timeout: float = _failover.DEFAULT_TIMEOUT) -> Secret:
-        """Reads a value, with failover. A rejected session is replaced once."""
+    def get(
+        self, request: GetSecretValueRequest, timeout: float = _failover.DEFAULT_TIMEOUT, *, is_watching: bool = False
+    ) -> Secret:
+        """Reads a value, with failover. A rejected session is replaced once.
+
+        `is_watching` tells the cluster that a watch, and not this read, shows which version the client holds.
+        """
         deadline = time.monotonic() + timeout
 
         def read(key: AccessKey | None) -> Secret:
-            return Secret(_failover.read(self.nodes, _GET_SECRET_VALUE, request, GetSecretValueResponse, key, deadline))
+            response = _failover.read(
+                self.nodes, _GET_SECRET_VALUE, request, GetSecretValueResponse, key, deadline, is_watching
+            )
+            return Secret(response)
 
         key = self._key(deadline)
         try:

@@ -11,11 +11,13 @@ import time
 from collections.abc import Callable
 from typing import NamedTuple
 
-from . import _clock
+from . import _clock, _rotation_gap
 from ._cluster import Cluster
 from ._errors import AccessDeniedError, Error, StaleError, is_refusal
 from ._generated.secrets_pb2 import Changed, GetSecretValueRequest
+from ._other_versions import PENDING, PREVIOUS, OtherVersions
 from ._secret import Secret
+from ._shared_read import SharedRead
 
 # All durations are in seconds. A value is read again when nothing has confirmed it for this long.
 POLL_INTERVAL = 60.0
@@ -34,6 +36,14 @@ class _State(NamedTuple):
     confirmed_by: int
 
 
+class Version(NamedTuple):
+    """The last version that was read. The application may still use it after access was refused."""
+
+    read_at: float
+    arn: str
+    version_id: str
+
+
 class Entry:
     """The watch only signals changes. Values come from one read at a time, so none can replace a newer one."""
 
@@ -45,20 +55,24 @@ class Entry:
         self._wake_poller = wake_poller
         self._request = GetSecretValueRequest(secret_id=secret_id)
         self._last_read_at = _clock.now()
-        secret = cluster.get(self._request)
+        # Once it is known that no watch covers the secret, reads show the cluster which version is held.
+        self._is_unwatchable = False
+        secret = self._get(self._request)
+        self.version = Version(self._last_read_at, secret.arn, secret.version_id)
+        self._others = OtherVersions()
         # Only a full ARN excludes a later secret of the same name.
         self._full_arn = secret_id if secret_id == secret.arn else None
         self._partial_arn = _partial_arn(secret.arn)
         self._state = _State(secret, self._last_read_at, os.getpid())
         self.due = _after(POLL_INTERVAL)
         self._is_watched = self._is_outdated = self._has_warned = False
-        self._events = self._denials = self._reads_started = self._reads_finished = 0
-        self._last_error: Error | None = None
+        self._events = self._denials = 0
         self.reset_locks()
 
     def reset_locks(self) -> None:
         self._lock = threading.Lock()
-        self._read_lock = threading.Lock()
+        self._reads = SharedRead()
+        self._pending_reads = SharedRead()
 
     @property
     def value(self) -> Secret | Error:
@@ -82,42 +96,57 @@ class Entry:
             )
         return value
 
+    def accepted(self, max_stale: float) -> list[Secret]:
+        """Returns the current version and the others that are valid. The first call makes reads include them."""
+        if not self._others.is_known:
+            self._others.is_wanted = True
+            self.read()
+        with self._lock:
+            return self._others.after(self.current(max_stale))
+
     def read(self, min_interval: float = 0) -> None:
         """Reads the value. Callers share a read that starts after they called."""
-        started = self._reads_started
-        with self._read_lock:
-            if self._reads_finished <= started:
-                time.sleep(max(0, self._last_read_at + min_interval - _clock.now()))
-                self._reads_started += 1
-                self._last_error = self._read()
-                self._reads_finished = self._reads_started
-            if self._last_error:
-                raise copy.copy(self._last_error)
+
+        def pause() -> None:
+            is_changing = _rotation_gap.is_changing(self.value)
+            interval = min(min_interval, _rotation_gap.POLL_INTERVAL) if is_changing else min_interval
+            time.sleep(max(0, self._last_read_at + interval - _clock.now()))
+
+        self._reads.run(self._read, pause)
+
+    def read_pending(self) -> Secret | None:
+        """Reads `AWSPENDING`, and returns it if the rotation's target has that value."""
+        self._pending_reads.run(lambda: self._read_label(PENDING, self._others.on_pending))
+        return self._others.pending
 
     def matches(self, arn: str) -> bool:
         if self._full_arn:
             return arn == self._full_arn
         return _partial_arn(arn) == self._partial_arn
 
-    def on_changed(self, changed: Changed) -> None:
+    def on_changed(self, changed: Changed, is_initial: bool) -> None:
         with self._lock:
             self._events += 1
             self._is_watched, self._has_warned = True, False
+            self._is_unwatchable = False
             if changed.value_refused:
                 self._denials += 1
                 if isinstance(self.value, Secret):
                     # The read that follows supplies the actual reason.
                     message = f"the value of {self.secret_id} is no longer readable"
                     self._state = self._state._replace(value=AccessDeniedError(message, code="AccessDeniedException"))
+                    self._others.clear()
             value = self.value
-            if not (isinstance(value, Secret) and value.version_id == changed.current_version_id):
+            is_same = isinstance(value, Secret) and value.version_id == changed.current_version_id
+            if not is_same or self._others.is_outdated_by(changed, is_initial):
                 self._read_soon()
 
-    def on_unwatched(self) -> None:
+    def on_unwatched(self, is_lasting: bool = True) -> None:
         """Handles the loss of the watch's coverage. Only a read shows whether the caller has also lost access."""
         with self._lock:
             self._events += 1
             self._is_watched = False
+            self._is_unwatchable |= is_lasting
             self._read_soon()
 
     def on_not_reported(self) -> None:
@@ -141,14 +170,14 @@ class Entry:
     def _read(self) -> Error | None:
         with self._lock:
             events, denials = self._events, self._denials
-            read_lock = self._read_lock
+            reads = self._reads
         self._last_read_at = _clock.now()
         try:
-            result: Secret | Error = self._cluster.get(self._request)
+            result: Secret | Error = self._get(self._request)
         except Error as error:
             result = copy.copy(error)
         with self._lock:
-            if read_lock is not self._read_lock:
+            if reads is not self._reads:
                 # Under gevent, a read can outlive a restart, and may have been overtaken since.
                 return result if isinstance(result, Error) else None
             if isinstance(result, Error) and not is_refusal(result):
@@ -156,13 +185,47 @@ class Entry:
                 return result
             # A value that was read before a denial must not undo it.
             if isinstance(result, Error) or denials == self._denials:
-                self._state = _State(result, self._last_read_at, os.getpid())
+                self._store(result)
             self._is_outdated, self.due = False, _after(POLL_INTERVAL)
             if events != self._events:
                 self._read_soon()
         for listener in self.listeners:
             listener()
-        return result if isinstance(result, Error) else None
+        if isinstance(result, Error):
+            return result
+        return self._read_previous() if self._others.is_wanted and PREVIOUS not in result.version_stages else None
+
+    def _store(self, result: Secret | Error) -> None:
+        if isinstance(result, Secret):
+            self._others.on_current(result, self.value)
+            self.version = Version(self._last_read_at, result.arn, result.version_id)
+        else:
+            self._others.clear()
+        self._state = _State(result, self._last_read_at, os.getpid())
+
+    def _read_previous(self) -> Error | None:
+        if error := self._read_label(PREVIOUS, self._others.on_previous):
+            with self._lock:
+                self._is_outdated = True
+                self.due = min(self.due, _after(_OUTAGE_RETRY_INTERVAL))
+            self._wake_poller()
+        return error
+
+    def _read_label(self, label: str, store: Callable[[Secret | None], None]) -> Error | None:
+        """Stores the version with a label, or None if it is missing or denied. Returns any other error."""
+        secret = None
+        try:
+            secret = self._get(GetSecretValueRequest(secret_id=self.secret_id, version_stage=label))
+        except Error as error:
+            if not is_refusal(error):
+                return copy.copy(error)
+        with self._lock:
+            if isinstance(self.value, Secret):
+                store(secret)
+        return None
+
+    def _get(self, request: GetSecretValueRequest) -> Secret:
+        return self._cluster.get(request, is_watching=not self._is_unwatchable)
 
     def _read_soon(self) -> None:
         self._is_outdated, self.due = True, 0.0

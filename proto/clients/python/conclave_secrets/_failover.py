@@ -30,9 +30,17 @@ _MAX_BACKOFF = 1.0
 _THROTTLING = "ThrottlingException"
 
 
-def read(nodes: Nodes, path: str, request: Message, response: type[M], key: AccessKey | None, deadline: float) -> M:
+def read(
+    nodes: Nodes,
+    path: str,
+    request: Message,
+    response: type[M],
+    key: AccessKey | None,
+    deadline: float,
+    is_watching: bool = False,
+) -> M:
     """Returns the first response. At `deadline`, on the monotonic clock, raises the most informative failure."""
-    with contextlib.closing(_Call(nodes, path, request, key, deadline)) as call:
+    with contextlib.closing(_Call(nodes, path, request, key, deadline, is_watching)) as call:
         return decode(response, call.run())
 
 
@@ -49,9 +57,12 @@ class _Open(NamedTuple):
 
 
 class _Call:
-    def __init__(self, nodes: Nodes, path: str, request: Message, key: AccessKey | None, deadline: float) -> None:
+    def __init__(
+        self, nodes: Nodes, path: str, request: Message, key: AccessKey | None, deadline: float, is_watching: bool
+    ) -> None:
         self._nodes, self._path, self._key, self._deadline = nodes, path, key, deadline
         self._budget, self._limit = nodes.hedge_budget, nodes.call_limit
+        self._is_watching = is_watching
         self._body = request.SerializeToString()
         self._reads_value = isinstance(request, GetSecretValueRequest)
         # The attempts that await a response, by node.
@@ -118,9 +129,10 @@ class _Call:
             nodes.avoid(self._latest)
         self._latest, sent = node, time.monotonic()
         self._due, self._is_retry = sent + _HEDGE_DELAY, False
+        timeout = self._deadline - sent
         try:
             attempt = nodes.start(
-                node, self._path, self._body, self._key, self._deadline - sent, lambda: self._events.put(node)
+                node, self._path, self._body, self._key, timeout, lambda: self._events.put(node), self._is_watching
             )
         except UnavailableError as error:
             self._on_failure(error)

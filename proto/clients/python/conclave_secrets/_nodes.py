@@ -16,7 +16,7 @@ from typing import NamedTuple, TypeVar
 import grpc
 from google.protobuf.message import DecodeError, Message
 
-from . import _errors, _fork, _redact
+from . import _errors, _fork, _instance, _redact
 from ._call_limit import CallLimit
 from ._credentials import AccessKey
 from ._errors import ConfigError, Error, UnauthenticatedError, UnavailableError
@@ -103,6 +103,7 @@ class Nodes(_fork.Participant):
         _fork.register(self)
 
     def _reset(self) -> None:
+        self._user_agent = _instance.new_user_agent()
         self.preferred = random.randrange(len(self.addresses))
         self.hedge_budget, self.call_limit = HedgeBudget(), CallLimit()
         # The number of calls that have succeeded on each node.
@@ -127,14 +128,22 @@ class Nodes(_fork.Participant):
         raise error
 
     def start(
-        self, node: int, path: str, body: bytes, key: AccessKey | None, timeout: float, on_done: Callable[[], None]
+        self,
+        node: int,
+        path: str,
+        body: bytes,
+        key: AccessKey | None,
+        timeout: float,
+        on_done: Callable[[], None],
+        is_watching: bool,
     ) -> Attempt:
         """Starts a unary call. Calls `on_done` from any thread when its result is ready."""
         with ExitStack() as stack:
             _, channel = stack.enter_context(self._channel(node))
             method: grpc.UnaryUnaryMultiCallable[bytes, bytes] = channel.unary_unary(path)
             try:
-                call = method.future(body, timeout=timeout, metadata=self._call_metadata(node, path, body, key))
+                metadata = self._call_metadata(node, path, body, key, is_watching)
+                call = method.future(body, timeout=timeout, metadata=metadata)
             except (grpc.RpcError, ValueError) as status:
                 raise self._failure(node, channel, status) from None
             stack.callback(call.cancel)
@@ -224,7 +233,11 @@ class Nodes(_fork.Participant):
             credentials = self._tls.credentials()
             if position not in self._channels or self._channels[position][0] is not credentials:
                 address = self.addresses[position]
-                options = [*_CHANNEL_OPTIONS.items(), ("grpc.default_authority", address)]
+                options = [
+                    *_CHANNEL_OPTIONS.items(),
+                    ("grpc.default_authority", address),
+                    ("grpc.primary_user_agent", self._user_agent),
+                ]
                 self._channels[position] = credentials, grpc.secure_channel(f"dns:///{address}", credentials, options)
                 if os.getpid() not in _unused_channels:
                     _unused_channels[os.getpid()] = grpc.secure_channel(f"dns:///{address}", credentials)
@@ -247,9 +260,11 @@ class Nodes(_fork.Participant):
             channel.close()
 
     def _call_metadata(
-        self, position: int, path: str, body: bytes, key: AccessKey | None
+        self, position: int, path: str, body: bytes, key: AccessKey | None, is_watching: bool = False
     ) -> tuple[tuple[str, str], ...]:
-        metadata = sign(key, self.addresses[position], path, self._metadata, body) if key else self._metadata
+        metadata = {**self._metadata, **_instance.WATCHING} if is_watching else self._metadata
+        if key:
+            metadata = sign(key, self.addresses[position], path, metadata, body)
         return tuple(metadata.items())
 
     def _failure(self, position: int, channel: grpc.Channel, status: grpc.RpcError | ValueError) -> Error:

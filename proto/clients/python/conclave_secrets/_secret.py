@@ -15,13 +15,15 @@ from ._generated.secrets_pb2 import GetSecretValueResponse
 class Secret:
     """One version of a secret. Only `string`, `bytes` and `json()` reveal the value."""
 
-    __slots__ = ("_reveal", "arn", "name", "version_id", "version_stages")
+    __slots__ = ("_reveal", "arn", "name", "rotation_step", "version_id", "version_stages")
 
     def __init__(self, response: GetSecretValueResponse) -> None:
         self.name: str = response.name
         self.arn: str = response.arn
         self.version_id: str = response.version_id
         self.version_stages: tuple[str, ...] = tuple(response.version_stages)
+        # The step that an unfinished rotation had reached at the time of the read, such as `setSecret`.
+        self.rotation_step: str | None = response.rotation_step or None
         value = response.secret_binary if response.HasField("secret_binary") else response.secret_string
         # A closure hides the value from debuggers and error reporters, which print an object's attributes.
         self._reveal: Callable[[], str | builtins.bytes] = lambda: value

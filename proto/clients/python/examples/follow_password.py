@@ -20,7 +20,14 @@ class Database:
         # The lock makes an early change wait for the first connection.
         with self.lock:
             self.login = client.cached(name, on_change=self.reconnect)
-            self.connection = log_in(self.login.current())
+            self.connection = self.connect()
+
+    def connect(self) -> psycopg.Connection:
+        try:
+            return log_in(self.login.current())
+        except psycopg.OperationalError:
+            # A rotation may have just changed the password in the database.
+            return log_in(self.login.refresh())
 
     def reconnect(self, secret: Secret) -> None:
         connection = log_in(secret)
@@ -31,7 +38,7 @@ class Database:
     def execute(self, statement: bytes) -> None:
         with self.lock:
             if self.connection.closed:  # Closed by the server.
-                self.connection = log_in(self.login.current())
+                self.connection = self.connect()
             self.connection.execute(statement)
 
 

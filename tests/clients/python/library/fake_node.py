@@ -84,8 +84,10 @@ class Watch:
     def send(self, event, index=1, history=b"", **fields):
         self.outbox.put(pb.WatchSecretsResponse(index=index, history=history, **{event: fields}))
 
-    def changed(self, version, **fields):
-        self.send("changed", secret={"arn": ARN, "name": "db"}, current_version_id=version, **fields)
+    def changed(self, version, previous=None, **fields):
+        labels = {previous: {"stages": ["AWSPREVIOUS"]}} if previous else {}
+        secret = {"arn": ARN, "name": "db", "version_ids_to_stages": labels}
+        self.send("changed", secret=secret, current_version_id=version, **fields)
 
     def fail(self, rejection):
         self.outbox.put(rejection)
@@ -96,6 +98,9 @@ class FakeNode:
 
     def __init__(self, client_cas=None):
         self.version = "1"
+        # The versions that have other labels, and the step of an unfinished rotation.
+        self.labels = {}
+        self.step = None
         # Called with a read's metadata after the version has been chosen. It may block, or raise a Rejection.
         self.on_read = lambda metadata: None
         self.reads, self.writes, self.tokens = [], [], []
@@ -131,11 +136,18 @@ class FakeNode:
         self._server.stop(None).wait()
 
     def _get(self, request, context):
-        version, metadata = self.version, dict(context.invocation_metadata())
+        labels = {"AWSCURRENT": self.version, **self.labels}
+        version = labels.get(request.version_stage or "AWSCURRENT")
+        response = pb.GetSecretValueResponse(arn=ARN, name="db", version_id=version, rotation_step=self.step)
+        response.version_stages.extend(label for label in labels if labels[label] == version)
+        response.secret_string = f"value-{version}"
+        metadata = dict(context.invocation_metadata(), label=request.version_stage)
         metadata["peer"] = context.auth_context().get("x509_common_name")
         self.reads.append(metadata)
         self.on_read(metadata)
-        return pb.GetSecretValueResponse(arn=ARN, name="db", version_id=version, secret_string=f"value-{version}")
+        if version is None:
+            raise Rejection(*MISSING.args)
+        return response
 
     def _put(self, request, context):
         self.writes.append(request)

@@ -51,6 +51,8 @@ class Fixture(unittest.TestCase):
         # Without polling, every read has a cause that the test controls.
         self.set("_entry.POLL_INTERVAL", 3600)
         self.set("_watch.IDLE_TIMEOUT", 3600)
+        self.set("_watch._REPORT_INTERVAL", 3600)
+        self.set("_rotation_gap.POLL_INTERVAL", 0)
         self.set("_failover._HEDGE_DELAY", 3600)
         self.set("_cached._MIN_REFRESH_INTERVAL", 0)
         self.logs = []
@@ -318,7 +320,8 @@ class Cache(Fixture):
     def test_interrupted_reset_starts_over(self):
         _, watch = self.follow()
         watch.send("reset", history=b"second")
-        self.assertEqual(self.drain(watch).request, fake_node.pb.WatchSecretsRequest(secret_ids=["db"]))
+        expected = fake_node.pb.WatchSecretsRequest(secret_ids=["db"], held_versions={ARN: "1"})
+        self.assertEqual(self.drain(watch).request, expected)
 
     def test_silent_node_is_abandoned(self):
         self.set("_watch.IDLE_TIMEOUT", 0.2)
@@ -452,6 +455,150 @@ class Cache(Fixture):
         until(lambda: versions == ["2", "2"])
         self.assertIn("on_change for db raised ValueError", "".join(self.logs))
         self.assertNotIn("value-2", "".join(self.logs))
+
+
+class Consumers(Fixture):
+    def test_user_agent_names_the_instance_until_a_fork(self):
+        client = self.client()
+        self.follow(client)
+        client.get("db")
+        client._cluster.nodes.before_fork()
+        client._cluster.nodes.after_fork_in_parent()
+        client._cluster.nodes._reset()
+        client.get("db")
+        followed, plain, forked = self.node.reads
+        self.assertRegex(followed["user-agent"], rf" instance/[\w.-]+:{os.getpid()}:[0-9a-f]{{16}} ")
+        self.assertEqual(followed["x-user-agent"], "watching")
+        self.assertEqual(plain["user-agent"], followed["user-agent"])
+        self.assertNotIn("x-user-agent", plain)
+        self.assertNotEqual(forked["user-agent"], plain["user-agent"])
+
+    def test_refused_watch_causes_a_plain_read(self):
+        for refuse in lambda watch: watch.fail(DENIED), lambda watch: watch.send("synced"):
+            node = self.start_node()
+            self.client(node).cached("db")
+            refuse(node.next_watch())
+            until(lambda reads=node.reads: len(reads) == 2)
+            self.assertNotIn("x-user-agent", node.reads[1])
+
+    def test_expired_session_causes_no_plain_read(self):
+        _, watch = self.follow()
+        watch.fail(EXPIRED)
+        until(lambda: len(self.node.reads) == 2)
+        self.assertIn("x-user-agent", self.node.reads[1])
+
+    def test_report_resumes_the_stream_without_a_read(self):
+        self.set("_watch._REPORT_INTERVAL", 0.2)
+        _, watch = self.follow()
+        self.assertEqual(watch.request.held_versions, {ARN: "1"})
+        self.change(watch, "2", index=5)
+        watch = self.node.next_watch()
+        self.assertEqual(watch.request.held_versions, {ARN: "2"})
+        self.assertEqual(watch.request.after_index, 5)
+
+        watch.send("reset")
+        watch.changed("2")
+        watch.send("synced")
+        self.assertEqual(self.drain(watch).request.held_versions, {ARN: "2"})
+        self.assertEqual(len(self.node.reads), 2)
+
+    def test_version_is_reported_once_every_callback_has_applied_it(self):
+        self.set("_watch._REPORT_INTERVAL", 0)
+        calls = []
+        is_fixed = threading.Event()
+
+        def connect(secret):
+            calls.append("failing")
+            if not is_fixed.is_set():
+                raise ValueError
+
+        client = self.client()
+        _, watch = self.follow(client, on_change=lambda secret: calls.append("working"))
+        client.cached("db", on_change=connect)
+        self.change(watch, "2")
+        until(lambda: "working" in calls and calls.count("failing") > 1)
+        self.assertEqual(self.drain(watch).request.held_versions, {ARN: "1"})
+        is_fixed.set()
+        self.assertEqual(self.node.next_watch().request.held_versions, {ARN: "2"})
+
+
+class Rotation(Fixture):
+    def accepted(self, cached):
+        return [secret.version_id for secret in cached.accepted()]
+
+    def script(self, *states):
+        """Gives the node the next of these versions, pending versions and steps for each read."""
+        states = list(states)
+
+        def advance(metadata):
+            if states:
+                self.node.version, pending, self.node.step = states.pop(0)
+                self.node.labels = {"AWSPENDING": pending}
+
+        advance(None)
+        self.node.on_read = advance
+        self.node.reads.clear()
+
+    def test_refresh_crosses_the_gap_in_any_order_of_events(self):
+        cached, _ = self.follow()
+        tested = ("1", "2", "testSecret")
+        for case, states, expected in [
+            ("not set yet", [("1", "2", "createSecret")], "1"),
+            ("set", [("1", "2", "setSecret"), ("1", "2", "setSecret"), tested, tested], "2"),
+            ("rolled back", [tested, ("1", "2", None), ("1", None, None)], "1"),
+            ("denied", [tested, ("1", None, "testSecret"), tested], "1"),
+            ("finished", [tested, ("2", None, None), ("2", None, None)], "2"),
+        ]:
+            with self.subTest(case):
+                self.script(*states)
+                self.assertEqual(cached.refresh().version_id, expected)
+                self.assertEqual(len(self.node.reads), len(states))
+
+    def test_pending_version_is_accepted_but_not_current(self):
+        cached, _ = self.follow()
+        self.script(("1", "2", "finishSecret"))
+        cached.refresh()
+        self.assertEqual(outcome(cached), "1")
+        self.assertEqual(self.accepted(cached), ["1", "2"])
+        self.suspend(61)
+        self.assertEqual(self.accepted(cached), ["1"])
+
+    def test_refresh_gives_up_on_a_step_that_hangs(self):
+        self.set("_rotation_gap._POLL_TIMEOUT", 0.1)
+        cached, _ = self.follow()
+        self.script(("1", "2", "setSecret"))
+        self.assertEqual(cached.refresh().version_id, "1")
+
+    def test_refresh_does_not_join_an_earlier_read(self):
+        cached, _ = self.follow()
+        pool = self.enterContext(ThreadPoolExecutor())
+        next_read = self.hold_reads()
+        earlier = pool.submit(cached.refresh)
+        release = next_read()
+        self.script(("1", "2", "testSecret"))
+        later = pool.submit(cached.refresh)
+        release()
+        earlier.result(TIMEOUT)
+        self.assertEqual(later.result(TIMEOUT).version_id, "2")
+
+    def test_previous_version_is_accepted_until_it_is_retired(self):
+        cached, watch = self.follow()
+        self.node.labels = {"AWSPREVIOUS": "1"}
+        self.change(watch, "2", previous="1")
+        until(lambda: outcome(cached) == "2")
+        self.assertEqual([read["label"] for read in self.node.reads], ["", ""])
+        self.assertEqual(self.accepted(cached), ["2", "1"])
+        reads = len(self.node.reads)
+        self.assertEqual(self.accepted(cached), ["2", "1"])
+        self.assertEqual(len(self.node.reads), reads)
+
+        # The watch has skipped a version.
+        self.node.labels = {"AWSPREVIOUS": "3"}
+        self.change(watch, "4", previous="3")
+        until(lambda: self.accepted(cached) == ["4", "3"])
+        self.node.labels = {"AWSPREVIOUS": "4"}
+        watch.changed("4", previous="4")
+        until(lambda: self.accepted(cached) == ["4"])
 
 
 class Credentials(Fixture):

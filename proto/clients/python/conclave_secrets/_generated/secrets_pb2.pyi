@@ -81,7 +81,7 @@ class GetSecretValueRequest(_message.Message):
     def __init__(self, secret_id: _Optional[str] = ..., version_id: _Optional[str] = ..., version_stage: _Optional[str] = ...) -> None: ...
 
 class GetSecretValueResponse(_message.Message):
-    __slots__ = ("arn", "name", "version_id", "secret_string", "secret_binary", "version_stages", "created_date", "applied_index")
+    __slots__ = ("arn", "name", "version_id", "secret_string", "secret_binary", "version_stages", "created_date", "rotation_step", "applied_index")
     ARN_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     VERSION_ID_FIELD_NUMBER: _ClassVar[int]
@@ -89,6 +89,7 @@ class GetSecretValueResponse(_message.Message):
     SECRET_BINARY_FIELD_NUMBER: _ClassVar[int]
     VERSION_STAGES_FIELD_NUMBER: _ClassVar[int]
     CREATED_DATE_FIELD_NUMBER: _ClassVar[int]
+    ROTATION_STEP_FIELD_NUMBER: _ClassVar[int]
     APPLIED_INDEX_FIELD_NUMBER: _ClassVar[int]
     arn: str
     name: str
@@ -97,8 +98,9 @@ class GetSecretValueResponse(_message.Message):
     secret_binary: bytes
     version_stages: _containers.RepeatedScalarFieldContainer[str]
     created_date: _timestamp_pb2.Timestamp
+    rotation_step: str
     applied_index: int
-    def __init__(self, arn: _Optional[str] = ..., name: _Optional[str] = ..., version_id: _Optional[str] = ..., secret_string: _Optional[str] = ..., secret_binary: _Optional[bytes] = ..., version_stages: _Optional[_Iterable[str]] = ..., created_date: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., applied_index: _Optional[int] = ...) -> None: ...
+    def __init__(self, arn: _Optional[str] = ..., name: _Optional[str] = ..., version_id: _Optional[str] = ..., secret_string: _Optional[str] = ..., secret_binary: _Optional[bytes] = ..., version_stages: _Optional[_Iterable[str]] = ..., created_date: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., rotation_step: _Optional[str] = ..., applied_index: _Optional[int] = ...) -> None: ...
 
 class BatchGetSecretValueRequest(_message.Message):
     __slots__ = ("secret_id_list", "filters", "max_results", "next_token")
@@ -185,7 +187,7 @@ class DescribeSecretResponse(_message.Message):
     def __init__(self, secret: _Optional[_Union[SecretEntry, _Mapping]] = ..., applied_index: _Optional[int] = ...) -> None: ...
 
 class SecretEntry(_message.Message):
-    __slots__ = ("arn", "name", "description", "kms_key_id", "tags", "created_date", "last_changed_date", "last_accessed_date", "deleted_date", "version_ids_to_stages", "rotation_enabled", "rotation_lambda_arn", "rotation_rules", "last_rotated_date", "next_rotation_date", "primary_region", "replication_status", "last_read_date", "has_dependents", "dependents", "has_deny_statement")
+    __slots__ = ("arn", "name", "description", "kms_key_id", "tags", "created_date", "last_changed_date", "last_accessed_date", "deleted_date", "version_ids_to_stages", "rotation_enabled", "rotation_lambda_arn", "rotation_rules", "last_rotated_date", "next_rotation_date", "primary_region", "replication_status", "last_read_date", "has_dependents", "dependents", "has_deny_statement", "statuses", "value_date")
     class VersionIdsToStagesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -214,6 +216,8 @@ class SecretEntry(_message.Message):
     HAS_DEPENDENTS_FIELD_NUMBER: _ClassVar[int]
     DEPENDENTS_FIELD_NUMBER: _ClassVar[int]
     HAS_DENY_STATEMENT_FIELD_NUMBER: _ClassVar[int]
+    STATUSES_FIELD_NUMBER: _ClassVar[int]
+    VALUE_DATE_FIELD_NUMBER: _ClassVar[int]
     arn: str
     name: str
     description: str
@@ -235,7 +239,9 @@ class SecretEntry(_message.Message):
     has_dependents: bool
     dependents: _containers.RepeatedScalarFieldContainer[str]
     has_deny_statement: bool
-    def __init__(self, arn: _Optional[str] = ..., name: _Optional[str] = ..., description: _Optional[str] = ..., kms_key_id: _Optional[str] = ..., tags: _Optional[_Union[Tags, _Mapping]] = ..., created_date: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., last_changed_date: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., last_accessed_date: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., deleted_date: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., version_ids_to_stages: _Optional[_Mapping[str, Stages]] = ..., rotation_enabled: _Optional[bool] = ..., rotation_lambda_arn: _Optional[str] = ..., rotation_rules: _Optional[_Union[RotationRules, _Mapping]] = ..., last_rotated_date: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., next_rotation_date: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., primary_region: _Optional[str] = ..., replication_status: _Optional[_Iterable[_Union[ReplicationStatus, _Mapping]]] = ..., last_read_date: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., has_dependents: _Optional[bool] = ..., dependents: _Optional[_Iterable[str]] = ..., has_deny_statement: _Optional[bool] = ...) -> None: ...
+    statuses: _containers.RepeatedScalarFieldContainer[str]
+    value_date: _timestamp_pb2.Timestamp
+    def __init__(self, arn: _Optional[str] = ..., name: _Optional[str] = ..., description: _Optional[str] = ..., kms_key_id: _Optional[str] = ..., tags: _Optional[_Union[Tags, _Mapping]] = ..., created_date: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., last_changed_date: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., last_accessed_date: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., deleted_date: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., version_ids_to_stages: _Optional[_Mapping[str, Stages]] = ..., rotation_enabled: _Optional[bool] = ..., rotation_lambda_arn: _Optional[str] = ..., rotation_rules: _Optional[_Union[RotationRules, _Mapping]] = ..., last_rotated_date: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., next_rotation_date: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., primary_region: _Optional[str] = ..., replication_status: _Optional[_Iterable[_Union[ReplicationStatus, _Mapping]]] = ..., last_read_date: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., has_dependents: _Optional[bool] = ..., dependents: _Optional[_Iterable[str]] = ..., has_deny_statement: _Optional[bool] = ..., statuses: _Optional[_Iterable[str]] = ..., value_date: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ...) -> None: ...
 
 class Filter(_message.Message):
     __slots__ = ("key", "values")
@@ -604,7 +610,7 @@ class ExternalSecretRotationMetadataItem(_message.Message):
     def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
 
 class RotateSecretRequest(_message.Message):
-    __slots__ = ("secret_id", "client_request_token", "rotation_lambda_arn", "rotation_rules", "rotate_immediately", "external_secret_rotation_metadata", "external_secret_rotation_role_arn")
+    __slots__ = ("secret_id", "client_request_token", "rotation_lambda_arn", "rotation_rules", "rotate_immediately", "external_secret_rotation_metadata", "external_secret_rotation_role_arn", "retire_after_seconds")
     SECRET_ID_FIELD_NUMBER: _ClassVar[int]
     CLIENT_REQUEST_TOKEN_FIELD_NUMBER: _ClassVar[int]
     ROTATION_LAMBDA_ARN_FIELD_NUMBER: _ClassVar[int]
@@ -612,6 +618,7 @@ class RotateSecretRequest(_message.Message):
     ROTATE_IMMEDIATELY_FIELD_NUMBER: _ClassVar[int]
     EXTERNAL_SECRET_ROTATION_METADATA_FIELD_NUMBER: _ClassVar[int]
     EXTERNAL_SECRET_ROTATION_ROLE_ARN_FIELD_NUMBER: _ClassVar[int]
+    RETIRE_AFTER_SECONDS_FIELD_NUMBER: _ClassVar[int]
     secret_id: str
     client_request_token: str
     rotation_lambda_arn: str
@@ -619,7 +626,8 @@ class RotateSecretRequest(_message.Message):
     rotate_immediately: bool
     external_secret_rotation_metadata: _containers.RepeatedCompositeFieldContainer[ExternalSecretRotationMetadataItem]
     external_secret_rotation_role_arn: str
-    def __init__(self, secret_id: _Optional[str] = ..., client_request_token: _Optional[str] = ..., rotation_lambda_arn: _Optional[str] = ..., rotation_rules: _Optional[_Union[RotationRules, _Mapping]] = ..., rotate_immediately: _Optional[bool] = ..., external_secret_rotation_metadata: _Optional[_Iterable[_Union[ExternalSecretRotationMetadataItem, _Mapping]]] = ..., external_secret_rotation_role_arn: _Optional[str] = ...) -> None: ...
+    retire_after_seconds: int
+    def __init__(self, secret_id: _Optional[str] = ..., client_request_token: _Optional[str] = ..., rotation_lambda_arn: _Optional[str] = ..., rotation_rules: _Optional[_Union[RotationRules, _Mapping]] = ..., rotate_immediately: _Optional[bool] = ..., external_secret_rotation_metadata: _Optional[_Iterable[_Union[ExternalSecretRotationMetadataItem, _Mapping]]] = ..., external_secret_rotation_role_arn: _Optional[str] = ..., retire_after_seconds: _Optional[int] = ...) -> None: ...
 
 class RotateSecretResponse(_message.Message):
     __slots__ = ("arn", "name", "version_id", "applied_index")
@@ -770,20 +778,29 @@ class DisassociateCrossAccountReplicaResponse(_message.Message):
     def __init__(self, arn: _Optional[str] = ..., cross_account_replica_arn: _Optional[str] = ..., applied_index: _Optional[int] = ...) -> None: ...
 
 class WatchSecretsRequest(_message.Message):
-    __slots__ = ("secret_ids", "name_prefixes", "after_index", "history", "include_values", "include_metadata_changes")
+    __slots__ = ("secret_ids", "name_prefixes", "after_index", "history", "include_values", "include_metadata_changes", "held_versions")
+    class HeldVersionsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
     SECRET_IDS_FIELD_NUMBER: _ClassVar[int]
     NAME_PREFIXES_FIELD_NUMBER: _ClassVar[int]
     AFTER_INDEX_FIELD_NUMBER: _ClassVar[int]
     HISTORY_FIELD_NUMBER: _ClassVar[int]
     INCLUDE_VALUES_FIELD_NUMBER: _ClassVar[int]
     INCLUDE_METADATA_CHANGES_FIELD_NUMBER: _ClassVar[int]
+    HELD_VERSIONS_FIELD_NUMBER: _ClassVar[int]
     secret_ids: _containers.RepeatedScalarFieldContainer[str]
     name_prefixes: _containers.RepeatedScalarFieldContainer[str]
     after_index: int
     history: bytes
     include_values: bool
     include_metadata_changes: bool
-    def __init__(self, secret_ids: _Optional[_Iterable[str]] = ..., name_prefixes: _Optional[_Iterable[str]] = ..., after_index: _Optional[int] = ..., history: _Optional[bytes] = ..., include_values: _Optional[bool] = ..., include_metadata_changes: _Optional[bool] = ...) -> None: ...
+    held_versions: _containers.ScalarMap[str, str]
+    def __init__(self, secret_ids: _Optional[_Iterable[str]] = ..., name_prefixes: _Optional[_Iterable[str]] = ..., after_index: _Optional[int] = ..., history: _Optional[bytes] = ..., include_values: _Optional[bool] = ..., include_metadata_changes: _Optional[bool] = ..., held_versions: _Optional[_Mapping[str, str]] = ...) -> None: ...
 
 class WatchSecretsResponse(_message.Message):
     __slots__ = ("index", "history", "changed", "gone", "reset", "synced", "progress")
