@@ -73,7 +73,7 @@ async function secretPages(page, at) {
   await shots(page, "secret-rotation");
   await at("/us-east-1/secrets?sort=name", "secrets");
   await page.goto(secretUrl("stage/payments/db"));
-  await page.sees("The last rotation or connection test failed.");
+  await page.sees("A rotation is half-applied");
   await page.button("Show").click();
   await page.link("Hide").waitFor();
   await shots(page, "secret-shown");
