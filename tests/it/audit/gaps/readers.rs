@@ -87,7 +87,7 @@ fn flag(site: &Site, line: &str) -> Option<bool> {
 pub(super) fn has_trail_gap(report: &serde_json::Value) -> bool {
     let gaps = report["gaps"].as_array().unwrap();
     assert_eq!(report["complete"], gaps.is_empty(), "{report}");
-    gaps.iter().any(|gap| gap["cause"] != "unreachable" && gap["cause"] != "restarted")
+    gaps.iter().any(|gap| gap["until"].is_string() || gap["cause"] == "trail")
 }
 
 fn remove_group(site: &Site, member: &str) -> bool {

@@ -78,8 +78,10 @@ pub(crate) struct Survey {
     current: Option<VersionId>,
     now: Timestamp,
     members: MemberWatchers,
-    /// The members that have never been restarted, and so cannot have lost a watch.
-    first_boots: Vec<NodeId>,
+    /// The members that have ever been restarted. The others cannot have lost a watch.
+    restarted: Vec<NodeId>,
+    /// The clients of a restored cluster have lost their watches with the original nodes.
+    is_restored: bool,
     reads: Reads,
 }
 
@@ -107,13 +109,13 @@ impl Survey {
         let created = previous.map_or(primary.created, |version| version.created);
         let request = LocalWatchersRequest { secrets: state.regional_copies(secret).map(|copy| copy.uid.0).collect() };
         let own = ctx.extension::<Arc<Holders>>().watchers(&request.secrets, now);
-        let is_first_boot = |node: &NodeId| state.node_boot(*node).is_some_and(|known| known.boot.counter <= 1);
+        let has_restarted = |node: &NodeId| state.node_boot(*node).is_some_and(|known| known.boot.counter > 1);
         Self {
             current: secret.version_with_label(&StagingLabel::Current).cloned(),
             now,
             members: ctx.members.watchers(request, own),
-            // The clients of a restored cluster have lost their watches with the original nodes.
-            first_boots: state.nodes().filter(is_first_boot).filter(|_| state.last_restore().is_none()).collect(),
+            restarted: state.nodes().filter(has_restarted).collect(),
+            is_restored: state.last_restore().is_some(),
             reads: Reads {
                 trail: ctx.recording.trail.clone(),
                 account: secret.namespace.account,
@@ -128,14 +130,14 @@ impl Survey {
     }
 
     pub(crate) async fn run(self, depth: Depth) -> Report {
-        let Self { current, now, members, first_boots, reads } = self;
+        let Self { current, now, members, restarted, is_restored, reads } = self;
         let mut evidence = Evidence::new(current.clone());
         let mut gaps = Vec::new();
         let mut lost_at = None;
         for (node, response) in members.await {
             match response {
                 Ok(Some(LocalWatchersResponse { watchers, truncated, uptime_ms })) => {
-                    let uptime = (!first_boots.contains(&node)).then(|| Duration::from_millis(uptime_ms));
+                    let uptime = (is_restored || restarted.contains(&node)).then(|| Duration::from_millis(uptime_ms));
                     if uptime.is_some_and(|uptime| uptime < RECONNECT_TIME) {
                         let description =
                             format!("node {node} has just restarted, and clients may still be reconnecting");
@@ -213,7 +215,8 @@ impl Reads {
             is_full = evidence.client_count() > 10 * limits::CONSUMERS;
             if is_full { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         };
-        let mut gaps = self.search(Attribute::ReadAttempt, earlier_by(self.since, CLOCK_TOLERANCE), visit).await;
+        let from = if self.previous.is_some() { earlier_by(self.since, CLOCK_TOLERANCE) } else { self.since };
+        let mut gaps = self.search(Attribute::ReadAttempt, from, visit).await;
         gaps.extend(is_full.then(Gap::too_many));
         gaps
     }

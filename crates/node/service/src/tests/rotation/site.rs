@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use net::DrainSignal;
-use state::{Command, CreateRotator, Retirement, RotatorKind, RotatorSettings, Secret};
+use state::{Boots, Command, CreateRotator, DataId, RegisterBoot, Retirement, RotatorKind, RotatorSettings, Secret};
 use tokio::task::JoinSet;
-use types::{ApiError, GeneratedFormat, SecretId};
+use types::{ApiError, GeneratedFormat, NodeId, SecretId};
 
 use crate::pipeline::Pipeline;
 use crate::pipeline::caller::Caller;
@@ -57,7 +57,7 @@ impl Site {
         people.world.create("a", None).await.unwrap();
         people.world.put("a", &token("first"), "first-key", &[]).await.unwrap();
         let site = Self { node: start_node(&people.world), people };
-        // A node's report is incomplete in its first minute.
+        // The fake log dates the first version ahead of the node's clock.
         site.pass(61).await;
         site
     }
@@ -68,6 +68,8 @@ impl Site {
 
     /// Replaces the node with one that knows no watches.
     pub(super) fn restart(&mut self) {
+        let boot = RegisterBoot { node: NodeId(1), data: DataId([1; 16]), boots: Boots::new(1, vec![1, 2]).unwrap() };
+        self.world().cluster.lock().commit(Command::RegisterBoot(boot)).unwrap();
         self.node = start_node(self.world());
     }
 
