@@ -42,6 +42,7 @@ const SUBSTITUTES: &[(&str, &str)] = &[
 /// Values for placeholders, in the order of replacement.
 const VALUES: &[(&str, &str)] = &[
     ("--region {}", "--region us-east-1"),
+    ("--status {}", "--status failing"),
     ("--since {} --until {}", "--since 2h --until 1h"),
     ("set-quota {} BYTES", "set-quota stored-bytes {}"),
     ("stored-bytes {}", "stored-bytes 100000000"),
