@@ -1,13 +1,13 @@
 //! Background thread that preallocates and deletes segment files, to keep these slow operations off the write path.
 
 use std::collections::VecDeque;
-use std::fs::File;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::thread::{self, JoinHandle};
 
 use super::LogError;
+use super::sector_file::SectorFile;
 use super::segment::Directory;
 use super::shared::Shared;
 
@@ -21,7 +21,7 @@ enum Task {
 #[derive(Debug)]
 pub(super) struct Housekeeper {
     tasks: Sender<Task>,
-    spares: Receiver<Option<File>>,
+    spares: Receiver<Option<SectorFile>>,
 }
 
 impl Housekeeper {
@@ -47,7 +47,7 @@ impl Housekeeper {
     }
 
     /// Waits for the requested spare file. Returns `None` if it could not be created.
-    pub(super) fn take_spare(&self) -> Option<File> {
+    pub(super) fn take_spare(&self) -> Option<SectorFile> {
         self.spares.recv().ok().flatten()
     }
 
@@ -63,7 +63,7 @@ fn run_housekeeper(
     stop: &AtomicBool,
     shared: &Shared,
     tasks: &Receiver<Task>,
-    spares: &Sender<Option<File>>,
+    spares: &Sender<Option<SectorFile>>,
 ) {
     // Delete segments strictly in order, because a gap between them would look like corruption.
     let mut to_delete = VecDeque::new();

@@ -52,6 +52,7 @@ mod rebuild;
 mod recover;
 mod salvage;
 mod sector;
+mod sector_file;
 mod sector_reader;
 mod segment;
 mod segment_log;

@@ -56,6 +56,7 @@ pub(super) fn recover(directory: &Directory, cache_bytes: usize) -> Result<Optio
         tail = replay.replay_segment(number, &mut sectors, number == last)?;
         if number == last {
             replay.check_start(first)?;
+            segment.activate();
             tail.repair(&segment, &mut sectors)?;
         }
     }

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, Read};
-use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,6 +15,7 @@ use types::{ClusterId, NodeId};
 use super::LogError;
 use super::frame::{LogRecord, Preamble};
 use super::sector::{Batch, SECTOR_BYTES, SectorAddress};
+use super::sector_file::SectorFile;
 use crate::media;
 
 /// The sector of a segment's first batch, which is the preamble.
@@ -35,13 +36,13 @@ const EXTENSION: &str = ".log";
 
 /// The system calls that durability depends on. Tests replace them to inject faults.
 pub(super) trait Disk: Send + Sync + fmt::Debug {
-    fn write(&self, file: &File, bytes: &[u8], offset: u64) -> io::Result<()> {
-        file.write_all_at(bytes, offset)
+    fn write(&self, file: &SectorFile, bytes: &[u8], offset: u64) -> io::Result<()> {
+        file.write(bytes, offset)
     }
 
     /// Syncs the file's data. The file size is already durable.
-    fn sync(&self, file: &File) -> io::Result<()> {
-        file.sync_data()
+    fn sync(&self, file: &SectorFile) -> io::Result<()> {
+        file.cached().sync_data()
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -64,12 +65,22 @@ impl Disk for SystemDisk {}
 pub(super) struct Segment {
     pub(super) number: u32,
     pub(super) sectors: usize,
-    file: File,
+    file: SectorFile,
     path: PathBuf,
     disk: Arc<dyn Disk>,
 }
 
 impl Segment {
+    /// Prepares a loaded segment for appends.
+    pub(super) fn activate(&self) {
+        self.file.start_direct_writes(&self.path);
+    }
+
+    /// Releases what only appends need.
+    pub(super) fn deactivate(&self) {
+        self.file.stop_direct_writes();
+    }
+
     pub(super) fn write(&self, first_sector: usize, sectors: &[u8]) -> Result<(), LogError> {
         let offset = sector_offset(first_sector);
         self.disk.write(&self.file, sectors, offset).map_err(LogError::io("write", &self.path))
@@ -81,13 +92,13 @@ impl Segment {
 
     pub(super) fn read(&self, first_sector: usize, count: usize) -> io::Result<Vec<u8>> {
         let mut sectors = vec![0; count * SECTOR_BYTES];
-        media::read_exact_at(&self.file, &mut sectors, sector_offset(first_sector))?;
+        media::read_exact_at(self.file.cached(), &mut sectors, sector_offset(first_sector))?;
         Ok(sectors)
     }
 
     /// Like [`Self::read`], but fills an existing buffer.
     pub(super) fn read_into(&self, first_sector: usize, sectors: &mut [u8]) -> Result<(), LogError> {
-        let read = media::read_exact_at(&self.file, sectors, sector_offset(first_sector));
+        let read = media::read_exact_at(self.file.cached(), sectors, sector_offset(first_sector));
         read.map_err(LogError::io("read", &self.path))
     }
 }
@@ -169,6 +180,7 @@ impl Directory {
         if sector_offset(header.sectors as usize) != length {
             return Err(corrupt("the file size does not match its header"));
         }
+        let file = SectorFile::new(file);
         let segment = Segment { number, sectors: header.sectors as usize, file, path, disk: Arc::clone(&self.disk) };
         Ok(LoadedSegment { segment, first_sequence: header.first_sequence })
     }
@@ -190,7 +202,7 @@ impl Directory {
     /// Preallocates a zero-filled file for the next segment. The file is synced incrementally, so that no batch has to
     /// wait for the whole file to be synced. If the disk fills up, the partial file is removed, because other writers
     /// may need the remaining space.
-    pub(super) fn preallocate_spare(&self, bytes: u64, stop: &AtomicBool) -> Result<File, LogError> {
+    pub(super) fn preallocate_spare(&self, bytes: u64, stop: &AtomicBool) -> Result<SectorFile, LogError> {
         self.remove_spare()?;
         self.fill_spare(bytes, stop).inspect_err(|_| {
             if let Err(error) = self.remove_spare() {
@@ -199,7 +211,7 @@ impl Directory {
         })
     }
 
-    fn fill_spare(&self, bytes: u64, stop: &AtomicBool) -> Result<File, LogError> {
+    fn fill_spare(&self, bytes: u64, stop: &AtomicBool) -> Result<SectorFile, LogError> {
         // Keep the writes small: Linux caches a file in folios as large as its first writes, and every later sync scans
         // a whole folio.
         static ZEROS: [u8; 64 << 10] = [0; 64 << 10];
@@ -208,20 +220,24 @@ impl Directory {
         let failed = || LogError::io("preallocate", &path);
         let file =
             OpenOptions::new().read(true).write(true).create_new(true).mode(0o600).open(&path).map_err(failed())?;
+        let file = SectorFile::new(file);
+        file.start_direct_writes(&path);
+        // If the device rejects a single sector, the zeros go through the page cache, and appends need not read pages.
+        file.write(&ZEROS[..SECTOR_BYTES], 0).map_err(failed())?;
         let mut offset = 0;
         while offset < bytes && !stop.load(Ordering::Relaxed) {
             let length = usize::try_from(bytes - offset).map_or(ZEROS.len(), |left| left.min(ZEROS.len()));
-            file.write_all_at(&ZEROS[..length], offset).map_err(failed())?;
+            file.write(&ZEROS[..length], offset).map_err(failed())?;
             offset += length as u64;
             if offset % SYNC_EVERY == 0 || offset == bytes {
-                file.sync_all().map_err(failed())?;
+                file.cached().sync_all().map_err(failed())?;
             }
         }
         Ok(file)
     }
 
     /// Writes the batch that will follow the spare file's preamble. [`Self::start_segment`] syncs it.
-    pub(super) fn prefill_spare(&self, spare: &File, batch: &[u8]) -> Result<(), LogError> {
+    pub(super) fn prefill_spare(&self, spare: &SectorFile, batch: &[u8]) -> Result<(), LogError> {
         self.disk
             .write(spare, batch, sector_offset(SECOND_BATCH))
             .map_err(LogError::io("write", &self.path.join(SPARE)))
@@ -240,14 +256,14 @@ impl Directory {
     /// are intact in every segment file.
     pub(super) fn start_segment(
         &self,
-        spare: File,
+        spare: SectorFile,
         number: u32,
         sequence: u64,
         preamble: Preamble,
     ) -> Result<Segment, LogError> {
         let from = self.path.join(SPARE);
         let path = self.path.join(file_name(number));
-        let length = spare.metadata().map_err(LogError::io("read", &from))?.len();
+        let length = spare.cached().metadata().map_err(LogError::io("read", &from))?.len();
         let sectors =
             u32::try_from(length / SECTOR_BYTES as u64).map_err(|_| LogError::Writer("the segment is too large"))?;
         let header =

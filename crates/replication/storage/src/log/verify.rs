@@ -14,7 +14,7 @@ pub(super) fn verify(directory: &Directory, shared: &Shared) -> Result<(), LogEr
     let (segments, durable) = shared.durable_segments();
     let mut end = durable;
     for (age, number) in segments.into_iter().rev().enumerate() {
-        // The active segment stays cached, or else each append would have to read a page first.
+        // The active segment stays cached, or else an append through the page cache would have to read a page first.
         if age > 0 {
             evict_from_cache(&directory.path().join(file_name(number)));
         }

@@ -1,7 +1,6 @@
 //! The log writer thread. It drains the queue, writes and syncs once per batch, and then runs the callbacks in order.
 
 use std::collections::VecDeque;
-use std::fs::File;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
@@ -9,6 +8,7 @@ use super::background_io::Housekeeper;
 use super::frame::{COMMITTED_FRAME_BYTES, LogRecord, Preamble};
 use super::recover::RetainedSegment;
 use super::sector::{Batch, DATA_BYTES, SectorAddress, sectors_for};
+use super::sector_file::SectorFile;
 use super::segment::{Directory, SECOND_BATCH, Segment};
 use super::shared::{Change, Shared, Work};
 use super::sync_metrics::{timed, watch_sync};
@@ -149,7 +149,7 @@ impl Writer {
         self.start_segment_on(spare)
     }
 
-    fn spare(&self) -> Result<File, LogError> {
+    fn spare(&self) -> Result<SectorFile, LogError> {
         static NEVER: AtomicBool = AtomicBool::new(false);
         match self.housekeeper.take_spare().filter(|_| self.directory.has_spare(self.segment_bytes)) {
             Some(spare) => Ok(spare),
@@ -158,9 +158,10 @@ impl Writer {
         }
     }
 
-    fn start_segment_on(&mut self, spare: File) -> Result<(), LogError> {
+    fn start_segment_on(&mut self, spare: SectorFile) -> Result<(), LogError> {
         let number = self.segment.number + 1;
         let segment = self.directory.start_segment(spare, number, self.next_sequence, self.written)?;
+        self.segment.deactivate();
         self.segment = Arc::new(segment);
         self.next_sequence += 1;
         self.next_sector = SECOND_BATCH;

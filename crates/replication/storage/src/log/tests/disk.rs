@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use parking_lot::{Condvar, Mutex};
 
 use crate::log::sector::SECTOR_BYTES;
+use crate::log::sector_file::SectorFile;
 use crate::log::segment::Disk;
 
 /// A deterministic pseudorandom generator (SplitMix64).
@@ -138,24 +139,24 @@ impl State {
 }
 
 impl Disk for FaultyDisk {
-    fn write(&self, file: &File, bytes: &[u8], offset: u64) -> io::Result<()> {
+    fn write(&self, file: &SectorFile, bytes: &[u8], offset: u64) -> io::Result<()> {
         self.call(false, |state| {
             state.writes.push(bytes.len());
             for (at, _) in bytes.chunks(SECTOR_BYTES).enumerate() {
                 let offset = offset + (at * SECTOR_BYTES) as u64;
                 let mut old = vec![0; SECTOR_BYTES];
-                file.read_exact_at(&mut old, offset)?;
-                state.undo.push(Undo::Sector { file: file.try_clone()?, offset, old });
+                file.cached().read_exact_at(&mut old, offset)?;
+                state.undo.push(Undo::Sector { file: file.cached().try_clone()?, offset, old });
             }
-            file.write_all_at(bytes, offset)
+            file.write(bytes, offset)
         })
     }
 
-    fn sync(&self, file: &File) -> io::Result<()> {
+    fn sync(&self, file: &SectorFile) -> io::Result<()> {
         self.call(true, |state| {
             state.syncs += 1;
             state.undo.retain(|undo| !matches!(undo, Undo::Sector { .. }));
-            file.sync_data()
+            file.cached().sync_data()
         })
     }
 
