@@ -65,7 +65,10 @@ pub(crate) async fn watch(config: Arc<Config>, replica: Replica, trail: Arc<Node
         let growth = replica.next_checkpoint_bytes();
         let has_failed_checkpoint = replica.checkpoint_failure().is_some();
         match tasks::blocking(move || update(&config, &reserve, growth, has_failed_checkpoint)).await {
-            Ok(Ok(needed)) => trail.leave_free(needed),
+            Ok(Ok(needed)) => {
+                replica.leave_free(needed);
+                trail.leave_free(needed);
+            }
             // A checkpoint has replaced the files that were being measured.
             Ok(Err(error)) => tracing::debug!(%error, "cannot measure the node's files"),
             Err(_) => {}

@@ -49,6 +49,14 @@ pub trait Custody: Send + Sync {
         Ok(None)
     }
 
+    /// Rewrites the node's other files in the formats of the state's level, after that has been lowered. Blocks.
+    ///
+    /// # Errors
+    /// Fails if a newer format may remain.
+    fn downgrade_other_files(&self) -> io::Result<()> {
+        Ok(())
+    }
+
     /// Returns the [keyfile protection](storage::backup::BackupHeader::keyfile_protection) for this node's backups.
     fn keyfile_protection(&self) -> Option<String> {
         None

@@ -79,7 +79,8 @@ impl Replica {
         let codec = LogCodec::new(config.barrier.clone());
         let data = dir.id();
         let dir = Arc::new(Mutex::new(dir));
-        let level = Arc::new(DataLevel::new(config.levels, dir.clone()));
+        let log_files = segments.as_ref().map(Arc::downgrade).unwrap_or_default();
+        let level = Arc::new(DataLevel::new(config.levels, dir.clone(), log_files));
         // openraft turns errors into strings, so recover the typed level error here.
         let by_level = || level.unsupported().map(|unknown| StartError::DataDir(unknown.into()));
         let machine = StateMachine::new(codec.clone(), state, loaded, config.custody.clone(), level.clone());

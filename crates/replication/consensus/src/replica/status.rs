@@ -63,6 +63,13 @@ impl Replica {
         self.inner.store.next_checkpoint_bytes()
     }
 
+    /// Sets the free space that the node needs now. The log gives up the files that it keeps for reuse to provide it.
+    pub fn leave_free(&self, bytes: u64) {
+        if let Some(log) = &self.inner.store.segments {
+            log.leave_free(bytes);
+        }
+    }
+
     pub fn status(&self) -> LocalStatus {
         self.inner.reporter.status()
     }

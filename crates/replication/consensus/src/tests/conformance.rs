@@ -49,7 +49,7 @@ impl Stores {
         assert!(loaded.is_none());
         let owner = Claim::check(directory.path(), CLUSTER, NodeId(0)).and_then(|claim| claim.finalize(false));
         let owner = Arc::new(Mutex::new(owner.map_err(io::Error::other)?));
-        let level = Arc::new(DataLevel::new(Levels::SUPPORTED, owner));
+        let level = Arc::new(DataLevel::new(Levels::SUPPORTED, owner, std::sync::Weak::new()));
         let (machine, _, _) =
             StateMachine::new(codec.clone(), Arc::new(state), None, Arc::new(TestCustody::default()), level)?;
         let log = AlteredLog { log: Arc::new(log), entries: without_holes, done: |done| done };

@@ -1,27 +1,33 @@
-//! Background thread that preallocates and deletes segment files, to keep these slow operations off the write path.
+//! Background thread that prepares and deletes segment files, to keep these slow operations off the write path.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::{self, Receiver, Sender};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::thread::{self, JoinHandle};
+use std::time::Duration;
 
 use super::LogError;
-use super::sector_file::SectorFile;
+use super::pool::{Pool, Purged};
 use super::segment::Directory;
 use super::shared::Shared;
+use super::spare::{Allocation, Spare};
 
-#[derive(Clone, Copy, Debug)]
+/// How often the pool is checked against the free space.
+const TRIM_INTERVAL: Duration = Duration::from_millis(500);
+
+#[derive(Debug)]
 enum Task {
-    MakeSpare,
-    Remove(u32),
+    MakeSpare(Allocation),
+    Release(Purged),
+    ClearPool,
 }
 
-/// The writer's handle to the housekeeper thread. The task queue never holds more tasks than there are segments.
+/// The writer's handle to the housekeeper thread. The task queue never holds more than a few tasks for each segment.
 #[derive(Debug)]
 pub(super) struct Housekeeper {
     tasks: Sender<Task>,
-    spares: Receiver<Option<SectorFile>>,
+    spares: Receiver<Option<Spare>>,
 }
 
 impl Housekeeper {
@@ -35,25 +41,31 @@ impl Housekeeper {
         let (tasks, incoming) = mpsc::channel();
         let (outgoing, spares) = mpsc::channel();
         let failed = LogError::io("start a thread for", directory.path());
-        let run = move || run_housekeeper(&directory, segment_bytes, &stop, &shared, &incoming, &outgoing);
+        let pool = Pool::new(Arc::clone(&directory), shared, segment_bytes);
+        let run = move || run_housekeeper(&directory, segment_bytes, &stop, pool, &incoming, &outgoing);
         let thread = thread::Builder::new().name("log-housekeeper".to_owned()).spawn(run).map_err(failed)?;
         Ok((Self { tasks, spares }, thread))
     }
 
-    /// Asks the thread to preallocate a file for the next segment.
-    pub(super) fn request_spare(&self) {
+    /// Asks the thread to prepare a file for the next segment. `allocation` applies if none can be reused.
+    pub(super) fn request_spare(&self, allocation: Allocation) {
         // If the thread is gone, `take_spare` reports it.
-        let _ = self.tasks.send(Task::MakeSpare);
+        let _ = self.tasks.send(Task::MakeSpare(allocation));
     }
 
     /// Waits for the requested spare file. Returns `None` if it could not be created.
-    pub(super) fn take_spare(&self) -> Option<SectorFile> {
+    pub(super) fn take_spare(&self) -> Option<Spare> {
         self.spares.recv().ok().flatten()
     }
 
-    /// Schedules a segment for deletion. If the process exits first, the segment is deleted on the next open.
-    pub(super) fn remove(&self, number: u32) {
-        let _ = self.tasks.send(Task::Remove(number));
+    /// Schedules a segment for reuse or deletion. If the process exits first, the segment is deleted on the next open.
+    pub(super) fn release(&self, segment: Purged) {
+        let _ = self.tasks.send(Task::Release(segment));
+    }
+
+    /// Schedules the deletion of all segments that were released so far.
+    pub(super) fn clear_pool(&self) {
+        let _ = self.tasks.send(Task::ClearPool);
     }
 }
 
@@ -61,31 +73,43 @@ fn run_housekeeper(
     directory: &Directory,
     segment_bytes: u64,
     stop: &AtomicBool,
-    shared: &Shared,
+    mut pool: Pool,
     tasks: &Receiver<Task>,
-    spares: &Sender<Option<SectorFile>>,
+    spares: &Sender<Option<Spare>>,
 ) {
-    // Delete segments strictly in order, because a gap between them would look like corruption.
-    let mut to_delete = VecDeque::new();
-    for task in tasks {
-        match task {
-            Task::MakeSpare => {
-                let spare = directory.preallocate_spare(segment_bytes, stop).inspect_err(|error| {
-                    tracing::warn!(error = error as &dyn std::error::Error, "cannot prepare the next log segment");
-                });
-                // An aborted preallocation is useless, and the writer is not waiting for it.
-                let spare = spare.ok().filter(|_| !stop.load(Ordering::Relaxed));
+    // Segments leave the log strictly in order, because a gap between them would look like corruption.
+    let mut purged = VecDeque::new();
+    loop {
+        match tasks.recv_timeout(if pool.is_empty() { Duration::MAX } else { TRIM_INTERVAL }) {
+            Ok(Task::MakeSpare(allocation)) => {
+                let spare = pool.take().or_else(|| preallocate(directory, segment_bytes, allocation, stop));
                 let _ = spares.send(spare);
             }
-            Task::Remove(number) => to_delete.push_back(number),
+            Ok(Task::Release(segment)) => purged.push_back(segment),
+            Ok(Task::ClearPool) => {
+                pool.clear();
+                for segment in &mut purged {
+                    segment.reusable = None;
+                }
+            }
+            Err(RecvTimeoutError::Timeout) => {}
+            Err(RecvTimeoutError::Disconnected) => return pool.clear(),
         }
-        while let Some(number) = to_delete.front() {
-            if let Err(error) = directory.remove_segment(*number) {
+        while let Some(segment) = purged.front() {
+            if let Err(error) = pool.add_or_delete(segment) {
                 tracing::warn!(error = &error as &dyn std::error::Error, "cannot delete a purged log segment");
                 break;
             }
-            shared.set_removed(*number);
-            to_delete.pop_front();
+            purged.pop_front();
         }
+        pool.trim();
     }
+}
+
+fn preallocate(directory: &Directory, bytes: u64, allocation: Allocation, stop: &AtomicBool) -> Option<Spare> {
+    let spare = directory.preallocate_spare(bytes, allocation, stop).inspect_err(|error| {
+        tracing::warn!(error = error as &dyn std::error::Error, "cannot prepare the next log segment");
+    });
+    // An aborted preallocation is useless, and the writer is not waiting for it.
+    spare.ok().filter(|_| !stop.load(Ordering::Relaxed))
 }

@@ -300,7 +300,7 @@ mod tests {
         record.encode(5, &mut batch);
         let length = batch.len();
         let address = sector::SectorAddress { segment: 1, sector: 1, batch: 5 };
-        let mut data = sector::frame_data(batch.finalize(address));
+        let mut data = sector::Format::V1.frame_data(batch.finalize(address));
         data.truncate(length);
         data
     }

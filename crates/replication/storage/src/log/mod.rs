@@ -1,12 +1,12 @@
 //! The Raft log. Entries and the vote are stored in append-only segment files, with one fdatasync per batch.
 //!
 //! # File format
-//! A segment is a preallocated, zero-filled sequence of 512-byte sectors. Sector 0 identifies the format, cluster,
+//! A segment is a preallocated sequence of 512-byte sectors. Sector 0 identifies the format, cluster,
 //! node, segment and first frame. It is followed by **batches**. A batch is what the writer writes and syncs at once,
 //! and starts at a sector boundary.
 //!
-//! Each sector of a batch holds a CRC, the number of sectors that follow it in the batch, and 504 bytes of frame data.
-//! The CRC also covers the segment number, the sector's position and the sequence number of the batch's first frame. A
+//! Each sector of a batch holds a CRC, the number of sectors that follow it in the batch, and frame data. The CRC also
+//! covers the segment number, the sector's position and the sequence number of the batch's first frame. A
 //! frame has a magic number, format version, kind, length, sequence number (consecutive across segments), header CRC
 //! and body CRC. The sector CRCs distinguish written from unwritten data, and the frame CRCs are checked whenever an
 //! entry is read individually.
@@ -14,6 +14,13 @@
 //! The first batch of a segment is its preamble: the vote, purge point, commit ID and end of the log at that point. It
 //! allows older segments to be deleted, and reveals when a segment that is still needed is missing. The next segment is
 //! prepared as the file `spare` and renamed only once its header and preamble are durable, so those are never torn.
+//!
+//! # Reusing files
+//! In format 2, each sector also stores its segment and sequence numbers, so that it can be verified by itself. Once such
+//! a segment is purged, its file can be overwritten by a new one, whose header names it as the *predecessor*. **An intact
+//! sector of the predecessor is read as zeros,** and the rules below then apply unchanged. A damaged one is not, and is
+//! corruption like any other data in unused space. Releases before 0.8.0 read only format 1, so a log starts segments in
+//! format 2 only after [`SegmentLog::set_reuse`].
 //!
 //! # Recovering from torn writes
 //! The writer starts a batch only after the previous one was synced, and acknowledges a batch only after its own sync.
@@ -45,9 +52,11 @@ pub mod conformance;
 mod end_record;
 mod error;
 mod frame;
+mod header;
 mod index;
 #[cfg(any(test, feature = "testing"))]
 mod memory;
+mod pool;
 mod rebuild;
 mod recover;
 mod salvage;
@@ -57,6 +66,7 @@ mod sector_reader;
 mod segment;
 mod segment_log;
 mod shared;
+mod spare;
 mod sync_metrics;
 mod verify;
 mod writer;
@@ -77,8 +87,8 @@ pub use error::LogError;
 pub use memory::MemoryLog;
 pub use rebuild::{SalvagedLog, remove_damaged_segments};
 pub use salvage::salvage;
-pub use segment::has_next_segment;
 pub use segment_log::{Appender, LogOptions, SegmentLog};
+pub use spare::has_next_segment;
 pub use sync_metrics::{SyncDelay, observe_syncs, sync_delay, watch_sync};
 
 /// Identifies a log entry by its position and the leader that appended it.
@@ -198,15 +208,15 @@ pub trait LogStore: Send + Sync {
     /// Fails if the store has failed.
     fn purge(&self, up_to: LogId) -> io::Result<()>;
 
-    /// Starts a new segment, so that the earlier ones can be deleted as soon as all their entries are purged. Does not
-    /// wait for the disk, and does nothing if there is no space for a new file.
+    /// Starts a new segment in a new file. The earlier ones are deleted, and not reused, as soon as all their entries are
+    /// purged. Does not wait for the disk, and starts no segment if there is no space for it.
     ///
     /// # Errors
     /// Fails if the store has failed.
     fn roll(&self) -> io::Result<()>;
 
     /// Returns a lower bound on the indexes of the entries still on disk. Purged and replaced entries count as being on
-    /// disk until their file is deleted.
+    /// disk until their file is deleted or completely overwritten.
     fn on_disk_from(&self) -> u64;
 
     /// Returns the log's bounds and the vote.

@@ -22,9 +22,10 @@ use std::{fmt, fs, io};
 use types::{ClusterId, NodeId};
 
 use super::frame::{Frame, LogRecord, Preamble};
-use super::salvage::take_frames;
-use super::sector::{Batch, DATA_BYTES, SECTOR_BYTES, SectorAddress, frame_data, resembles_written, sectors_for};
+use super::salvage::DamagedSegment;
+use super::sector::{Batch, Format, SECTOR_BYTES, SectorAddress, resembles_written};
 use super::segment::{Directory, SECOND_BATCH, SEGMENT_BYTES_LIMIT, SystemDisk, file_name, sector_offset};
+use super::spare::Allocation;
 use super::{LogEnd, LogEntry, LogError, LogId, LogOptions, Vote};
 
 const DAMAGED: &str = "damaged";
@@ -133,18 +134,20 @@ impl SalvagedLog {
         let first = self.next_sequence.max(self.recorded.sequence);
         let committed = self.committed.filter(|id| self.contains(*id));
         let preamble = Preamble { vote, purged: self.checkpoint, committed, next: self.first_index() };
-        let mut batch = Batch::default();
+        // The cluster version is not known here, and every release reads this format.
+        let format = Format::V1;
+        let mut batch = Batch::new(format);
         for (sequence, entry) in (first + 1..).zip(self.entries) {
             LogRecord::Entry(entry).encode(sequence, &mut batch);
         }
-        let bytes = sector_offset(SECOND_BATCH + sectors_for(batch.len())).max(options.segment_bytes);
+        let bytes = sector_offset(SECOND_BATCH + format.sectors_for(batch.len())).max(options.segment_bytes);
         if bytes > SEGMENT_BYTES_LIMIT {
             return Err(LogError::TooLargeToRepair(bytes));
         }
-        let spare = self.directory.preallocate_spare(bytes, &AtomicBool::new(false))?;
+        let spare = self.directory.preallocate_spare(bytes, Allocation::Zeros, &AtomicBool::new(false))?;
         let sectors = batch.finalize(SectorAddress { segment: number, sector: SECOND_BATCH, batch: first + 1 });
         self.directory.prefill_spare(&spare, sectors)?;
-        self.directory.start_segment(spare, number, first, preamble)?;
+        self.directory.start_segment(spare, format, number, first, preamble)?;
 
         let damaged = self.directory.path().join(DAMAGED);
         crate::checkpoint::fsync::create_directory(&damaged).map_err(LogError::io("create", &damaged))?;
@@ -157,15 +160,16 @@ impl SalvagedLog {
     }
 
     fn read_segment(&mut self, number: u32) -> Result<(), LogError> {
-        let sectors = self.directory.read_damaged(number)?.ok_or(LogError::WrongOwner { segment: number })?;
-        let data = frame_data(&sectors);
-        let end = take_frames(&data, &mut |frame| self.replay(frame));
+        let segment = DamagedSegment::read(&self.directory, number)?.ok_or(LogError::WrongOwner { segment: number })?;
+        let data = segment.frame_data();
+        let end = segment.take_frames(&data, &mut |frame| self.replay(frame));
         // The next frame would be in the same sector, or at the start of the following one.
-        let nearby = sectors_for(end) + 1;
-        let is_cut_off = data.len() < nearby * DATA_BYTES && self.directory.load(number, 0).is_err();
-        let stray = data[end..data.len().min(nearby * DATA_BYTES)].iter().filter(|byte| **byte != 0).count();
+        let nearby = segment.format.sectors_for(end) + 1;
+        let nearby_end = nearby * segment.format.data_bytes();
+        let is_cut_off = data.len() < nearby_end && self.directory.load(number, 0).is_err();
+        let stray = data[end..data.len().min(nearby_end)].iter().filter(|byte| **byte != 0).count();
         let has_later_data =
-            sectors.as_chunks::<SECTOR_BYTES>().0.iter().skip(nearby).any(|sector| resembles_written(sector));
+            segment.sectors.as_chunks::<SECTOR_BYTES>().0.iter().skip(nearby).any(|sector| resembles_written(sector));
         self.has_clean_end = end > 0 && !is_cut_off && stray < STRAY_BYTES && !has_later_data;
         Ok(())
     }

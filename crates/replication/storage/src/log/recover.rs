@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::LogError;
 use super::frame::{self, Frame, LogRecord, Preamble};
 use super::index::{EntryLocation, Index};
-use super::sector::{self, DATA_BYTES, SECTOR_BYTES, Sector, SectorAddress};
+use super::sector::{self, SECTOR_BYTES, Sector, SectorAddress};
 use super::sector_reader::{SectorReader, Sectors};
 use super::segment::{Directory, FIRST_BATCH, Segment, sector_offset};
 
@@ -31,6 +31,14 @@ pub(super) struct RetainedSegment {
     pub(super) highest: Option<u64>,
     /// The lowest entry index found during recovery. [`super::shared::Shared`] tracks later writes.
     pub(super) lowest: Option<u64>,
+    /// The number of sectors written, if the segment is complete and its file may be reused.
+    pub(super) reusable: Option<usize>,
+}
+
+impl RetainedSegment {
+    pub(super) const fn new(segment: Arc<Segment>) -> Self {
+        Self { segment, highest: None, lowest: None, reusable: None }
+    }
 }
 
 /// Recovers the log in `directory`, or returns `None` if it has no segments. Modifies nothing until the whole log has
@@ -51,9 +59,9 @@ pub(super) fn recover(directory: &Directory, cache_bytes: usize) -> Result<Optio
             return Err(corrupt(number, 0, replay.sequence, "its first frame does not follow the previous segment"));
         }
         let segment = Arc::new(loaded.segment);
-        replay.retained.push(RetainedSegment { segment: segment.clone(), highest: None, lowest: None });
+        replay.retained.push(RetainedSegment::new(Arc::clone(&segment)));
         let mut sectors = SectorReader::new(&segment);
-        tail = replay.replay_segment(number, &mut sectors, number == last)?;
+        tail = replay.replay_segment(&segment, &mut sectors, number == last)?;
         if number == last {
             replay.check_start(first)?;
             segment.activate();
@@ -166,7 +174,13 @@ impl Replay {
     }
 
     /// Replays a segment, which must be the last one in [`Replay::retained`].
-    fn replay_segment(&mut self, number: u32, sectors: &mut impl Sectors, is_last: bool) -> Result<Tail, LogError> {
+    fn replay_segment(
+        &mut self,
+        segment: &Segment,
+        sectors: &mut impl Sectors,
+        is_last: bool,
+    ) -> Result<Tail, LogError> {
+        let number = segment.number;
         let mut tail = Tail { last_batch: 0..FIRST_BATCH, torn: 0..0 };
         loop {
             let start = tail.last_batch.end;
@@ -181,7 +195,7 @@ impl Replay {
                 Extent::Empty => return Ok(tail),
                 Extent::Torn(torn) => return Ok(Tail { torn, ..tail }),
                 Extent::Complete(batch) => {
-                    self.batch(number, sectors.read(batch.clone())?, batch.clone())?;
+                    self.batch(segment, sectors.read(batch.clone())?, batch.clone())?;
                     tail.last_batch = batch;
                 }
             }
@@ -189,19 +203,21 @@ impl Replay {
     }
 
     /// Replays the batch that occupies the sectors `batch`, whose contents are `sectors`.
-    fn batch(&mut self, number: u32, sectors: &[u8], batch: Range<usize>) -> Result<(), LogError> {
-        let data = sector::frame_data(sectors);
+    fn batch(&mut self, segment: &Segment, sectors: &[u8], batch: Range<usize>) -> Result<(), LogError> {
+        let Segment { number, format, .. } = *segment;
+        let data_bytes = format.data_bytes();
+        let data = format.frame_data(sectors);
         let first = self.sequence;
         let mut at = 0;
         loop {
             let wrong = |sequence, what| {
                 let offset =
-                    sector_offset(batch.start + at / DATA_BYTES) + (SECTOR_BYTES - DATA_BYTES + at % DATA_BYTES) as u64;
+                    sector_offset(batch.start + at / data_bytes) + (format.header_bytes() + at % data_bytes) as u64;
                 corrupt(number, offset, sequence, what)
             };
             let Some(frame) = frame::decode(&data[at..]).map_err(|what| wrong(self.sequence, what))? else { break };
             // Cannot overflow: segments are smaller than 4 GiB.
-            let position = u32::try_from(batch.start * DATA_BYTES + at).unwrap_or(u32::MAX);
+            let position = u32::try_from(batch.start * data_bytes + at).unwrap_or(u32::MAX);
             let bytes = frame.bytes;
             let starts_segment = batch.start == FIRST_BATCH && at == 0;
             let taken =
@@ -288,8 +304,10 @@ impl Replay {
 
 #[cfg(test)]
 mod tests {
-    use super::super::sector::Batch;
+    use super::super::sector::{Batch, Format};
     use super::*;
+
+    const DATA_BYTES: usize = Format::V1.data_bytes();
 
     impl Sectors for Vec<u8> {
         fn count(&self) -> usize {

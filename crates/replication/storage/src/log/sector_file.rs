@@ -6,6 +6,7 @@
 use std::fmt;
 use std::fs::File;
 use std::io;
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
@@ -42,6 +43,10 @@ impl SectorFile {
         *self.direct.lock() = None;
     }
 
+    pub(super) fn is_direct(&self) -> bool {
+        self.direct.lock().is_some()
+    }
+
     /// Writes whole sectors. They are not durable until the file is synced.
     pub(super) fn write(&self, sectors: &[u8], offset: u64) -> io::Result<()> {
         let mut direct = self.direct.lock();
@@ -52,6 +57,17 @@ impl SectorFile {
             None => {}
         }
         self.cached.write_all_at(sectors, offset)
+    }
+
+    pub(super) fn write_zeros(&self, bytes: Range<u64>) -> io::Result<()> {
+        // Keep the writes small: Linux caches a file in folios as large as its first writes, and every later sync scans
+        // a whole folio.
+        static ZEROS: [u8; 64 << 10] = [0; 64 << 10];
+        for offset in bytes.clone().step_by(ZEROS.len()) {
+            let length = usize::try_from(bytes.end - offset).map_or(ZEROS.len(), |left| left.min(ZEROS.len()));
+            self.write(&ZEROS[..length], offset)?;
+        }
+        Ok(())
     }
 }
 

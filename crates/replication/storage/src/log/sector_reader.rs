@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use super::LogError;
-use super::sector::SECTOR_BYTES;
+use super::sector::{self, SECTOR_BYTES};
 use super::segment::Segment;
 
 /// Number of sectors read at once, unless the caller needs more: 256 KiB.
@@ -17,7 +17,7 @@ pub(super) trait Sectors {
     fn read(&mut self, range: Range<usize>) -> Result<&[u8], LogError>;
 }
 
-/// A buffered reader for mostly sequential access.
+/// A buffered reader for mostly sequential access. Returns the intact sectors of a predecessor as zeros.
 pub(super) struct SectorReader<'a> {
     segment: &'a Segment,
     /// The sectors in `buffer`.
@@ -42,6 +42,13 @@ impl Sectors for SectorReader<'_> {
             self.buffered = 0..0;
             self.buffer.resize((end - range.start) * SECTOR_BYTES, 0);
             self.segment.read_into(range.start, &mut self.buffer)?;
+            if let Some(predecessor) = self.segment.predecessor {
+                for (at, bytes) in (range.start..).zip(self.buffer.as_chunks_mut().0) {
+                    if sector::is_intact(bytes, predecessor.segment, at) {
+                        bytes.fill(0);
+                    }
+                }
+            }
             self.buffered = range.start..end;
         }
         let start = (range.start - self.buffered.start) * SECTOR_BYTES;
@@ -57,7 +64,9 @@ mod tests {
     use types::{ClusterId, NodeId};
 
     use super::super::frame::Preamble;
+    use super::super::sector::Format;
     use super::super::segment::{Directory, SystemDisk, sector_offset};
+    use super::super::spare::Allocation;
     use super::*;
 
     #[test]
@@ -65,8 +74,9 @@ mod tests {
         const COUNT: usize = 3 * READ_AHEAD_SECTORS + 7;
         let path = crate::scratch::directory();
         let directory = Directory::open(path.path(), ClusterId([1; 16]), NodeId(1), Arc::new(SystemDisk)).unwrap();
-        let spare = directory.preallocate_spare(sector_offset(COUNT), &AtomicBool::new(false)).unwrap();
-        let segment = directory.start_segment(spare, 1, 0, Preamble::default()).unwrap();
+        let spare =
+            directory.preallocate_spare(sector_offset(COUNT), Allocation::Zeros, &AtomicBool::new(false)).unwrap();
+        let segment = directory.start_segment(spare, Format::V1, 1, 0, Preamble::default()).unwrap();
         let bytes: Vec<u8> = (0..=250).cycle().take(COUNT * SECTOR_BYTES).collect();
         segment.write(0, &bytes).unwrap();
         let expected = |range: Range<usize>| &bytes[range.start * SECTOR_BYTES..range.end * SECTOR_BYTES];

@@ -3,19 +3,19 @@
 use std::fmt;
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, Read};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
-use bytes::{Buf, BufMut};
 use rustix::fs::{FlockOperation, flock};
 use types::{ClusterId, NodeId};
 
 use super::LogError;
 use super::frame::{LogRecord, Preamble};
-use super::sector::{Batch, SECTOR_BYTES, SectorAddress};
+use super::header::{Header, HeaderError, Predecessor};
+use super::sector::{Batch, Format, SECTOR_BYTES, SectorAddress};
 use super::sector_file::SectorFile;
+use super::spare::{SPARE, Spare};
 use crate::media;
 
 /// The sector of a segment's first batch, which is the preamble.
@@ -25,14 +25,7 @@ pub(super) const SECOND_BATCH: usize = 2;
 /// Maximum segment size, chosen so that offsets fit in 32 bits.
 pub(super) const SEGMENT_BYTES_LIMIT: u64 = 1 << 30;
 
-const MAGIC: [u8; 8] = *b"conclog\n";
-const FORMAT: u32 = 1;
-/// Offset of the version-specific header fields. The magic number, version and checksum that precede them have the same
-/// layout in every version, so any release can report an unsupported version.
-const FIELDS_AT: usize = 16;
-/// File name of the preallocated next segment. Its contents are ignored.
-const SPARE: &str = "spare";
-const EXTENSION: &str = ".log";
+const EXTENSION: &str = "log";
 
 /// The system calls that durability depends on. Tests replace them to inject faults.
 pub(super) trait Disk: Send + Sync + fmt::Debug {
@@ -64,6 +57,8 @@ impl Disk for SystemDisk {}
 #[derive(Debug)]
 pub(super) struct Segment {
     pub(super) number: u32,
+    pub(super) format: Format,
+    pub(super) predecessor: Option<Predecessor>,
     pub(super) sectors: usize,
     file: SectorFile,
     path: PathBuf,
@@ -114,6 +109,12 @@ pub(super) struct LoadedSegment {
     pub(super) first_sequence: u64,
 }
 
+/// The bytes of a segment, and its header if that is intact.
+pub(super) struct RawSegment {
+    pub(super) header: Option<Header>,
+    pub(super) sectors: Vec<u8>,
+}
+
 /// The log's directory, locked against other processes.
 #[derive(Debug)]
 pub(super) struct Directory {
@@ -143,13 +144,19 @@ impl Directory {
 
     /// Returns the segment numbers in ascending order.
     pub(super) fn segments(&self) -> Result<Vec<u32>, LogError> {
+        self.numbers(EXTENSION)
+    }
+
+    /// Returns the numbers of the files with this extension, in ascending order.
+    pub(super) fn numbers(&self, extension: &str) -> Result<Vec<u32>, LogError> {
         let failed = || LogError::io("list", &self.path);
         let mut numbers = Vec::new();
         for entry in fs::read_dir(&self.path).map_err(failed())? {
             let name = entry.map_err(failed())?.file_name();
-            let Some(digits) = name.to_str().and_then(|name| name.strip_suffix(EXTENSION)) else { continue };
-            let number =
-                digits.parse().ok().filter(|number| file_name(*number).strip_suffix(EXTENSION) == Some(digits));
+            let Some(digits) = name.to_str().and_then(|name| name.strip_suffix(extension)?.strip_suffix('.')) else {
+                continue;
+            };
+            let number = digits.parse::<u32>().ok().filter(|number| format!("{number:010}") == digits);
             numbers.extend(number);
         }
         numbers.sort_unstable();
@@ -180,13 +187,12 @@ impl Directory {
         if sector_offset(header.sectors as usize) != length {
             return Err(corrupt("the file size does not match its header"));
         }
-        let file = SectorFile::new(file);
-        let segment = Segment { number, sectors: header.sectors as usize, file, path, disk: Arc::clone(&self.disk) };
+        let segment = self.segment(&header, SectorFile::new(file));
         Ok(LoadedSegment { segment, first_sequence: header.first_sequence })
     }
 
     /// Reads a segment that may be damaged. Returns `None` if it belongs to another log.
-    pub(super) fn read_damaged(&self, number: u32) -> Result<Option<Vec<u8>>, LogError> {
+    pub(super) fn read_damaged(&self, number: u32) -> Result<Option<RawSegment>, LogError> {
         let path = self.path.join(file_name(number));
         let mut sectors = Vec::new();
         let file = media::Reader::open(&path).map_err(LogError::io("open", &path))?;
@@ -195,80 +201,41 @@ impl Directory {
             Some(Err(HeaderError::Version(version))) => Err(LogError::Version { segment: number, version }),
             Some(Ok(header)) if (header.cluster, header.node) != (self.cluster, self.node) => Ok(None),
             // The data after a damaged header may still be intact.
-            _ => Ok(Some(sectors)),
+            header => Ok(Some(RawSegment { header: header.and_then(Result::ok), sectors })),
         }
-    }
-
-    /// Preallocates a zero-filled file for the next segment. The file is synced incrementally, so that no batch has to
-    /// wait for the whole file to be synced. If the disk fills up, the partial file is removed, because other writers
-    /// may need the remaining space.
-    pub(super) fn preallocate_spare(&self, bytes: u64, stop: &AtomicBool) -> Result<SectorFile, LogError> {
-        self.remove_spare()?;
-        self.fill_spare(bytes, stop).inspect_err(|_| {
-            if let Err(error) = self.remove_spare() {
-                tracing::warn!(%error, "cannot remove a partially preallocated log segment");
-            }
-        })
-    }
-
-    fn fill_spare(&self, bytes: u64, stop: &AtomicBool) -> Result<SectorFile, LogError> {
-        // Keep the writes small: Linux caches a file in folios as large as its first writes, and every later sync scans
-        // a whole folio.
-        static ZEROS: [u8; 64 << 10] = [0; 64 << 10];
-        const SYNC_EVERY: u64 = 1 << 20;
-        let path = self.path.join(SPARE);
-        let failed = || LogError::io("preallocate", &path);
-        let file =
-            OpenOptions::new().read(true).write(true).create_new(true).mode(0o600).open(&path).map_err(failed())?;
-        let file = SectorFile::new(file);
-        file.start_direct_writes(&path);
-        // If the device rejects a single sector, the zeros go through the page cache, and appends need not read pages.
-        file.write(&ZEROS[..SECTOR_BYTES], 0).map_err(failed())?;
-        let mut offset = 0;
-        while offset < bytes && !stop.load(Ordering::Relaxed) {
-            let length = usize::try_from(bytes - offset).map_or(ZEROS.len(), |left| left.min(ZEROS.len()));
-            file.write(&ZEROS[..length], offset).map_err(failed())?;
-            offset += length as u64;
-            if offset % SYNC_EVERY == 0 || offset == bytes {
-                file.cached().sync_all().map_err(failed())?;
-            }
-        }
-        Ok(file)
     }
 
     /// Writes the batch that will follow the spare file's preamble. [`Self::start_segment`] syncs it.
-    pub(super) fn prefill_spare(&self, spare: &SectorFile, batch: &[u8]) -> Result<(), LogError> {
+    pub(super) fn prefill_spare(&self, spare: &Spare, batch: &[u8]) -> Result<(), LogError> {
         self.disk
-            .write(spare, batch, sector_offset(SECOND_BATCH))
+            .write(&spare.file, batch, sector_offset(SECOND_BATCH))
             .map_err(LogError::io("write", &self.path.join(SPARE)))
-    }
-
-    /// Returns whether the spare file still exists and has the given size.
-    pub(super) fn has_spare(&self, bytes: u64) -> bool {
-        fs::metadata(self.path.join(SPARE)).is_ok_and(|metadata| metadata.len() == bytes)
-    }
-
-    pub(super) fn remove_spare(&self) -> Result<(), LogError> {
-        self.remove(SPARE)
     }
 
     /// Turns the spare file into a segment. The file is renamed only after its header and preamble are durable, so both
     /// are intact in every segment file.
     pub(super) fn start_segment(
         &self,
-        spare: SectorFile,
+        Spare { file, predecessor }: Spare,
+        format: Format,
         number: u32,
         sequence: u64,
         preamble: Preamble,
     ) -> Result<Segment, LogError> {
         let from = self.path.join(SPARE);
-        let path = self.path.join(file_name(number));
-        let length = spare.cached().metadata().map_err(LogError::io("read", &from))?.len();
+        let length = file.cached().metadata().map_err(LogError::io("read", &from))?.len();
         let sectors =
             u32::try_from(length / SECTOR_BYTES as u64).map_err(|_| LogError::Writer("the segment is too large"))?;
-        let header =
-            Header { cluster: self.cluster, node: self.node, segment: number, sectors, first_sequence: sequence };
-        let mut batch = Batch::default();
+        let header = Header {
+            format,
+            cluster: self.cluster,
+            node: self.node,
+            segment: number,
+            sectors,
+            first_sequence: sequence,
+            predecessor,
+        };
+        let mut batch = Batch::new(format);
         LogRecord::Preamble(preamble).encode(sequence, &mut batch);
         let mut start = header.encode().to_vec();
         start.extend_from_slice(batch.finalize(SectorAddress {
@@ -277,20 +244,38 @@ impl Directory {
             batch: sequence,
         }));
 
-        self.disk.write(&spare, &start, 0).map_err(LogError::io("write", &from))?;
-        self.disk.sync(&spare).map_err(LogError::io("sync", &from))?;
-        self.disk.rename(&from, &path).map_err(LogError::io("name", &path))?;
+        self.disk.write(&file, &start, 0).map_err(LogError::io("write", &from))?;
+        self.disk.sync(&file).map_err(LogError::io("sync", &from))?;
+        self.rename(SPARE, &file_name(number))?;
         self.sync()?;
-        Ok(Segment { number, sectors: sectors as usize, file: spare, path, disk: Arc::clone(&self.disk) })
+        Ok(self.segment(&header, file))
     }
 
-    /// Durably deletes a segment.
-    pub(super) fn remove_segment(&self, number: u32) -> Result<(), LogError> {
-        self.remove(&file_name(number))?;
+    fn segment(&self, header: &Header, file: SectorFile) -> Segment {
+        Segment {
+            number: header.segment,
+            format: header.format,
+            predecessor: header.predecessor,
+            sectors: header.sectors as usize,
+            file,
+            path: self.path.join(file_name(header.segment)),
+            disk: Arc::clone(&self.disk),
+        }
+    }
+
+    pub(super) fn rename(&self, from: &str, to: &str) -> Result<(), LogError> {
+        let to = self.path.join(to);
+        self.disk.rename(&self.path.join(from), &to).map_err(LogError::io("name", &to))
+    }
+
+    /// Like [`Self::remove`], and makes all deletions so far durable.
+    pub(super) fn remove_durably(&self, name: &str) -> Result<(), LogError> {
+        self.remove(name)?;
         self.handle.sync_all().map_err(LogError::io("sync", &self.path))
     }
 
-    fn remove(&self, name: &str) -> Result<(), LogError> {
+    /// Deletes a file, if it exists.
+    pub(super) fn remove(&self, name: &str) -> Result<(), LogError> {
         let path = self.path.join(name);
         match fs::remove_file(&path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(LogError::io("remove", &path)(error)),
@@ -309,100 +294,5 @@ impl Directory {
 }
 
 pub(super) fn file_name(number: u32) -> String {
-    format!("{number:010}{EXTENSION}")
-}
-
-/// Sector 0 of a segment.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Header {
-    cluster: ClusterId,
-    node: NodeId,
-    segment: u32,
-    sectors: u32,
-    first_sequence: u64,
-}
-
-#[derive(Debug, PartialEq, Eq)]
-enum HeaderError {
-    Corrupt(&'static str),
-    Version(u32),
-}
-
-impl Header {
-    fn encode(&self) -> [u8; SECTOR_BYTES] {
-        let mut sector = [0; SECTOR_BYTES];
-        let mut put = &mut sector[..];
-        put.put_slice(&MAGIC);
-        put.put_u32_le(FORMAT);
-        put.put_u32_le(0);
-        put.put_slice(&self.cluster.0);
-        put.put_u64_le(self.node.0);
-        put.put_u32_le(self.segment);
-        put.put_u32_le(self.sectors);
-        put.put_u64_le(self.first_sequence);
-        let crc = Self::checksum(&sector);
-        sector[FIELDS_AT - 4..FIELDS_AT].copy_from_slice(&crc.to_le_bytes());
-        sector
-    }
-
-    fn decode(sector: &[u8; SECTOR_BYTES], number: u32) -> Result<Self, HeaderError> {
-        let mut take = &sector[..];
-        let mut magic = MAGIC;
-        take.copy_to_slice(&mut magic);
-        let version = take.get_u32_le();
-        if magic != MAGIC || take.get_u32_le() != Self::checksum(sector) {
-            return Err(HeaderError::Corrupt("the segment header is damaged"));
-        }
-        if version != FORMAT {
-            return Err(HeaderError::Version(version));
-        }
-        let mut cluster = ClusterId::default();
-        take.copy_to_slice(&mut cluster.0);
-        let header = Self {
-            cluster,
-            node: NodeId(take.get_u64_le()),
-            segment: take.get_u32_le(),
-            sectors: take.get_u32_le(),
-            first_sequence: take.get_u64_le(),
-        };
-        if header.segment != number {
-            return Err(HeaderError::Corrupt("the file name does not match the segment number in its header"));
-        }
-        Ok(header)
-    }
-
-    /// Computes the CRC of the sector, excluding the checksum field.
-    fn checksum(sector: &[u8; SECTOR_BYTES]) -> u32 {
-        crc32c::crc32c_append(crc32c::crc32c(&sector[..FIELDS_AT - 4]), &sector[FIELDS_AT..])
-    }
-}
-
-/// Returns whether the log in `directory` has allocated the space for its next segment.
-pub fn has_next_segment(directory: &Path) -> bool {
-    directory.join(SPARE).exists()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn header() -> Header {
-        Header { cluster: ClusterId([7; 16]), node: NodeId(3), segment: 5, sectors: 16, first_sequence: 99 }
-    }
-
-    #[test]
-    fn header_round_trips() {
-        assert_eq!(Header::decode(&header().encode(), 5), Ok(header()));
-        assert!(matches!(Header::decode(&header().encode(), 6), Err(HeaderError::Corrupt(_))));
-    }
-
-    #[test]
-    fn unknown_format_version_is_reported() {
-        let mut sector = header().encode();
-        sector[8] = 7;
-        assert!(matches!(Header::decode(&sector, 5), Err(HeaderError::Corrupt(_))), "a flipped bit is not a version");
-        let crc = Header::checksum(&sector);
-        sector[FIELDS_AT - 4..FIELDS_AT].copy_from_slice(&crc.to_le_bytes());
-        assert_eq!(Header::decode(&sector, 5), Err(HeaderError::Version(7)));
-    }
+    format!("{number:010}.{EXTENSION}")
 }

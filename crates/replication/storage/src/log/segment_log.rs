@@ -7,24 +7,31 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
 
 use types::{ClusterId, NodeId, limits};
 
 use super::background_io::Housekeeper;
 use super::frame::{self, COMMITTED_FRAME_BYTES, Frame, LogRecord, Preamble, entry_frame_bytes};
 use super::index::{Index, UncachedEntry};
+use super::pool;
 use super::recover::{Recovered, RetainedSegment, recover};
-use super::sector::{Batch, DATA_BYTES, SECTOR_BYTES, frame_data};
+use super::sector::{Batch, Format, SECTOR_BYTES};
 use super::segment::{Directory, Disk, SECOND_BATCH, SEGMENT_BYTES_LIMIT, Segment, SystemDisk, sector_offset};
 use super::shared::{Bounds, Shared};
+use super::spare::{Allocation, SPARE};
 use super::verify::verify;
-use super::writer::Writer;
+use super::writer::{Usage, Writer};
 use super::{IoCallback, LogEnd, LogEntry, LogError, LogId, LogState, LogStore, Vote};
 
 /// Maximum bytes of frame data per file read, unless a single entry is larger.
 const READ_BYTES: u32 = 1 << 20;
 /// The smallest segment has room for the header, the preamble and some data.
 const MIN_SEGMENT_SECTORS: u64 = 4;
+
+/// Timeout for the deletion of segments that have been purged, and how often it is checked.
+const DELETION_TIMEOUT: Duration = Duration::from_secs(30);
+const DELETION_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Size limits of a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,10 +76,10 @@ impl LogOptions {
         Ok(())
     }
 
-    /// Returns how many bytes of frame data fit in a new segment, leaving space for one commit ID frame.
+    /// Returns how many bytes of frame data fit in a new segment of any format, leaving space for one commit ID frame.
     fn capacity_bytes(&self) -> usize {
         let sectors = usize::try_from(self.segment_bytes).unwrap_or(usize::MAX) / SECTOR_BYTES;
-        (sectors - SECOND_BATCH) * DATA_BYTES - COMMITTED_FRAME_BYTES
+        (sectors - SECOND_BATCH) * Format::V2.data_bytes() - COMMITTED_FRAME_BYTES
     }
 }
 
@@ -119,7 +126,45 @@ impl SegmentLog {
     /// # Errors
     /// Returns the first damage found. To remove it, roll the log and purge the older segments.
     pub fn verify(&self) -> Result<(), LogError> {
-        verify(&self.directory, &self.shared).inspect_err(|_| self.shared.set_damaged())
+        verify(&self.directory, &self.shared)
+    }
+
+    /// Sets whether new segments use the format that lets their files be reused. Releases before 0.8.0 cannot read it.
+    /// To remove it from the log, forbid it, roll the log and purge the older segments.
+    pub fn set_reuse(&self, is_allowed: bool) {
+        self.shared.set_reuse(is_allowed);
+    }
+
+    /// Waits until the last segment in the format that [`Self::set_reuse`] allows has been deleted.
+    ///
+    /// # Errors
+    /// Fails if one remains, or if a segment's header cannot be read.
+    pub fn wait_until_downgraded(&self) -> io::Result<()> {
+        let deadline = Instant::now() + DELETION_TIMEOUT;
+        while self.has_reusable_format()? {
+            if Instant::now() >= deadline {
+                return Err(io::Error::other("the log still has a segment in the newer format"));
+            }
+            thread::sleep(DELETION_POLL_INTERVAL);
+        }
+        Ok(())
+    }
+
+    pub(super) fn has_reusable_format(&self) -> Result<bool, LogError> {
+        for number in self.directory.segments()? {
+            match self.directory.load(number, 0) {
+                Ok(loaded) if loaded.segment.format == Format::V2 => return Ok(true),
+                // The segment was purged in the meantime.
+                Err(LogError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => {}
+                loaded => _ = loaded?,
+            }
+        }
+        Ok(false)
+    }
+
+    /// Sets the free space that other files need. While the disk has less, purged segments are deleted and not reused.
+    pub fn leave_free(&self, bytes: u64) {
+        self.shared.set_space_needed_elsewhere(bytes);
     }
 
     pub(super) fn open_on(
@@ -132,7 +177,8 @@ impl SegmentLog {
         options.check()?;
         let directory = Arc::new(Directory::open(path, cluster, node, disk)?);
         let found = recover(&directory, options.cache_bytes)?;
-        directory.remove_spare()?;
+        directory.remove(SPARE)?;
+        pool::remove_leftovers(&directory)?;
         let stop = Arc::new(AtomicBool::new(false));
         let recovered = match found {
             Some(recovered) => {
@@ -140,12 +186,12 @@ impl SegmentLog {
                 recovered
             }
             None => {
-                let spare = directory.preallocate_spare(options.segment_bytes, &stop)?;
-                let segment = directory.start_segment(spare, 1, 0, Preamble::default())?;
+                let spare = directory.preallocate_spare(options.segment_bytes, Allocation::Zeros, &stop)?;
+                let segment = directory.start_segment(spare, Format::V1, 1, 0, Preamble::default())?;
                 Recovered {
                     index: Index::new(0, options.cache_bytes),
                     state: Preamble::default(),
-                    segments: vec![RetainedSegment { segment: Arc::new(segment), highest: None, lowest: None }],
+                    segments: vec![RetainedSegment::new(Arc::new(segment))],
                     next_sector: SECOND_BATCH,
                     next_sequence: 1,
                 }
@@ -173,7 +219,12 @@ impl SegmentLog {
         };
         let files: BTreeMap<_, _> =
             retained.iter().map(|retained| (retained.segment.number, Arc::clone(&retained.segment))).collect();
-        let lowest = retained.iter().filter_map(|retained| Some((retained.segment.number, retained.lowest?))).collect();
+        let mut lowest = BTreeMap::new();
+        for retained in &retained {
+            lowest.extend(retained.lowest.map(|index| (retained.segment.number, index)));
+            let predecessor = retained.segment.predecessor;
+            lowest.extend(predecessor.and_then(|predecessor| Some((predecessor.segment, predecessor.lowest?))));
+        }
         tracing::info!(
             segments = files.len(),
             first = index.first(),
@@ -190,12 +241,14 @@ impl SegmentLog {
             housekeeper,
             segment_bytes: options.segment_bytes,
             batch_bytes: options.batch_bytes.min(capacity_bytes),
+            batch: Batch::new(segment.format),
             segment,
             retained,
+            is_reusable: false,
+            usage: Usage::default(),
             next_sector,
             next_sequence,
             written: state,
-            batch: Batch::default(),
             locations: Vec::new(),
         };
         let failed = LogError::io("start a thread for", directory.path());
@@ -253,7 +306,10 @@ impl LogStore for SegmentLog {
             };
             let (run, later) = rest.split_at(rest.iter().take_while(near).count().max(1));
             let Some(segment) = segments.get(&first.segment) else {
-                return Err(unreadable(first, io::ErrorKind::NotFound.into()).into());
+                return Err(io::Error::new(
+                    io::ErrorKind::NotFound,
+                    format!("log segment {} is not open", first.segment),
+                ));
             };
             read_run(segment, run, &mut entries)?;
             rest = later;
@@ -307,14 +363,15 @@ impl LogStore for SegmentLog {
 /// Reads nearby entries of one segment with a single file read.
 fn read_run(segment: &Segment, run: &[UncachedEntry], entries: &mut Vec<LogEntry>) -> Result<(), LogError> {
     let (Some(first), Some(last)) = (run.first(), run.last()) else { return Ok(()) };
-    let first_sector = first.offset as usize / DATA_BYTES;
+    let data_bytes = segment.format.data_bytes();
+    let first_sector = first.offset as usize / data_bytes;
     let end = last.offset as usize + last.frame_bytes as usize;
     let sectors = segment
-        .read(first_sector, end.div_ceil(DATA_BYTES) - first_sector)
-        .map_err(|error| unreadable(first, error))?;
-    let data = frame_data(&sectors);
+        .read(first_sector, end.div_ceil(data_bytes) - first_sector)
+        .map_err(|error| unreadable(segment, first, error))?;
+    let data = segment.format.frame_data(&sectors);
     for wanted in run {
-        let start = wanted.offset as usize - first_sector * DATA_BYTES;
+        let start = wanted.offset as usize - first_sector * data_bytes;
         let what = match frame::decode(&data[start..start + wanted.frame_bytes as usize]) {
             Ok(Some(Frame { record: LogRecord::Entry(entry), .. })) if entry.id == wanted.id => {
                 entries.push(entry);
@@ -323,16 +380,16 @@ fn read_run(segment: &Segment, run: &[UncachedEntry], entries: &mut Vec<LogEntry
             Ok(_) => "found a different frame at the entry's offset",
             Err(what) => what,
         };
-        return Err(unreadable(wanted, io::Error::new(io::ErrorKind::InvalidData, what)));
+        return Err(unreadable(segment, wanted, io::Error::new(io::ErrorKind::InvalidData, what)));
     }
     Ok(())
 }
 
-fn unreadable(wanted: &UncachedEntry, source: io::Error) -> LogError {
+fn unreadable(segment: &Segment, wanted: &UncachedEntry, source: io::Error) -> LogError {
     LogError::Entry {
         index: wanted.id.index,
         segment: wanted.segment,
-        offset: sector_offset(wanted.offset as usize / DATA_BYTES),
+        offset: sector_offset(wanted.offset as usize / segment.format.data_bytes()),
         source: Arc::new(source),
     }
 }

@@ -80,15 +80,17 @@ struct SharedInner {
     purged: Option<LogId>,
     committed: Option<LogId>,
     segments: BTreeMap<u32, Arc<Segment>>,
-    /// The lowest entry index in each segment that has entries, including segments awaiting deletion.
+    /// The lowest entry index in each segment that has entries, including purged ones that have sectors on disk.
     lowest: BTreeMap<u32, u64>,
     queue: VecDeque<Change>,
     queue_bytes: usize,
     last_ticket: u64,
     /// The sequence number after the last durable frame.
     durable_sequence: u64,
-    /// Whether damage was found since the active segment was started.
-    is_damaged: bool,
+    /// Whether new segments may use format 2.
+    allows_reuse: bool,
+    /// The free space that other files need, for which the pool is deleted.
+    space_needed_elsewhere: u64,
     failed: Option<LogError>,
     /// Whether the writer is waiting and needs to be woken.
     is_idle: bool,
@@ -120,7 +122,8 @@ impl Shared {
             queue_bytes: 0,
             last_ticket: 0,
             durable_sequence,
-            is_damaged: false,
+            allows_reuse: false,
+            space_needed_elsewhere: 0,
             failed: None,
             is_idle: false,
             waiting: 0,
@@ -240,12 +243,20 @@ impl Shared {
         current.is_idle && current.failed.is_none() && current.durable_sequence == sequence
     }
 
-    pub(super) fn set_damaged(&self) {
-        self.current.lock().is_damaged = true;
+    pub(super) fn set_reuse(&self, is_allowed: bool) {
+        self.current.lock().allows_reuse = is_allowed;
     }
 
-    pub(super) fn is_damaged(&self) -> bool {
-        self.current.lock().is_damaged
+    pub(super) fn allows_reuse(&self) -> bool {
+        self.current.lock().allows_reuse
+    }
+
+    pub(super) fn set_space_needed_elsewhere(&self, bytes: u64) {
+        self.current.lock().space_needed_elsewhere = bytes;
+    }
+
+    pub(super) fn space_needed_elsewhere(&self) -> u64 {
+        self.current.lock().space_needed_elsewhere
     }
 
     pub(super) fn set_committed(&self, committed: LogId) {
@@ -337,7 +348,6 @@ impl Shared {
     pub(super) fn add_segment(&self, segment: Arc<Segment>, next_sequence: u64) {
         let mut current = self.current.lock();
         current.durable_sequence = next_sequence;
-        current.is_damaged = false;
         current.segments.insert(segment.number, segment);
     }
 
@@ -345,7 +355,12 @@ impl Shared {
         self.current.lock().segments.remove(&number);
     }
 
-    /// Records that a segment's file has been deleted.
+    /// Returns the lowest entry index in a segment, if it has entries.
+    pub(super) fn lowest_index_in(&self, number: u32) -> Option<u64> {
+        self.current.lock().lowest.get(&number).copied()
+    }
+
+    /// Records that none of a segment's sectors remain on disk.
     pub(super) fn set_removed(&self, number: u32) {
         self.current.lock().lowest.remove(&number);
     }

@@ -3,7 +3,7 @@
 use super::LogError;
 use super::frame;
 use super::recover::{Extent, corrupt, find_batch, first_written};
-use super::sector::{SectorAddress, frame_data};
+use super::sector::SectorAddress;
 use super::sector_reader::{SectorReader, Sectors};
 use super::segment::{Directory, FIRST_BATCH, file_name, sector_offset};
 use super::shared::Shared;
@@ -40,7 +40,7 @@ fn verify_segment(directory: &Directory, number: u32, end: u64, is_final: impl F
             return Err(damaged("a synced batch is missing"));
         };
         next.sector = batch.end;
-        let data = frame_data(sectors.read(batch)?);
+        let data = loaded.segment.format.frame_data(sectors.read(batch)?);
         let mut at = 0;
         while let Some(frame) = frame::decode(&data[at..]).map_err(damaged)? {
             at += frame.bytes;

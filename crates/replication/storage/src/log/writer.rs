@@ -6,13 +6,17 @@ use std::sync::atomic::AtomicBool;
 
 use super::background_io::Housekeeper;
 use super::frame::{COMMITTED_FRAME_BYTES, LogRecord, Preamble};
+use super::pool::Purged;
 use super::recover::RetainedSegment;
-use super::sector::{Batch, DATA_BYTES, SectorAddress, sectors_for};
-use super::sector_file::SectorFile;
-use super::segment::{Directory, SECOND_BATCH, Segment};
+use super::sector::{Batch, Format, SectorAddress};
+use super::segment::{Directory, SECOND_BATCH, Segment, sector_offset};
 use super::shared::{Change, Shared, Work};
+use super::spare::{Allocation, SPARE, Spare};
 use super::sync_metrics::{timed, watch_sync};
 use super::{LogError, LogId};
+
+/// The average batch size from which the metadata of each sync costs less than writing zeros.
+const LARGE_BATCH_BYTES: u64 = 16 << 10;
 
 #[derive(Debug)]
 pub(super) struct Writer {
@@ -24,6 +28,10 @@ pub(super) struct Writer {
     /// The active segment, which is the last one in `retained`.
     pub(super) segment: Arc<Segment>,
     pub(super) retained: VecDeque<RetainedSegment>,
+    /// Whether the active segment's file may be reused once it is purged. Only files that this writer has started are.
+    pub(super) is_reusable: bool,
+    /// The number of batches that this writer has added to the active segment, and their sectors.
+    pub(super) usage: Usage,
     pub(super) next_sector: usize,
     pub(super) next_sequence: u64,
     /// The log state after all frames written so far. Callers see this state plus the queued changes.
@@ -37,7 +45,7 @@ impl Writer {
     /// Writes until the log is closed.
     pub(super) fn run(mut self) {
         let _abandoned = AbandonOnDrop(Arc::clone(&self.shared));
-        self.housekeeper.request_spare();
+        self.housekeeper.request_spare(Allocation::Zeros);
         self.drop_purged();
         let mut changes = Vec::new();
         while let Some(taken) = self.shared.take_batch(&mut changes, self.batch_bytes) {
@@ -71,19 +79,17 @@ impl Writer {
         Ok(())
     }
 
-    /// Starts a new segment, unless the current one is intact and contains only its preamble.
+    /// Starts a segment in a new file, and ensures that all earlier files are deleted instead of reused.
     fn roll(&mut self) -> Result<(), LogError> {
-        if self.next_sector == SECOND_BATCH && !self.shared.is_damaged() {
-            return Ok(());
-        }
-        match self.spare() {
-            Ok(spare) => self.start_segment_on(spare),
+        self.forbid_reuse_of_old_files();
+        match self.spare(false) {
+            Ok(spare) => self.start_segment_on(spare, self.next_format()),
             Err(error) => {
                 tracing::warn!(
                     error = &error as &dyn std::error::Error,
                     "cannot start a new log segment; continuing in the current one"
                 );
-                self.housekeeper.request_spare();
+                self.housekeeper.request_spare(Allocation::Zeros);
                 Ok(())
             }
         }
@@ -92,10 +98,10 @@ impl Writer {
     /// Writes the changes with a single sync. Includes the commit ID if it has changed.
     fn write_batch(&mut self, changes: &[Change], committed: Option<LogId>) -> Result<(), LogError> {
         let bytes = COMMITTED_FRAME_BYTES + changes.iter().map(Change::frame_bytes).sum::<usize>();
-        if self.next_sector + sectors_for(bytes) > self.segment.sectors {
+        if !self.has_room_for(bytes) {
             self.start_segment()?;
         }
-        if self.next_sector + sectors_for(bytes) > self.segment.sectors {
+        if !self.has_room_for(bytes) {
             return Err(LogError::Writer("a batch is larger than a segment"));
         }
         let address =
@@ -110,12 +116,18 @@ impl Writer {
         if let Some(committed) = committed.filter(|_| committed != self.written.committed) {
             self.encode(&LogRecord::Committed(committed), 0);
         }
-        let sectors = sectors_for(self.batch.len());
+        let sectors = self.segment.format.sectors_for(self.batch.len());
         self.segment.write(address.sector, self.batch.finalize(address))?;
         timed(|| self.segment.sync())?;
         self.next_sector += sectors;
+        self.usage.batches += 1;
+        self.usage.sectors += sectors;
         self.shared.set_written(self.segment.number, &self.locations, self.next_sequence);
         Ok(())
+    }
+
+    fn has_room_for(&self, data_bytes: usize) -> bool {
+        self.next_sector + self.segment.format.sectors_for(data_bytes) <= self.segment.sectors
     }
 
     fn encode(&mut self, record: &LogRecord, ticket: u64) {
@@ -123,8 +135,9 @@ impl Writer {
         match record {
             LogRecord::Entry(entry) => {
                 let index = entry.id.index;
+                let offset = self.next_sector * self.segment.format.data_bytes() + self.batch.len();
                 // Cannot overflow: segments are smaller than 4 GiB.
-                let offset = u32::try_from(self.next_sector * DATA_BYTES + self.batch.len()).unwrap_or(u32::MAX);
+                let offset = u32::try_from(offset).unwrap_or(u32::MAX);
                 self.locations.push((index, ticket, offset));
                 written.next = index.saturating_add(1);
                 if let Some(retained) = self.retained.back_mut() {
@@ -144,30 +157,58 @@ impl Writer {
         self.next_sequence += 1;
     }
 
+    fn next_format(&self) -> Format {
+        if self.shared.allows_reuse() { Format::V2 } else { Format::V1 }
+    }
+
     fn start_segment(&mut self) -> Result<(), LogError> {
-        let spare = self.spare()?;
-        self.start_segment_on(spare)
-    }
-
-    fn spare(&self) -> Result<SectorFile, LogError> {
-        static NEVER: AtomicBool = AtomicBool::new(false);
-        match self.housekeeper.take_spare().filter(|_| self.directory.has_spare(self.segment_bytes)) {
-            Some(spare) => Ok(spare),
-            // Retry here, because disk space may have been freed in the meantime.
-            None => self.directory.preallocate_spare(self.segment_bytes, &NEVER),
+        let format = self.next_format();
+        if format == Format::V1 {
+            self.forbid_reuse_of_old_files();
         }
+        let spare = self.spare(format == Format::V2)?;
+        self.start_segment_on(spare, format)
     }
 
-    fn start_segment_on(&mut self, spare: SectorFile) -> Result<(), LogError> {
+    fn forbid_reuse_of_old_files(&mut self) {
+        self.is_reusable = false;
+        for retained in &mut self.retained {
+            retained.reusable = None;
+        }
+        self.housekeeper.clear_pool();
+    }
+
+    fn spare(&self, may_be_reused: bool) -> Result<Spare, LogError> {
+        static NEVER: AtomicBool = AtomicBool::new(false);
+        if let Some(spare) = self.housekeeper.take_spare() {
+            let predecessor = spare.predecessor;
+            if (may_be_reused || predecessor.is_none()) && self.directory.has_spare(self.segment_bytes) {
+                return Ok(spare);
+            }
+            if let Some(predecessor) = predecessor {
+                self.directory.remove_durably(SPARE)?;
+                self.shared.set_removed(predecessor.segment);
+            }
+        }
+        // If the housekeeper has failed, disk space may have been freed in the meantime.
+        self.directory.preallocate_spare(self.segment_bytes, Allocation::Zeros, &NEVER)
+    }
+
+    fn start_segment_on(&mut self, spare: Spare, format: Format) -> Result<(), LogError> {
         let number = self.segment.number + 1;
-        let segment = self.directory.start_segment(spare, number, self.next_sequence, self.written)?;
+        let segment = self.directory.start_segment(spare, format, number, self.next_sequence, self.written)?;
         self.segment.deactivate();
+        if let Some(finished) = self.retained.back_mut() {
+            finished.reusable = self.is_reusable.then_some(self.next_sector);
+        }
         self.segment = Arc::new(segment);
+        self.batch = Batch::new(format);
+        self.is_reusable = format == Format::V2;
         self.next_sequence += 1;
         self.next_sector = SECOND_BATCH;
-        self.retained.push_back(RetainedSegment { segment: Arc::clone(&self.segment), highest: None, lowest: None });
+        self.retained.push_back(RetainedSegment::new(Arc::clone(&self.segment)));
         self.shared.add_segment(Arc::clone(&self.segment), self.next_sequence);
-        self.housekeeper.request_spare();
+        self.housekeeper.request_spare(std::mem::take(&mut self.usage).allocation());
         Ok(())
     }
 
@@ -177,11 +218,27 @@ impl Writer {
             && let Some(oldest) = self.retained.front()
             && oldest.highest.is_none_or(|highest| self.written.purged.is_some_and(|purged| highest <= purged.index))
         {
-            let number = oldest.segment.number;
+            let Segment { number, predecessor, .. } = *oldest.segment;
+            let purged =
+                Purged { number, predecessor, reusable: oldest.reusable, readers: Arc::downgrade(&oldest.segment) };
             self.retained.pop_front();
             self.shared.forget_segment(number);
-            self.housekeeper.remove(number);
+            self.housekeeper.release(purged);
         }
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Usage {
+    batches: u64,
+    sectors: usize,
+}
+
+impl Usage {
+    /// Returns the allocation that suits batches of this average size.
+    const fn allocation(&self) -> Allocation {
+        let has_large_batches = sector_offset(self.sectors) > self.batches * LARGE_BATCH_BYTES;
+        if has_large_batches { Allocation::Reserved } else { Allocation::Zeros }
     }
 }
 

@@ -5,13 +5,14 @@
 //! sees the level before it opens the data.
 
 use std::io;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use proto::raft::v1 as pb;
 use state::{Level, Levels, UnknownLevel};
+use storage::log::SegmentLog;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -20,6 +21,8 @@ use crate::base::data_dir::node_file::DataDir;
 pub(crate) struct DataLevel {
     known: Levels,
     dir: Arc<Mutex<DataDir>>,
+    /// The log, whose format follows the level.
+    log: Weak<SegmentLog>,
     /// A copy of [`DataDir::level`] that can be read without waiting for disk I/O.
     in_files: AtomicU32,
     /// When the process started or the level was last lowered, whichever is later.
@@ -29,10 +32,10 @@ pub(crate) struct DataLevel {
 }
 
 impl DataLevel {
-    pub(crate) fn new(known: Levels, dir: Arc<Mutex<DataDir>>) -> Self {
+    pub(crate) fn new(known: Levels, dir: Arc<Mutex<DataDir>>, log: Weak<SegmentLog>) -> Self {
         let in_files = AtomicU32::new(dir.lock().level().0);
         let steady_since = Mutex::new(Instant::now());
-        Self { known, dir, in_files, steady_since, refused: watch::Sender::new(None) }
+        Self { known, dir, log, in_files, steady_since, refused: watch::Sender::new(None) }
     }
 
     pub(crate) const fn known(&self) -> Levels {
@@ -49,6 +52,9 @@ impl DataLevel {
         let before = dir.level();
         dir.record_level(level).map_err(io::Error::other)?;
         self.in_files.store(dir.level().0, Ordering::Relaxed);
+        if let Some(log) = self.log.upgrade() {
+            log.set_reuse(level >= Level(8));
+        }
         if level < before {
             *self.steady_since.lock() = Instant::now();
         }

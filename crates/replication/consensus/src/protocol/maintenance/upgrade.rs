@@ -15,8 +15,8 @@
 //! 1. Every member applies the downgrade. From then on, no member proposes and no leader appends a command that needs
 //!    the higher level.
 //! 2. Every member applies a no-op entry. Everything that was in flight before step 1 precedes that entry in the log.
-//! 3. Every member deletes its log up to that entry and rewrites its checkpoint. Only then does its `node` file allow
-//!    older binaries to start.
+//! 3. Every member deletes its log up to that entry and rewrites its checkpoint and its audit log. Only then does its
+//!    `node` file allow older binaries to start.
 //!
 //! Each step is idempotent, and a member that has completed the last step is skipped.
 
@@ -155,7 +155,13 @@ pub(crate) async fn downgrade_files(upgrades: Arc<Upgrades>, level: Level) -> Re
     let work = tokio::spawn(async move {
         if upgrades.reporter.level_report().in_files > level {
             Box::pin(upgrades.store.compact()).await?;
-            let noted = tasks::blocking(move || upgrades.level.mark_clean_above(level));
+            // The last of the old segments may have held no entries, so the compaction has not waited for it.
+            let log = upgrades.store.segments.clone();
+            let noted = tasks::blocking(move || {
+                log.map_or(Ok(()), |log| log.wait_until_downgraded())?;
+                upgrades.store.custody.downgrade_other_files()?;
+                upgrades.level.mark_clean_above(level)
+            });
             noted.await.map_err(io::Error::other)??;
         }
         Ok::<(), CompactionError>(())

@@ -5,20 +5,35 @@ use std::sync::Arc;
 use super::conformance::Completions;
 use super::disk::{Fault, FaultyDisk, Random};
 use super::model::{Change, for_each_seed, next_call};
+use super::reuse::fill_pool;
 use super::*;
 
 /// Submits changes until the power fails at disk call `crash_at`. The recovered log must then match the model after
 /// some prefix of the changes that includes all acknowledged ones. Returns whether the power failed.
-fn survives_power_loss(seed: u64, crash_at: u64, calls: u64) -> bool {
+fn survives_power_loss(seed: u64, crash_at: u64, calls: u64, reuses_files: bool) -> bool {
     let mut random = Random(seed);
     let options = sectors(4 + random.below(8));
     let directory = directory();
     let model = MemoryLog::new();
     let disk = Arc::new(FaultyDisk::default());
-    disk.fail_at(crash_at, Fault::PowerLoss(Random(seed ^ crash_at << 32)));
+    let fault = Fault::PowerLoss(Random(seed ^ crash_at << 32));
     let mut changes = Vec::new();
     let mut acknowledged = 0;
-    if let Ok(log) = SegmentLog::open_on(Arc::clone(&disk) as _, directory.path(), CLUSTER, NODE, options) {
+    let open_faulty = || SegmentLog::open_on(Arc::clone(&disk) as _, directory.path(), CLUSTER, NODE, options);
+    let mut first_call = 0;
+    let log = if reuses_files {
+        let log = open_faulty().unwrap();
+        changes.push(Change::Purge(fill_pool(&log, &directory)));
+        changes[0].apply(&model);
+        acknowledged = 1;
+        first_call = disk.calls();
+        disk.fail_at(first_call + crash_at, fault);
+        Ok(log)
+    } else {
+        disk.fail_at(crash_at, fault);
+        open_faulty()
+    };
+    if let Ok(log) = log {
         let completions = Completions::new();
         for _ in 0..calls {
             let call = next_call(&mut random, &model);
@@ -60,7 +75,7 @@ fn survives_power_loss(seed: u64, crash_at: u64, calls: u64) -> bool {
     let expected = content(&log);
     drop(log);
     assert_eq!(content(&open(&directory, options).unwrap()), expected, "crash at {crash_at}");
-    disk.calls() >= crash_at
+    disk.calls() >= first_call + crash_at
 }
 
 /// Submits one call. If the change has no callback of its own, it is followed by an empty append that carries `done`.
@@ -81,7 +96,18 @@ fn submit(log: &SegmentLog, call: Vec<Change>, done: crate::log::IoCallback) {
 fn power_loss_at_every_call_keeps_acked_writes() {
     for_each_seed("power_loss_at_every_call", 6, |seed| {
         let mut crash_at = 1;
-        while survives_power_loss(seed, crash_at, 25) {
+        while survives_power_loss(seed, crash_at, 25, false) {
+            crash_at += 1;
+        }
+        assert!(crash_at > 10);
+    });
+}
+
+#[test]
+fn power_loss_in_reused_files_keeps_acked_writes() {
+    for_each_seed("power_loss_in_reused_files", 6, |seed| {
+        let mut crash_at = 1;
+        while survives_power_loss(seed, crash_at, 25, true) {
             crash_at += 1;
         }
         assert!(crash_at > 10);

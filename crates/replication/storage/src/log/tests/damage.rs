@@ -137,7 +137,7 @@ fn log_with_a_large_batch(has_another: bool) -> Files {
     let directory = directory();
     let log = open(&directory, sectors(16)).unwrap();
     append(&log, entries(0..1)).unwrap();
-    append(&log, vec![entry(1, 1, &[9; 1900])]).unwrap();
+    append(&log, vec![entry(1, 1, &[9; 1850])]).unwrap();
     if has_another {
         save_vote(&log, vote(5)).unwrap();
     }
@@ -184,7 +184,7 @@ fn torn_batch_before_another_is_rejected() {
 fn torn_batch_in_earlier_segment_is_rejected() {
     let directory = directory();
     let log = open(&directory, sectors(6)).unwrap();
-    append(&log, vec![entry(1, 0, &[9; 1900])]).unwrap();
+    append(&log, vec![entry(1, 0, &[9; 1850])]).unwrap();
     append(&log, entries(1..2)).unwrap();
     drop(log);
     let files = files(directory.path());

@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use parking_lot::{Condvar, Mutex};
@@ -130,7 +130,8 @@ impl State {
             };
             match undo {
                 Undo::Sector { file, offset, old } if is_lost => file.write_all_at(&old, offset)?,
-                Undo::Name { from, to } if is_lost => fs::rename(to, from)?,
+                // A later rename of the same file may have persisted.
+                Undo::Name { from, to } if is_lost && to.exists() => fs::rename(to, from)?,
                 _ => {}
             }
         }
@@ -155,7 +156,9 @@ impl Disk for FaultyDisk {
     fn sync(&self, file: &SectorFile) -> io::Result<()> {
         self.call(true, |state| {
             state.syncs += 1;
-            state.undo.retain(|undo| !matches!(undo, Undo::Sector { .. }));
+            let inode = |file: &File| file.metadata().unwrap().ino();
+            let synced = inode(file.cached());
+            state.undo.retain(|undo| !matches!(undo, Undo::Sector { file, .. } if inode(file) == synced));
             file.cached().sync_data()
         })
     }

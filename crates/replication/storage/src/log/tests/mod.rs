@@ -6,6 +6,7 @@ mod disk;
 mod model;
 mod order;
 mod rebuild;
+mod reuse;
 mod segments;
 
 use std::fs;

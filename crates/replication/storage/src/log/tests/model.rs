@@ -36,7 +36,7 @@ pub(super) fn next_call(random: &mut Random, model: &MemoryLog) -> Vec<Change> {
     match random.below(20) {
         0..12 => (next..=next + random.below(4))
             .map(|index| {
-                let length = if random.below(4) == 0 { random.below(900) } else { random.below(40) };
+                let length = if random.below(4) == 0 { random.below(880) } else { random.below(40) };
                 let payload: Vec<u8> = (0..length).map(|_| random.below(256).to_le_bytes()[0]).collect();
                 Change::Append(entry(random.below(5), index, &payload))
             })
@@ -86,6 +86,8 @@ fn random_changes_and_reopening_match_model() {
         let model = MemoryLog::new();
         let mut log = open(&directory, options).unwrap();
         for _ in 0..150 {
+            // Formats alternate, as they do in an upgrade and a revert.
+            log.set_reuse(random.below(8) > 0);
             let call = next_call(&mut random, &model);
             for change in &call {
                 change.apply(&model);

@@ -164,7 +164,7 @@ fn mixed_segment_sizes_are_readable() {
 }
 
 /// Waits for the housekeeper to delete the segments before `from`.
-fn wait_until_on_disk_from(log: &SegmentLog, from: u64) {
+pub(super) fn wait_until_on_disk_from(log: &SegmentLog, from: u64) {
     while log.on_disk_from() != from {
         thread::yield_now();
     }
@@ -190,8 +190,6 @@ fn roll_lets_purged_entries_leave_disk() {
     append(&log, entries(10..11)).unwrap();
     wait_until_on_disk_from(&log, 9);
     assert!(!files(directory.path()).iter().any(|(_, bytes)| contains(bytes, b"payload 8")));
-    // Rolling an empty segment does not create another one.
-    log.roll().unwrap();
     log.roll().unwrap();
     append(&log, entries(11..12)).unwrap();
     drop(log);
@@ -200,6 +198,6 @@ fn roll_lets_purged_entries_leave_disk() {
     assert_eq!(names(&directory).iter().filter(|name| name.ends_with(".log")).count(), 2);
 }
 
-fn contains(bytes: &[u8], part: &[u8]) -> bool {
+pub(super) fn contains(bytes: &[u8], part: &[u8]) -> bool {
     bytes.windows(part.len()).any(|window| window == part)
 }
