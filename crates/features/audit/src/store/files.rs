@@ -3,6 +3,7 @@
 //! ```text
 //! terms         the keys that encrypt everything else
 //! log/          the newest runs, one per entry
+//! dictionaries/ what the log's entries are compressed with
 //! head          a second copy of the head of this node's chain
 //! summary       the catalog of the log, which shortens a start
 //! archive/      older runs, compressed
@@ -22,13 +23,17 @@ use std::sync::{Arc, mpsc};
 use key_service::Barrier;
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 use storage::log::{LogEntry, LogError, LogId, LogOptions, LogStore, SegmentLog};
+use storage::repairs::{self, Component};
 use types::{NodeId, limits};
 
 use crate::store::archive::{Archive, ArchiveError};
 use crate::store::catalog::{Catalog, Index, Slot};
+use crate::store::compression::Compression;
 use crate::store::declarations::Declarations;
+use crate::store::dictionaries::{self, Dictionaries};
+use crate::store::entry;
 use crate::store::eviction_log::Evictions;
-use crate::store::intents::{self, PendingIntents};
+use crate::store::intents::PendingIntents;
 use crate::store::keys::{TrailKeys, TrailKeysError};
 use crate::store::replay::{ReplayMode, SkippedEntries};
 use crate::store::retained::Retained;
@@ -57,6 +62,8 @@ const IDLE_SEGMENT_BYTES: u64 = 1 << 20;
 pub(crate) struct Store {
     pub(crate) log: SegmentLog,
     pub(crate) terms: Arc<TrailKeys>,
+    pub(crate) dictionaries: Dictionaries,
+    pub(crate) compression: Arc<Compression>,
     pub(crate) archive: Archive,
     pub(crate) retained: RwLock<Retained>,
     /// True if a retained file could not be opened.
@@ -177,6 +184,8 @@ impl Store {
         let sizes = LogOptions { segment_bytes, cache_bytes: CACHE_BYTES, ..LogOptions::default() };
         install_rescued_log(dir).map_err(failed)?;
         let log = SegmentLog::open_with(&dir.join(LOG), cluster_id, node, sizes)?;
+        let dictionaries = Dictionaries::open(dir, &terms.barrier).map_err(failed)?;
+        let compression = Arc::new(Compression::new(log.state().last.map_or(0, |last| last.index + 1)));
         let archive = Archive::open(&dir.join(ARCHIVE), &terms.barrier).map_err(failed)?;
         let retained = Retained::open(&dir.join(RETAINED), &terms.barrier).map_err(failed)?;
         let evictions = Evictions::open(dir, &terms.barrier).map_err(failed)?;
@@ -191,6 +200,8 @@ impl Store {
         let mut store = Self {
             log,
             terms,
+            dictionaries,
+            compression,
             archive,
             has_lost_retained: !retained.damaged.is_empty(),
             retained: RwLock::new(retained),
@@ -243,14 +254,44 @@ impl Store {
 
     /// Deletes the entries before `end`. If the log is shorter, it continues at `end`.
     pub(crate) fn purge(&self, node: NodeId, end: Index) -> io::Result<()> {
+        self.compression.on_purge(self.first()..self.next(), end);
         match end.checked_sub(1) {
             Some(index) => self.log.purge(LogId { term: 0, leader: node, index }),
             None => Ok(()),
         }
     }
 
-    pub(super) fn run(&self, entry: &LogEntry) -> Result<Run, Damaged> {
-        Run::open(&self.terms.barrier, entry.id.leader, entry.id.term, entry.payload.bytes())
+    /// Estimates the size of the log without compression, which decides how long it takes to search and to archive.
+    pub(crate) fn uncompressed_log_bytes(&self) -> u64 {
+        self.log.state().bytes + self.compression.saved_bytes()
+    }
+
+    /// Rewrites the damaged copies of the dictionaries.
+    pub(crate) fn restore_dictionaries(&self) -> io::Result<()> {
+        if self.dictionaries.restore_files(&self.terms.barrier)? {
+            repairs::record(Component::Audit, "rewrote a damaged dictionary of the audit log");
+        }
+        Ok(())
+    }
+
+    /// Stores a new dictionary if one is due, and deletes those that no entry uses.
+    pub(crate) fn update_dictionaries(&self) -> io::Result<()> {
+        // Otherwise another caller would take a new dictionary for an unused one.
+        let _alone = self.archiving.lock();
+        let first = self.first();
+        for unused in
+            self.dictionaries.numbers().into_iter().filter(|number| self.compression.is_unused(*number, first))
+        {
+            // The purge of its entries must be durable.
+            sync(&self.log)?;
+            self.dictionaries.delete(unused)?;
+        }
+        if let Some(content) = self.compression.take_sample()
+            && let Some(number) = self.dictionaries.add(&self.terms.barrier, &content)?
+        {
+            self.compression.switch_to(number, &content)?;
+        }
+        Ok(())
     }
 
     /// Moves the oldest entries before `end` into one new archive file, until they exceed `max_bytes`. Archiving stops
@@ -365,7 +406,7 @@ pub(crate) fn append_durably(log: &SegmentLog, entries: Vec<LogEntry>) -> io::Re
 pub(crate) fn quarantine_all(dir: &Path) -> Result<PathBuf, OpenError> {
     let aside = create_quarantine_dir(dir)?;
     let failed = |error| OpenError::Io(aside.clone(), error);
-    for name in [LOG, summary::FILE, ARCHIVE, RETAINED, Evictions::FILE, TrailKeys::FILE] {
+    for name in [LOG, dictionaries::DIR, summary::FILE, ARCHIVE, RETAINED, Evictions::FILE, TrailKeys::FILE] {
         match fs::rename(dir.join(name), aside.join(name)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(failed(error)),
             _ => {}
@@ -468,11 +509,14 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Reads the run in a log entry. Returns `None` for an intent entry.
+    /// Reads the run in a log entry. Returns `None` if it holds only intents.
     fn run(&mut self, index: Index) -> Result<Option<Run>, ReadError> {
         let store = self.store;
         let entry = self.entry(index)?;
-        Ok(if intents::is_intent_entry(&entry.id) { None } else { Some(store.run(entry)?) })
+        if !entry::has_run(&entry.id) {
+            return Ok(None);
+        }
+        Ok(entry::open(&store.terms.barrier, &store.dictionaries, entry)?.run)
     }
 
     /// Reads an entry and buffers its neighbours.

@@ -12,36 +12,14 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 
-use key_service::{Barrier, SealedKind};
 use prost::Message;
-use storage::log::{LogEntry, LogId, Payload};
-use types::{NodeId, Timestamp};
+use types::Timestamp;
 
 use crate::record::Record;
 use crate::record::decode::{decode_id, decode_record};
 use crate::record::schema as pb;
 use crate::store::catalog::Index;
-use crate::store::run::{Damaged, Run, associated_data, frames, message, push_frame, time};
-
-/// Marks an intent entry. A run stores its first sequence number in the same field, and a sequence number is never
-/// zero.
-const INTENT_TERM: u64 = 0;
-
-/// Returns whether a log entry contains intents.
-pub(crate) const fn is_intent_entry(id: &LogId) -> bool {
-    id.term == INTENT_TERM
-}
-
-/// Encrypts intent frames as a log entry.
-pub(crate) fn entry(barrier: &Barrier, node: NodeId, index: Index, frames: &[u8]) -> LogEntry {
-    let sealed = barrier.seal(SealedKind::AuditIntents, &associated_data(node, index), frames);
-    LogEntry { id: LogId { term: INTENT_TERM, leader: node, index }, payload: Payload::Command(sealed.into()) }
-}
-
-/// Returns an empty placeholder for a lost entry.
-pub(crate) const fn blank(node: NodeId, index: Index) -> LogEntry {
-    LogEntry { id: LogId { term: INTENT_TERM, leader: node, index }, payload: Payload::Blank }
-}
+use crate::store::run::{Damaged, Run, frames, message, push_frame, time};
 
 /// Removes the intent frames that end at the offsets in `ends`.
 pub(crate) fn without_resolved(intents: Vec<u8>, mut ends: Vec<usize>) -> Vec<u8> {
@@ -123,15 +101,6 @@ impl OpenIntents {
 pub(crate) struct PendingIntents(HashMap<String, Vec<u8>>);
 
 impl PendingIntents {
-    /// Decrypts and applies an intent entry.
-    pub(crate) fn read_entry(&mut self, barrier: &Barrier, entry: &LogEntry) -> Result<(), Damaged> {
-        if entry.payload == Payload::Blank {
-            return Ok(());
-        }
-        let associated = associated_data(entry.id.leader, entry.id.index);
-        self.read_frames(&barrier.open(SealedKind::AuditIntents, &associated, entry.payload.bytes())?)
-    }
-
     /// Applies intent frames, including withdrawals.
     pub(crate) fn read_frames(&mut self, intents: &[u8]) -> Result<(), Damaged> {
         for message in frames(intents).map(message) {

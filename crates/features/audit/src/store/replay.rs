@@ -11,8 +11,9 @@ use storage::log::LogStore;
 use types::{NodeId, limits};
 
 use crate::store::catalog::{Catalog, Index, Slot};
+use crate::store::entry::{self, Content};
 use crate::store::files::{OpenError, Store};
-use crate::store::intents::{self, PendingIntents};
+use crate::store::intents::PendingIntents;
 use crate::store::run::{Head, RunSummary};
 
 /// How much of the log is read when a store is opened.
@@ -38,7 +39,7 @@ struct Replay {
     unfinished: PendingIntents,
 }
 
-/// A decrypted log entry: its index and, unless it holds intents, its run and the chain head after the run.
+/// A decrypted log entry: its index and, unless it holds only intents, its run and the chain head after the run.
 type Replayed = (Index, Option<(RunSummary, Head)>);
 
 impl Store {
@@ -101,12 +102,13 @@ impl Replay {
         for entry in &entries {
             let index = entry.id.index;
             let damaged = |reason| OpenError::Damaged(index, reason);
-            if intents::is_intent_entry(&entry.id) {
-                self.unfinished.read_entry(&store.terms.barrier, entry).map_err(damaged)?;
+            let Content { intents, run } =
+                entry::open(&store.terms.barrier, &store.dictionaries, entry).map_err(damaged)?;
+            self.unfinished.read_frames(&intents).map_err(damaged)?;
+            let Some(run) = run else {
                 replayed.push((index, None));
                 continue;
-            }
-            let run = store.run(entry).map_err(damaged)?;
+            };
             let node = run.facts.node;
             let before = run.before();
             let after = run.after();

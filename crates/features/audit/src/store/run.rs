@@ -313,6 +313,8 @@ pub(crate) enum Damaged {
     Malformed,
     #[error("cannot decompress the records")]
     Packed,
+    #[error("the dictionary that the records were compressed with is lost")]
+    NoDictionary,
 }
 
 /// Decrypts the bytes of a plain or packed run.

@@ -17,8 +17,10 @@ use types::NodeId;
 use crate::record::Record;
 use crate::store::archive::Archive;
 use crate::store::catalog::{Catalog, Index, Slot};
+use crate::store::dictionaries::Dictionaries;
+use crate::store::entry::{self, Content};
 use crate::store::files::{ARCHIVE, LOG, OpenError, create_quarantine_dir, sync};
-use crate::store::intents::{self, PendingIntents};
+use crate::store::intents::PendingIntents;
 use crate::store::keys::TrailKeys;
 use crate::store::run::{Head, Run, to_frame};
 use crate::store::summary;
@@ -47,6 +49,7 @@ pub(crate) fn rescue(
     let cluster_id = cluster.cluster();
     let terms = TrailKeys::open(dir, node, cluster)?;
     let archive = Archive::open(&dir.join(ARCHIVE), &terms.barrier).map_err(failed(dir))?;
+    let dictionaries = Dictionaries::open(dir, &terms.barrier).map_err(failed(dir))?;
     catalog.clear();
     let next = archive.load_catalog(catalog);
     let copied = || -> Result<(), OpenError> {
@@ -55,7 +58,16 @@ pub(crate) fn rescue(
         if let Some(index) = next.checked_sub(1) {
             log.purge(LogId { term: 0, leader: node, index }).map_err(OpenError::Read)?;
         }
-        let mut new = NewLog { log, barrier: &terms.barrier, catalog, node, next, missing: 0, has_lost_entries: false };
+        let mut new = NewLog {
+            log,
+            barrier: &terms.barrier,
+            dictionaries: &dictionaries,
+            catalog,
+            node,
+            next,
+            missing: 0,
+            has_lost_entries: false,
+        };
         salvage(&damaged, cluster_id, node, &mut |entry| new.copy_entry(entry))?;
         new.finish(end).map_err(OpenError::Read)
     };
@@ -98,6 +110,7 @@ fn remove(dir: &Path) -> io::Result<()> {
 struct NewLog<'a> {
     log: SegmentLog,
     barrier: &'a Barrier,
+    dictionaries: &'a Dictionaries,
     /// The runs recovered so far.
     catalog: &'a Catalog,
     node: NodeId,
@@ -116,18 +129,17 @@ impl NewLog<'_> {
             return;
         }
         while self.next < index {
-            self.push(intents::blank(self.node, self.next));
+            self.push(entry::blank(self.node, self.next));
         }
         self.push(entry);
     }
 
     fn validate_entry(&mut self, entry: &LogEntry) -> bool {
-        if intents::is_intent_entry(&entry.id) {
-            return PendingIntents::default().read_entry(self.barrier, entry).is_ok();
-        }
-        let Ok(run) = Run::open(self.barrier, entry.id.leader, entry.id.term, entry.payload.bytes()) else {
+        let Ok(Content { intents, run }) = entry::open(self.barrier, self.dictionaries, entry) else { return false };
+        if PendingIntents::default().read_frames(&intents).is_err() {
             return false;
-        };
+        }
+        let Some(run) = run else { return true };
         let before = run.before();
         if let Some(known) = self.catalog.head(run.facts.node).filter(|_| !before.begins_chain()) {
             self.missing += before.sequence.saturating_sub(known.sequence);

@@ -39,7 +39,7 @@ async fn archiving_quarantines_damaged_entry() {
     add_long(&trail, 0..1_500).await;
     damage_log(&home);
     add_long(&trail, 1_500..2_000).await;
-    until("the log is not archived", async || (trail.archived() > 500).then_some(())).await;
+    until("the log is not archived", async || (trail.archived() > 100).then_some(())).await;
     let gaps = with(Attribute::EventName("AuditGap".to_owned()));
     let gap = until("the gap is not recorded", async || found(&trail, &gaps).await.pop()).await;
     assert!((1..=50).contains(&gap.count), "{} records are lost", gap.count);

@@ -2,6 +2,7 @@
 
 mod aging;
 mod backup;
+mod compression;
 mod damage;
 mod durability;
 mod forks;
@@ -21,6 +22,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use key_service::Barrier;
+use sha2::{Digest, Sha256};
 use storage::space::Reserve;
 use tempfile::TempDir;
 use types::{ClusterId, NodeId, Timestamp, TrailChain};
@@ -61,6 +63,13 @@ impl TrailFixture {
     }
 
     fn open(&self) -> NodeTrail {
+        let trail = self.open_before_upgrade();
+        trail.follow_cluster_version(|| true);
+        trail
+    }
+
+    /// Opens a trail that writes the formats of cluster version 7.
+    fn open_before_upgrade(&self) -> NodeTrail {
         NodeTrail::open(self.audit(), self.node, Arc::clone(&self.cluster), self.options()).unwrap()
     }
 
@@ -131,9 +140,11 @@ fn requests(times: std::ops::Range<u64>) -> Vec<Record> {
     times.map(request).collect()
 }
 
-/// Returns a large record, so that only a few are needed to fill a log.
+/// Returns a large record that hardly compresses, so that only a few are needed to fill a log.
 fn long(time: u64) -> Record {
-    Record { user_agent: Some("x".repeat(4_000)), ..read(time) }
+    let noise =
+        (0..125_u8).flat_map(|block| Sha256::new().chain_update(time.to_le_bytes()).chain_update([block]).finalize());
+    Record { user_agent: Some(noise.map(|byte| char::from(b'!' + byte % 94)).collect()), ..read(time) }
 }
 
 /// Adds large records in small batches.

@@ -8,8 +8,8 @@ use storage::log::{LogEntry, LogOptions, LogStore, Payload, SegmentLog};
 
 use super::{SEGMENT_BYTES, TrailFixture, add, add_long, all, copy, damage_log, found, long, requests, until, with};
 use crate::fixtures::read;
+use crate::store::entry;
 use crate::store::files::append_durably;
-use crate::store::intents;
 use crate::write::group_commit::MAX_REQUEST_TIME;
 use crate::{Attribute, NodeTrail, Record, Trail};
 
@@ -239,7 +239,7 @@ async fn summary_may_overlap_the_archive() {
     let expected = found(&trail, &all()).await;
     drop(trail);
 
-    home.log_bytes = SEGMENT_BYTES / 2;
+    home.log_bytes = SEGMENT_BYTES / 16;
     let trail = home.open();
     until("nothing is archived", async || (trail.archived() > 0).then_some(())).await;
     drop(trail);
@@ -289,7 +289,7 @@ async fn checksum_error_under_a_summary_is_found_at_start() {
 #[tokio::test]
 async fn summary_that_lists_a_lost_entry_is_discarded() {
     let home = summarized_trail().await;
-    rewrite_log(&home, |entries| entries[3] = intents::blank(home.node, 3));
+    rewrite_log(&home, |entries| entries[3] = entry::blank(home.node, 3));
     let trail = home.open();
     until("the log is not replayed", async || (trail.replayed_entries() == Some(10)).then_some(())).await;
     assert!(!summary_file(&home).exists());

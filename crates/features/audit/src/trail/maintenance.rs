@@ -14,6 +14,7 @@ use crate::retention::enforce::{Files, Report, Round};
 use crate::store::catalog::Index;
 use crate::store::files::{Archived, Store, sync};
 use crate::store::usage::Owner;
+use crate::trail::MIN_INTENT_LIFETIME;
 use crate::trail::node::{RetentionLimits, TrailOptions};
 use crate::trail::scrub::Scrub;
 use crate::trail::shared::{TrailCore, error_line};
@@ -126,11 +127,15 @@ impl TrailCore {
                 "cannot rewrap the audit trail keys under the active barrier term"
             );
         }
+        self.choose_formats(&store);
         self.process_notes(&store, Instant::now());
         let archived = self.archive(&store);
         self.disk.set_archiving_blocked(archived.is_err() || self.needs_intents());
         if let Err(error) = archived {
             tracing::warn!(error = error_line(&error), "cannot archive audit records; they remain in the log");
+        }
+        if let Err(error) = store.update_dictionaries() {
+            tracing::warn!(%error, "cannot update the dictionaries of the audit log");
         }
         if let Err(error) = self.summarize_if_due(&store) {
             tracing::warn!(%error, "cannot summarize the audit log; the next start will take longer");
@@ -147,7 +152,7 @@ impl TrailCore {
     /// are not archived, because they may contain the intents of in-flight requests.
     fn archive(&self, store: &Store) -> io::Result<()> {
         let seen = self.maintenance.settled_index(store.next());
-        while store.log.state().bytes > self.options.log_bytes && !self.needs_intents() {
+        while store.uncompressed_log_bytes() > self.options.log_bytes && !self.needs_intents() {
             let first = store.first();
             let end = store.next();
             if !self.archive_some(store, seen.min(end - (end - first) / LOG_KEEP_DIVISOR))? {
@@ -184,7 +189,26 @@ impl TrailCore {
         self.archive_before(&store, store.next())
     }
 
-    pub(super) fn archive_before(&self, store: &Store, end: Index) -> io::Result<()> {
+    /// Starts a new log segment, and archives all earlier ones, which are then deleted. Returns false if their intents are
+    /// still needed.
+    pub(super) fn replace_segments(&self, store: &Store) -> io::Result<bool> {
+        store.log.roll()?;
+        sync(&store.log)?;
+        let end = store.next();
+        // Archiving drops intents.
+        std::thread::sleep(MIN_INTENT_LIFETIME);
+        if self.needs_intents() {
+            return Ok(false);
+        }
+        // The final records of those intents must be durable first.
+        self.flush_blocking()?;
+        self.archive_before(store, end)?;
+        // The log deletes its old segments after it has completed the previous sync.
+        sync(&store.log)?;
+        Ok(true)
+    }
+
+    fn archive_before(&self, store: &Store, end: Index) -> io::Result<()> {
         while self.archive_some(store, end)? {}
         sync(&store.log)
     }

@@ -3,6 +3,7 @@
 pub(crate) mod abandoned;
 pub(crate) mod before_rejoin;
 pub(crate) mod completeness;
+mod formats;
 mod former_members;
 mod gap_list;
 mod import;

@@ -169,6 +169,18 @@ impl NodeTrail {
         tasks::blocking(move || inner.summarize(&inner.store().unwrap())).await.unwrap().unwrap()
     }
 
+    /// Stores the dictionary that is due, and deletes unused ones.
+    #[cfg(test)]
+    pub(crate) fn update_dictionaries(&self) {
+        self.inner.store().unwrap().update_dictionaries().unwrap();
+    }
+
+    /// Returns the total size of the log's entries.
+    #[cfg(test)]
+    pub(crate) fn log_bytes(&self) -> u64 {
+        self.inner.store().unwrap().log.state().bytes
+    }
+
     /// Runs a whole pass of the scrub.
     #[cfg(test)]
     pub(crate) async fn scrub(&self) {
@@ -413,7 +425,8 @@ impl NodeTrail {
     pub(crate) fn log_has_intents(&self) -> bool {
         let store = self.inner.store().unwrap();
         let entries = store.log.read(store.first()..store.next(), usize::MAX).unwrap();
-        entries.iter().any(|entry| crate::store::intents::is_intent_entry(&entry.id))
+        let open = |entry| crate::store::entry::open(&store.terms.barrier, &store.dictionaries, entry).unwrap();
+        entries.iter().any(|entry| !open(entry).intents.is_empty())
     }
 
     pub fn archive_bytes(&self) -> u64 {

@@ -120,6 +120,7 @@ impl TrailCore {
         let (mut store, next) =
             Store::open(&self.dir, self.node, cluster, segment_bytes, &self.catalog, ReplayMode::AfterSummary)?;
         tracing::debug!(replayed_entries = store.replayed_entries, "opened the audit trail");
+        let _repeated_by_the_scrub = store.restore_dictionaries();
         let unfinished = std::mem::take(&mut store.unfinished);
         let has_lost_log = store.has_lost_log;
         // If the log was lost, the sequence numbers after the archive may have been used for records that peers still
@@ -129,9 +130,7 @@ impl TrailCore {
         if !head.begins_chain() {
             self.head_file.set(head);
         }
-        let appender = store.log.appender();
-        let terms = Arc::clone(&store.terms);
-        let rejected = self.committer.resume(appender, terms, head, next, unfinished);
+        let rejected = self.committer.resume(&store, head, next, unfinished);
         *self.opening.store.write() = Some(Arc::new(store));
         Ok((rejected + lost, has_lost_log))
     }

@@ -9,8 +9,7 @@ use std::time::{Duration, Instant};
 use storage::log::LogStore;
 use storage::repairs::{self, Component};
 
-use crate::store::files::{Store, sync};
-use crate::trail::MIN_INTENT_LIFETIME;
+use crate::store::files::Store;
 use crate::trail::shared::{TrailCore, error_line};
 use crate::unavailable::Unavailable;
 
@@ -50,25 +49,17 @@ impl Scrub {
 }
 
 impl TrailCore {
-    /// Checks the key file and the log.
+    /// Checks the key file, the dictionaries and the log.
     pub(super) fn scrub_log(&self, store: &Store) -> io::Result<()> {
         if store.terms.restore_file()? {
             repairs::record(Component::Audit, "rewrote the damaged key file of the audit trail");
         }
+        store.restore_dictionaries()?;
         let Err(damage) = store.log.verify() else { return Ok(()) };
-        store.log.roll()?;
-        sync(&store.log)?;
-        let end = store.next();
-        // Archiving drops intents. If some are still needed, the next pass tries again.
-        std::thread::sleep(MIN_INTENT_LIFETIME);
-        if self.needs_intents() {
+        if !self.replace_segments(store)? {
+            // The next pass tries again.
             return Ok(());
         }
-        // The final records of those intents must be durable first.
-        self.flush_blocking()?;
-        self.archive_before(store, end)?;
-        // The log deletes its old segments after it has completed the previous sync.
-        sync(&store.log)?;
         if store.log.verify().is_ok() {
             repairs::record(Component::Audit, format_args!("archived the damaged audit log: {}", error_line(&damage)));
         } else {

@@ -15,6 +15,7 @@ use crate::replication::copies::RecentParcels;
 use crate::store::catalog::Catalog;
 use crate::store::head_file::HeadFile;
 use crate::trail::completeness::Completeness;
+use crate::trail::formats::Formats;
 use crate::trail::maintenance::Maintenance;
 use crate::trail::node::TrailOptions;
 use crate::trail::open::Opening;
@@ -50,6 +51,7 @@ pub(super) struct TrailCore {
     pub(super) completeness: Completeness,
     pub(super) verifications: Verifications,
     pub(super) opening: Opening,
+    pub(super) formats: Formats,
     pub(super) maintenance: Maintenance,
     pub(super) disk: DiskState,
 }
@@ -76,6 +78,7 @@ impl TrailCore {
             completeness: Completeness::default(),
             verifications: Verifications::default(),
             opening: Opening::default(),
+            formats: Formats::default(),
             maintenance: Maintenance::default(),
             disk: DiskState::default(),
         }

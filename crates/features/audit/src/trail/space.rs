@@ -137,6 +137,7 @@ impl TrailCore {
         let log_limit = (free + store.log.state().bytes) / LOG_DIVISOR;
         self.disk.log_limit.store(log_limit, Ordering::Relaxed);
         let needed = self.needed_bytes(store) + self.disk.needed_by_node.load(Ordering::Relaxed);
+        store.log.leave_free(needed);
         let disk = Measurement { stored: files.bytes(), node, free, reserve, needed };
         *self.disk.size.lock() = Some(ArchiveSize { stored: disk.stored, fitting: disk.fitting() });
 
@@ -169,7 +170,7 @@ impl TrailCore {
         }
         let next_segment = if has_next_segment(&self.dir.join(LOG)) { 0 } else { self.options.segment_bytes };
         // An archive file is written before its records leave the log.
-        let is_due = store.log.state().bytes > self.options.log_bytes;
+        let is_due = store.uncompressed_log_bytes() > self.options.log_bytes;
         next_segment + if is_due { self.options.log_bytes } else { 0 }
     }
 

@@ -38,6 +38,9 @@ use crate::record::encode;
 use crate::replication::copies::CopiedRun;
 use crate::replication::recent_runs::RecentRuns;
 use crate::store::catalog::{Catalog, Index, Slot};
+use crate::store::compression::Compression;
+use crate::store::entry::Entries;
+use crate::store::files::Store;
 use crate::store::head_file::HeadFile;
 use crate::store::intents::{self, IntentPosition, OpenIntents, PendingIntents};
 use crate::store::keys::TrailKeys;
@@ -98,6 +101,7 @@ impl Batch {
 struct Tail {
     appender: Appender,
     terms: Arc<TrailKeys>,
+    compression: Arc<Compression>,
     /// This node's chain head and the next log index. Both advance when a batch completes.
     head: Head,
     next: Index,
@@ -230,16 +234,11 @@ impl Committer {
     }
 
     /// Resumes writing to a newly opened log. Returns the number of records rejected while it was unavailable.
-    pub(crate) fn resume(
-        &self,
-        appender: Appender,
-        terms: Arc<TrailKeys>,
-        head: Head,
-        next: Index,
-        unfinished: PendingIntents,
-    ) -> u64 {
+    pub(crate) fn resume(&self, store: &Store, head: Head, next: Index, unfinished: PendingIntents) -> u64 {
         let mut state = self.state.lock();
-        state.log = Ok(Tail { appender, terms, head, next });
+        let terms = Arc::clone(&store.terms);
+        let compression = Arc::clone(&store.compression);
+        state.log = Ok(Tail { appender: store.log.appender(), terms, compression, head, next });
         state.unfinished.extend(unfinished);
         std::mem::take(&mut state.refused)
     }
@@ -544,7 +543,7 @@ impl Committer {
     /// Submits the open batch to the log.
     fn send(self: &Arc<Self>, mut state: MutexGuard<'_, State>) {
         let began = Instant::now();
-        let Ok(Tail { appender, terms, mut head, mut next }) = state.log.as_ref().map(Tail::share) else {
+        let Ok(Tail { appender, terms, compression, mut head, next }) = state.log.as_ref().map(Tail::share) else {
             state.in_flight_batch = None;
             return;
         };
@@ -560,23 +559,24 @@ impl Committer {
         completer.mark_submitted();
         let own = Run::from_frames(self.node, restart.unwrap_or(head), &frames);
         head = own.last().map_or(head, |(_, after)| *after);
-        let mut entries = Vec::with_capacity(own.len() + copies.len() + 1);
-        let mut runs = Vec::with_capacity(entries.capacity());
+        let intents = intents::without_resolved(intents, ended);
+        let mut entries = Entries::new(&terms.barrier, &compression, self.node, next);
+        let mut runs = Vec::with_capacity(own.len() + copies.len());
         // Write the intents first, because on replay a final record resolves only an intent that precedes it.
-        for chunk in chunk_frames(&intents::without_resolved(intents, ended)).chain(chunk_frames(&witnessed)) {
-            entries.push(intents::entry(&terms.barrier, self.node, next, chunk));
-            next += 1;
+        for chunk in chunk_frames(&intents).chain(chunk_frames(&witnessed)) {
+            entries.add_intents(chunk);
         }
         for (run, after) in &own {
-            entries.push(run.entry(&terms.barrier, next));
-            runs.push((next, run.facts, *after));
-            next += 1;
+            runs.push((entries.add_run(run), run.facts, *after));
         }
         for copied in &copies {
-            entries.push(copied.entry(&terms.barrier, next));
-            runs.push((next, copied.facts(), copied.after()));
-            next += 1;
+            runs.push((
+                entries.add_sealed(|index| copied.entry(&terms.barrier, index)),
+                copied.facts(),
+                copied.after(),
+            ));
         }
+        let (entries, next) = entries.finish();
         let written = InFlightBatch { began, runs, own, head, next, completer };
         let committer = Arc::clone(self);
         appender.append(entries, Box::new(move |result| committer.on_batch_written(result, written)));
@@ -651,8 +651,14 @@ impl Committer {
 
 impl Tail {
     fn share(&self) -> Self {
-        let Self { appender, terms, head, next } = self;
-        Self { appender: appender.clone(), terms: Arc::clone(terms), head: *head, next: *next }
+        let Self { appender, terms, compression, head, next } = self;
+        Self {
+            appender: appender.clone(),
+            terms: Arc::clone(terms),
+            compression: Arc::clone(compression),
+            head: *head,
+            next: *next,
+        }
     }
 }
 

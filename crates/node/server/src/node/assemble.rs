@@ -73,6 +73,7 @@ async fn start_audit(node: &OpenedNode, sinks: Sinks) -> anyhow::Result<(Arc<Nod
     let _repeated_later = trail::anchoring::confirm(&trail, &replica.local_state().state).await;
     trail.record_evictions(&node.evictions);
     trail::follow_anchors(replica, &trail);
+    trail::follow_cluster_version(replica, &trail);
     custody.set_trail(trail.clone());
     replica.register_trail(Arc::new(PeerTrailSource { trail: trail.clone(), durable: config.audit.durable }));
     critical.spawn("audit replication", trail::replication::run(replica.clone(), trail.clone(), config.keys.clone()));

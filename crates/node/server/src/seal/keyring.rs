@@ -100,10 +100,14 @@ impl Custody {
         }
     }
 
-    /// Registers the audit trail, so that it is re-encrypted under new barrier key terms.
+    /// Registers the audit trail, so that it follows new barrier key terms and a downgrade.
     pub(crate) fn set_trail(&self, trail: Arc<NodeTrail>) {
         // A node has only one trail.
         let _first = self.trail.set(trail);
+    }
+
+    fn open_trail(&self) -> io::Result<&Arc<NodeTrail>> {
+        self.trail.get().ok_or_else(|| io::Error::other("the audit trail is not open yet"))
     }
 
     /// Registers the callback for transfers of the barrier key terms to a peer.
@@ -378,7 +382,11 @@ impl consensus::Custody for Custody {
     }
 
     fn reencrypt_other_files(&self) -> io::Result<Option<u32>> {
-        self.trail.get().ok_or_else(|| io::Error::other("the audit trail is not open yet"))?.rewrap_keys().map(Some)
+        self.open_trail()?.rewrap_keys().map(Some)
+    }
+
+    fn downgrade_other_files(&self) -> io::Result<()> {
+        self.open_trail()?.downgrade_files()
     }
 
     fn seal(&self) -> io::Result<()> {

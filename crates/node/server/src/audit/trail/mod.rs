@@ -15,7 +15,7 @@ use bytes::Bytes;
 use consensus::{Clock, Replica, TrailNote, TrailParcel, TrailSource};
 use futures_util::future::BoxFuture;
 use key_service::Barrier;
-use state::{State, TrailAnchor, TrailAnchors};
+use state::{Level, State, TrailAnchor, TrailAnchors};
 use storage::space::Reserve;
 use tasks::Supervisor;
 use types::{NodeId, TrailCopy, VerifyProgress, VerifyStep};
@@ -95,6 +95,12 @@ fn anchors_of(chain: &TrailAnchors) -> impl Iterator<Item = Anchor> {
 pub(crate) fn follow_anchors(replica: &Replica, trail: &NodeTrail) {
     let changes = replica.access_changes();
     trail.follow_anchors(move || anchors(&changes.current().state));
+}
+
+/// Lets the trail use the file formats that the cluster version allows.
+pub(crate) fn follow_cluster_version(replica: &Replica, trail: &NodeTrail) {
+    let changes = replica.access_changes();
+    trail.follow_cluster_version(move || changes.current().state.level() >= Level(8));
 }
 
 impl TrailSource for PeerTrailSource {
