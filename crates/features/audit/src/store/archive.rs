@@ -151,10 +151,9 @@ impl Archive {
                 let Ok(run) = open_block(barrier, facts, &read_at(&file, *offset, *length)?) else { return Ok(false) };
                 rebuilt.add(position, frames(run.frame_bytes()).map(message));
             }
-            let expected = rebuilt.bytes();
+            let (pairs, expected) = rebuilt.serialize();
             // Early releases indexed other attributes, so their indexes cannot be compared.
-            Ok(rebuilt.pairs() == known.index.pairs
-                && read_at(&file, known.index.offset, expected.len() as u64)? != expected)
+            Ok(pairs == known.index.pairs && read_at(&file, known.index.offset, expected.len() as u64)? != expected)
         };
         match check() {
             Err(error) if error.kind() == io::ErrorKind::InvalidData => Ok(true),
@@ -467,11 +466,11 @@ impl<'a> Writer<'a> {
             let Head { sequence, hash } = last.after();
             self.table.ends.push(pb::ChainEnd { node: node.0, sequence, hash: hash.to_vec() });
         }
-        let index = self.index.bytes();
+        let (pairs, index) = self.index.serialize();
         self.table.index_tags_offset = self.offset;
         self.write(&self.index.tags(&index))?;
         self.table.index_offset = self.offset;
-        self.table.index_pairs = self.index.pairs();
+        self.table.index_pairs = pairs;
         self.write(&index)?;
         let offset = self.offset;
         let table = std::mem::take(&mut self.table);

@@ -6,11 +6,11 @@
 //! Each page has a tag under the same key, so a lookup authenticates exactly what it reads. The indexes of 0.5.0 and
 //! earlier have no tags. A lookup checks only that their pages are well formed.
 
-use std::collections::{HashMap, HashSet};
 use std::fs::File;
 use std::io;
 
 use key_service::BulkSha256;
+use sha2::{Digest, Sha256};
 use storage::media::read_exact_at;
 
 use crate::store::index_terms::{self, AnyOf, Kind};
@@ -20,48 +20,50 @@ const PAIR_BYTES: usize = 16;
 /// Number of pairs that a lookup reads at a time.
 const PAGE_PAIRS: usize = 256;
 const TAG_BYTES: usize = 16;
+/// A block remembers up to `2^RECENT_BITS` terms, so that it need not hash them again.
+const RECENT_BITS: u32 = 12;
 
 #[derive(Debug)]
 pub(crate) struct Builder {
     key: [u8; KEY_BYTES],
     version: u32,
-    pairs: HashMap<u64, u64>,
+    /// Hashes and block masks. They are unordered, and a hash may occur more than once.
+    pairs: Vec<(u64, u64)>,
 }
 
 impl Builder {
-    pub(crate) fn new(key: [u8; KEY_BYTES], version: u32) -> Self {
-        Self { key, version, pairs: HashMap::new() }
+    pub(crate) const fn new(key: [u8; KEY_BYTES], version: u32) -> Self {
+        Self { key, version, pairs: Vec::new() }
     }
 
     pub(crate) fn add<'a>(&mut self, block: usize, messages: impl Iterator<Item = &'a [u8]>) {
-        // Hash each term only once. Most are the same as in the previous record, which also saves the lookup.
+        // Most terms are the same as in the previous record, and most others have occurred recently.
         let mut last = [None; Kind::MAX + 1];
-        let mut seen = HashSet::new();
+        let mut recent = vec![None; 1 << RECENT_BITS];
         for message in messages {
             index_terms::of_record(message, &mut |kind, value| {
-                let is_repeated = last[kind as usize].replace(value) == Some(value);
-                if !is_repeated && kind.is_in(self.version) && seen.insert((kind as u8, value)) {
-                    *self.pairs.entry(hash(&self.key, kind, value)).or_default() |= 1 << (block % 64);
+                if !kind.is_in(self.version) || last[kind as usize].replace(value) == Some(value) {
+                    return;
+                }
+                let term = (kind as u8, value);
+                if recent[recent_slot(kind, value)].replace(term) != Some(term) {
+                    self.pairs.push((hash(&self.key, kind, value), 1 << (block % 64)));
                 }
             });
         }
     }
 
-    /// Returns the number of (hash, block mask) pairs.
-    pub(crate) fn pairs(&self) -> u64 {
-        self.pairs.len() as u64
-    }
-
-    /// Serializes the pairs, sorted by hash.
-    pub(crate) fn bytes(&self) -> Vec<u8> {
-        let mut pairs: Vec<(u64, u64)> = self.pairs.iter().map(|(hash, blocks)| (*hash, *blocks)).collect();
-        pairs.sort_unstable();
-        let mut bytes = Vec::with_capacity(pairs.len() * PAIR_BYTES);
-        for (hash, blocks) in pairs {
+    /// Serializes one (hash, block mask) pair for each hash, in ascending order. Returns their number and the bytes.
+    pub(crate) fn serialize(&mut self) -> (u64, Vec<u8>) {
+        self.pairs.sort_unstable_by_key(|(hash, _)| *hash);
+        let mut bytes = Vec::with_capacity(self.pairs.len() * PAIR_BYTES);
+        for same_hash in self.pairs.chunk_by(|(one, _), (next, _)| one == next) {
+            let (hash, _) = same_hash[0];
+            let blocks = same_hash.iter().fold(0, |all, (_, blocks)| all | blocks);
             bytes.extend_from_slice(&hash.to_le_bytes());
             bytes.extend_from_slice(&blocks.to_le_bytes());
         }
-        bytes
+        ((bytes.len() / PAIR_BYTES) as u64, bytes)
     }
 
     /// Returns the tags of the pages in `bytes`.
@@ -164,12 +166,22 @@ fn tag(key: &[u8; KEY_BYTES], number: u64, page: &[u8]) -> [u8; TAG_BYTES] {
 }
 
 fn hash(key: &[u8; KEY_BYTES], kind: Kind, value: &[u8]) -> u64 {
-    let digest = BulkSha256::digest(&[key, &[kind as u8], value]);
+    let digest = Sha256::new().chain_update(key).chain_update([kind as u8]).chain_update(value).finalize();
     digest.first_chunk().map_or(0, |first| u64::from_le_bytes(*first))
+}
+
+/// Callers can choose names that share a slot, but the only effect is that each occurrence is hashed.
+fn recent_slot(kind: Kind, value: &[u8]) -> usize {
+    let mix = |hash: u64, word: u64| (hash.rotate_left(29) ^ word).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    let (words, rest) = value.as_chunks();
+    let last_word = rest.iter().fold(kind as u64, |word, byte| word << 8 | u64::from(*byte));
+    let hash = words.iter().map(|word| u64::from_le_bytes(*word)).chain([last_word]).fold(0, mix);
+    usize::try_from(hash >> (u64::BITS - RECENT_BITS)).unwrap_or_default()
 }
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
     use std::io::Write;
     use std::os::unix::fs::FileExt;
 
@@ -179,24 +191,52 @@ mod tests {
     use crate::fixtures::{encoded, full, read};
     use crate::query::{Attribute, Search};
 
-    fn write(builder: &Builder, file: &mut File) -> Index {
-        let bytes = builder.bytes();
+    fn write(mut builder: Builder, file: &mut File) -> Index {
+        let (pairs, bytes) = builder.serialize();
         file.write_all(&[b"before", &bytes[..], &builder.tags(&bytes)].concat()).unwrap();
         let tags_offset = Some(6 + bytes.len() as u64);
-        Index { key: builder.key, offset: 6, tags_offset, pairs: builder.pairs(), version: builder.version }
+        Index { key: builder.key, offset: 6, tags_offset, pairs, version: builder.version }
+    }
+
+    #[test]
+    fn index_has_one_pair_for_each_term() {
+        let key = [7; KEY_BYTES];
+        let mut builder = Builder::new(key, index_terms::VERSION);
+        let mut expected: BTreeMap<u64, u64> = BTreeMap::new();
+        for block in 0..3 {
+            // Names repeat within and across blocks, and are numerous enough to share slots.
+            let record = |number: usize| {
+                let mut record = full();
+                let name = format!("prod/{}/{}", number % 7, block * 100 + number % 280);
+                record.actor.name = Some(name.clone());
+                record.resources[0].name = Some(name);
+                encoded(&record)
+            };
+            let messages: Vec<_> = (0..600).map(record).collect();
+            builder.add(block, messages.iter().map(Vec::as_slice));
+            for message in &messages {
+                index_terms::of_record(message, &mut |kind, value| {
+                    let digest = BulkSha256::digest(&[&key, &[kind as u8], value]);
+                    *expected.entry(u64::from_le_bytes(*digest.first_chunk().unwrap())).or_default() |= 1 << block;
+                });
+            }
+        }
+
+        let bytes = expected.iter().flat_map(|(hash, blocks)| [hash, blocks]).flat_map(|word| word.to_le_bytes());
+        assert_eq!(builder.serialize(), (expected.len() as u64, bytes.collect()));
     }
 
     #[test]
     fn index_without_tags_is_used_unless_it_is_malformed() {
         let mut file = tempfile::tempfile().unwrap();
-        let index = Index { tags_offset: None, ..write(&three_blocks(1), &mut file) };
+        let index = Index { tags_offset: None, ..write(three_blocks(1), &mut file) };
         let bob = [vec![(Kind::Username, b"bob".to_vec())]];
         assert_eq!(index.blocks_with(&file, &bob).unwrap(), 0b010);
         file.write_all_at(&[0; PAIR_BYTES], index.offset).unwrap();
         assert_eq!(index.blocks_with(&file, &bob).unwrap_err().kind(), io::ErrorKind::InvalidData);
     }
 
-    fn lookup(builder: &Builder) -> impl Fn(&[Attribute]) -> u64 + use<> {
+    fn lookup(builder: Builder) -> impl Fn(&[Attribute]) -> u64 {
         let mut file = tempfile::tempfile().unwrap();
         let index = write(builder, &mut file);
         move |attributes: &[Attribute]| {
@@ -221,7 +261,7 @@ mod tests {
 
     #[test]
     fn old_index_excludes_nothing_by_newer_attributes() {
-        let [old, new] = [0, index_terms::VERSION].map(|version| lookup(&three_blocks(version)));
+        let [old, new] = [0, index_terms::VERSION].map(|version| lookup(three_blocks(version)));
         let text = str::to_owned;
         for (attribute, blocks) in [
             (Attribute::Subject(text("subject")), 0b100),
@@ -273,7 +313,7 @@ mod tests {
                     builder.add(block, std::iter::once(encoded(record).as_slice()));
                 }
                 let mut file = tempfile::tempfile().unwrap();
-                let index = write(&builder, &mut file);
+                let index = write(builder, &mut file);
                 let found = index.blocks_with(&file, &index_terms::of_search(&search)).unwrap();
                 assert_eq!(found, expected, "{prefix} in version {version}");
             }
@@ -285,9 +325,9 @@ mod tests {
         let mut builder = Builder::new([7; KEY_BYTES], 0);
         builder.pairs.extend((0..1_000).flat_map(|skew| [(skew, 1), (u64::MAX - skew, 1)]));
         for number in (0..2_000_u64).step_by(2) {
-            builder.pairs.insert(hash(&builder.key, Kind::Username, number.to_string().as_bytes()), number);
+            builder.pairs.push((hash(&builder.key, Kind::Username, number.to_string().as_bytes()), number));
         }
-        let blocks_with = lookup(&builder);
+        let blocks_with = lookup(builder);
         for number in 0..2_000_u64 {
             let expected = if number.is_multiple_of(2) { number } else { 0 };
             assert_eq!(blocks_with(&[Attribute::Username(number.to_string())]), expected);
@@ -296,7 +336,7 @@ mod tests {
 
     #[test]
     fn index_finds_blocks_by_every_attribute() {
-        let blocks_with = lookup(&three_blocks(index_terms::VERSION));
+        let blocks_with = lookup(three_blocks(index_terms::VERSION));
         let text = str::to_owned;
         for (attributes, blocks) in [
             (vec![], u64::MAX),
