@@ -13,6 +13,8 @@ const MAX_KEY_BYTES: usize = 1_024;
 const SHORT_NAME_BYTES: usize = 12;
 /// Less than a key, and more than the name of an ordinary secret with its suffix.
 const SHORT_ARN_NAME_BYTES: usize = 39;
+/// Shorter than a key file or an unseal share, the only credentials that need no capital letter.
+const LOWERCASE_NAME_BYTES: usize = 63;
 /// How much of a text identifies it in a message that has cut it off.
 const HEAD_BYTES: usize = 24;
 
@@ -170,7 +172,7 @@ fn each_name_in(field: &str, value: &mut Value, visit: &mut dyn FnMut(&mut Strin
     }
 }
 
-/// Returns the end of a name or an ARN, if it looks confidential. Every request asks, so short names are not analyzed.
+/// Returns the end of a name or an ARN, if it looks confidential. Every request asks, so ordinary names are not analyzed.
 fn confidential_part(text: &str) -> Option<&str> {
     let (name, short_bytes) = match text.strip_prefix("arn:") {
         Some(rest) => {
@@ -180,7 +182,13 @@ fn confidential_part(text: &str) -> Option<&str> {
         None => (text, SHORT_NAME_BYTES),
     };
     let is_plain = name.len() <= short_bytes && !name.bytes().any(|byte| matches!(byte, b'\n' | b'{' | b'@'));
-    (!is_plain && redact::is_confidential(name)).then_some(name)
+    (!is_plain && !is_lowercase_name(name) && redact::is_confidential(name)).then_some(name)
+}
+
+/// Recognizes most names in one pass. [`redact::is_confidential`] is false for all that this accepts.
+fn is_lowercase_name(name: &str) -> bool {
+    name.len() <= LOWERCASE_NAME_BYTES
+        && name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'/' | b'-' | b'_' | b'.'))
 }
 
 fn conceal_name(text: &mut String) {
@@ -201,6 +209,24 @@ pub(super) fn is_generated_key_id(id: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn lowercase_shortcut_skips_nothing_confidential() {
+        let starts = ["", "prod/", "cks", "cj1.", "hvs.", "a/ghp_", "sk_live_", "xoxb-", "eyJ", "a://b:c@", "{\"a\":"];
+        let mut skipped = 0;
+        for start in starts {
+            for body in ["0f", "z9", "a-b_c.d/", "aB", "a\n"] {
+                for length in 0..100 {
+                    let name: String = start.chars().chain(body.chars().cycle().take(length)).collect();
+                    if is_lowercase_name(&name) {
+                        assert!(!redact::is_confidential(&name), "{name}");
+                        skipped += 1;
+                    }
+                }
+            }
+        }
+        assert!(skipped > 1_000, "{skipped}");
+    }
 
     #[test]
     fn only_the_length_of_a_long_blob_is_recorded() {
