@@ -33,6 +33,7 @@ use crate::secrets::provenance::PastRotations;
 use crate::secrets::replication::Replicas;
 use crate::secrets::resource_policy::ResourcePolicy;
 use crate::secrets::secret::{Secret, SecretUid};
+use crate::store::stored_bytes::SecretBytes;
 use crate::store::table::Table;
 
 /// Indexes of the secrets in one account and region.
@@ -74,6 +75,8 @@ pub struct State {
     /// `None` until the regions are recorded or a setting is stored.
     pub(crate) settings: Option<Arc<Settings>>,
     pub(crate) secrets: OrdMap<SecretUid, Arc<Secret>>,
+    /// Must be updated with every change to `secrets`.
+    pub(crate) secret_bytes: SecretBytes,
     /// Resource policies, including tombstones of deleted ones.
     pub(crate) policies: Table<ResourcePolicy>,
     pub(crate) replicas: Replicas,
@@ -122,7 +125,9 @@ impl State {
 
     /// Returns the secret or replica with this UID.
     pub fn secret(&self, uid: SecretUid) -> Option<&Arc<Secret>> {
-        self.secrets.get(&uid).or_else(|| self.replicas.shown.get(&uid))
+        self.secrets
+            .get(&uid)
+            .or_else(|| self.replicas.shown.get(&uid))
     }
 
     /// Returns the secret with exactly this name, even if it is scheduled for deletion.
@@ -133,14 +138,19 @@ impl State {
 
     /// Returns the secret with exactly this ARN, including the suffix, even if it is scheduled for deletion.
     pub fn secret_by_arn(&self, arn: &SecretArn) -> Option<&Arc<Secret>> {
-        self.arns.candidates(arn).filter_map(|uid| self.secret(uid)).find(|secret| secret.arn == *arn)
+        self.arns
+            .candidates(arn)
+            .filter_map(|uid| self.secret(uid))
+            .find(|secret| secret.arn == *arn)
     }
 
     /// Resolves `id` for a request made in `namespace`.
     pub fn find(&self, namespace: &Namespace, id: &SecretId) -> Option<&Arc<Secret>> {
         match id {
             SecretId::Name(name) => self.secret_named(namespace, name),
-            SecretId::Arn(arn) => self.secret_by_arn(arn).filter(|secret| secret.namespace == *namespace),
+            SecretId::Arn(arn) => self
+                .secret_by_arn(arn)
+                .filter(|secret| secret.namespace == *namespace),
             SecretId::Unresolvable => None,
         }
     }
@@ -162,7 +172,9 @@ impl State {
 
     /// Returns the secrets whose recovery windows end at or before `at`, earliest first.
     pub fn due(&self, at: Timestamp) -> impl Iterator<Item = SecretUid> {
-        self.scheduled.range(..=(at, SecretUid(u64::MAX))).map(|(_, uid)| *uid)
+        self.scheduled
+            .range(..=(at, SecretUid(u64::MAX)))
+            .map(|(_, uid)| *uid)
     }
 
     /// Returns the results of recent proposals.
@@ -193,6 +205,7 @@ impl State {
             keyring: _,
             quotas: _,
             secrets: _,
+            secret_bytes: _,
             replicas: _,
             changes: _,
             rotations: _,
@@ -213,7 +226,10 @@ impl State {
             past_rotations: _,
         } = self;
         is_same(cluster.as_ref(), earlier.cluster.as_ref())
-            && is_same(client_authorities.as_ref(), earlier.client_authorities.as_ref())
+            && is_same(
+                client_authorities.as_ref(),
+                earlier.client_authorities.as_ref(),
+            )
             && is_same(settings.as_ref(), earlier.settings.as_ref())
             && self.legacy_read_only() == earlier.legacy_read_only()
             && self.token_revocation() == earlier.token_revocation()
@@ -226,13 +242,16 @@ impl State {
 
     /// Returns the index's own copy of `namespace` if it has one, so that all its secrets share the region's name.
     pub(crate) fn shared_namespace(&self, namespace: Namespace) -> Namespace {
-        self.namespaces.get_key_value(&namespace).map_or(namespace, |(known, _)| known.clone())
+        self.namespaces
+            .get_key_value(&namespace)
+            .map_or(namespace, |(known, _)| known.clone())
     }
 
     /// Inserts a secret into the map and all indexes. Its UID, name and ARN must be unused.
     pub(crate) fn insert_secret(&mut self, secret: Arc<Secret>) {
         self.add_to_lookups(&secret);
         self.add_to_schedules(&secret);
+        self.secret_bytes.add(&secret);
         self.secrets.insert(secret.uid, secret);
     }
 
@@ -254,7 +273,9 @@ impl State {
     pub(crate) fn remove_from_lookups(&mut self, secret: &Secret) {
         self.end_stretch(secret);
         self.arns.remove(&secret.arn, secret.uid);
-        let Some(index) = self.namespaces.get_mut(&secret.namespace) else { return };
+        let Some(index) = self.namespaces.get_mut(&secret.namespace) else {
+            return;
+        };
         index.by_name.remove(&secret.name);
         index.by_creation.remove(&secret.uid);
         if index.by_name.is_empty() {
@@ -267,6 +288,10 @@ impl State {
         self.track_usage_change(&secret);
         let secret = Arc::new(secret);
         let before = self.secrets.insert(secret.uid, secret.clone());
+        match &before {
+            Some(before) => self.secret_bytes.replace(before, &secret),
+            None => self.secret_bytes.add(&secret),
+        }
         self.refresh_replicas(&secret);
         self.update_rotation_index(&secret);
         if let Some(before) = before.filter(|before| before.deletion != secret.deletion) {
@@ -288,13 +313,20 @@ impl State {
     }
 
     /// Copies a primary's dependent records to a promoted replica.
-    pub(crate) fn copy_dependent_records(&mut self, index: u64, primary: &Secret, promoted: SecretUid) {
+    pub(crate) fn copy_dependent_records(
+        &mut self,
+        index: u64,
+        primary: &Secret,
+        promoted: SecretUid,
+    ) {
         self.copy_policy(index, primary, promoted);
     }
 
     /// Removes a secret and its dependent records from the map and all indexes, freeing its name.
     pub(crate) fn purge(&mut self, secret: &Secret) {
-        self.secrets.remove(&secret.uid);
+        if let Some(removed) = self.secrets.remove(&secret.uid) {
+            self.secret_bytes.remove(&removed);
+        }
         self.remove_rotation_state(secret.uid);
         self.drop_policy(secret.uid);
         self.unschedule(secret);

@@ -134,6 +134,7 @@ impl StateBuilder {
         self.state.check_secret_invariants(&secret)?;
         self.wrapped.extend(secret.has_region_wraps().then_some(secret.uid));
         self.state.add_to_schedules(&secret);
+        self.state.secret_bytes.add(&secret);
         self.complete.push(secret);
         Ok(())
     }

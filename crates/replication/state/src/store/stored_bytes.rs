@@ -1,7 +1,7 @@
 //! Counts the bytes that a state stores, in total and for each account.
 //!
 //! The count is a function of the records alone, so it is the same on every node, and after a restart or a restore. It
-//! is not part of the state, and `apply` does not depend on it: a release may change the sizes without a new level.
+//! is not stored, and no outcome depends on it: a release may change the sizes without a new level.
 //!
 //! A record counts as its contents plus an allowance for allocations and index entries, so that the count approximates
 //! memory use even if the records are tiny. The cluster's bookkeeping, such as tombstones, does not count: nobody can
@@ -50,16 +50,13 @@ impl StoredBytes {
     #[must_use]
     pub fn advance(&self, state: &State, encoded_len: EncodedLen) -> Self {
         let mut next = Self { state: state.clone(), total: self.total, accounts: self.accounts.clone() };
-        for item in self.state.secrets.diff(&state.secrets) {
-            let (secret, added, removed) = match item {
-                DiffItem::Add(_, new) => (new, secret_with_versions(new), 0),
-                DiffItem::Remove(_, old) => (old, 0, secret_with_versions(old)),
-                DiffItem::Update { old: (_, old), new: (_, new) } => {
-                    let (added, removed) = changed_versions(old, new);
-                    (new, secret_size(new) + added, secret_size(old) + removed)
-                }
+        for item in self.state.secret_bytes.0.diff(&state.secret_bytes.0) {
+            let (account, added, removed) = match item {
+                DiffItem::Add(account, new) => (account, *new, 0),
+                DiffItem::Remove(account, old) => (account, 0, *old),
+                DiffItem::Update { old: (_, old), new: (account, new) } => (account, *new, *old),
             };
-            next.adjust(Payer::Data(secret.namespace.account), added, removed);
+            next.adjust(Payer::Data(*account), added, removed);
         }
         // Proposal results do not count, and every command adds one.
         for kind in RecordKind::all().filter(|kind| *kind != RecordKind::Proposal) {
@@ -101,6 +98,36 @@ impl StoredBytes {
         }
         if bytes.total == 0 {
             self.accounts.remove(&account);
+        }
+    }
+}
+
+/// The size of each account's secrets and their versions.
+///
+/// The state keeps this running total, because a secret is in the CPU cache when it changes, and no longer when two
+/// states are compared.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct SecretBytes(OrdMap<AccountId, usize>);
+
+impl SecretBytes {
+    pub(crate) fn add(&mut self, secret: &Secret) {
+        self.adjust(secret.namespace.account, secret_with_versions(secret), 0);
+    }
+
+    pub(crate) fn remove(&mut self, secret: &Secret) {
+        self.adjust(secret.namespace.account, 0, secret_with_versions(secret));
+    }
+
+    pub(crate) fn replace(&mut self, old: &Secret, new: &Secret) {
+        let (added, removed) = changed_versions(old, new);
+        self.adjust(new.namespace.account, secret_size(new) + added, secret_size(old) + removed);
+    }
+
+    fn adjust(&mut self, account: AccountId, added: usize, removed: usize) {
+        let bytes = self.0.entry(account).or_default();
+        *bytes = (*bytes + added).saturating_sub(removed);
+        if *bytes == 0 {
+            self.0.remove(&account);
         }
     }
 }
