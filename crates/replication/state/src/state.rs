@@ -125,32 +125,28 @@ impl State {
 
     /// Returns the secret or replica with this UID.
     pub fn secret(&self, uid: SecretUid) -> Option<&Arc<Secret>> {
-        self.secrets
-            .get(&uid)
-            .or_else(|| self.replicas.shown.get(&uid))
+        self.secrets.get(&uid).or_else(|| self.replicas.shown.get(&uid))
     }
 
     /// Returns the secret with exactly this name, even if it is scheduled for deletion.
     pub fn secret_named(&self, namespace: &Namespace, name: &SecretName) -> Option<&Arc<Secret>> {
-        let uid = self.namespaces.get(namespace)?.by_name.get(name)?;
-        self.secret(*uid)
+        // Each comparison in the ordered index follows a pointer, which usually misses the CPU cache.
+        let guess = self.arns.guess_by_name(namespace, name).and_then(|uid| self.secret(uid));
+        guess
+            .filter(|secret| secret.name == *name && secret.namespace == *namespace)
+            .or_else(|| self.secret(*self.namespaces.get(namespace)?.by_name.get(name)?))
     }
 
     /// Returns the secret with exactly this ARN, including the suffix, even if it is scheduled for deletion.
     pub fn secret_by_arn(&self, arn: &SecretArn) -> Option<&Arc<Secret>> {
-        self.arns
-            .candidates(arn)
-            .filter_map(|uid| self.secret(uid))
-            .find(|secret| secret.arn == *arn)
+        self.arns.candidates(arn).filter_map(|uid| self.secret(uid)).find(|secret| secret.arn == *arn)
     }
 
     /// Resolves `id` for a request made in `namespace`.
     pub fn find(&self, namespace: &Namespace, id: &SecretId) -> Option<&Arc<Secret>> {
         match id {
             SecretId::Name(name) => self.secret_named(namespace, name),
-            SecretId::Arn(arn) => self
-                .secret_by_arn(arn)
-                .filter(|secret| secret.namespace == *namespace),
+            SecretId::Arn(arn) => self.secret_by_arn(arn).filter(|secret| secret.namespace == *namespace),
             SecretId::Unresolvable => None,
         }
     }
@@ -172,9 +168,7 @@ impl State {
 
     /// Returns the secrets whose recovery windows end at or before `at`, earliest first.
     pub fn due(&self, at: Timestamp) -> impl Iterator<Item = SecretUid> {
-        self.scheduled
-            .range(..=(at, SecretUid(u64::MAX)))
-            .map(|(_, uid)| *uid)
+        self.scheduled.range(..=(at, SecretUid(u64::MAX))).map(|(_, uid)| *uid)
     }
 
     /// Returns the results of recent proposals.
@@ -226,10 +220,7 @@ impl State {
             past_rotations: _,
         } = self;
         is_same(cluster.as_ref(), earlier.cluster.as_ref())
-            && is_same(
-                client_authorities.as_ref(),
-                earlier.client_authorities.as_ref(),
-            )
+            && is_same(client_authorities.as_ref(), earlier.client_authorities.as_ref())
             && is_same(settings.as_ref(), earlier.settings.as_ref())
             && self.legacy_read_only() == earlier.legacy_read_only()
             && self.token_revocation() == earlier.token_revocation()
@@ -242,9 +233,7 @@ impl State {
 
     /// Returns the index's own copy of `namespace` if it has one, so that all its secrets share the region's name.
     pub(crate) fn shared_namespace(&self, namespace: Namespace) -> Namespace {
-        self.namespaces
-            .get_key_value(&namespace)
-            .map_or(namespace, |(known, _)| known.clone())
+        self.namespaces.get_key_value(&namespace).map_or(namespace, |(known, _)| known.clone())
     }
 
     /// Inserts a secret into the map and all indexes. Its UID, name and ARN must be unused.
@@ -273,9 +262,7 @@ impl State {
     pub(crate) fn remove_from_lookups(&mut self, secret: &Secret) {
         self.end_stretch(secret);
         self.arns.remove(&secret.arn, secret.uid);
-        let Some(index) = self.namespaces.get_mut(&secret.namespace) else {
-            return;
-        };
+        let Some(index) = self.namespaces.get_mut(&secret.namespace) else { return };
         index.by_name.remove(&secret.name);
         index.by_creation.remove(&secret.uid);
         if index.by_name.is_empty() {
@@ -313,12 +300,7 @@ impl State {
     }
 
     /// Copies a primary's dependent records to a promoted replica.
-    pub(crate) fn copy_dependent_records(
-        &mut self,
-        index: u64,
-        primary: &Secret,
-        promoted: SecretUid,
-    ) {
+    pub(crate) fn copy_dependent_records(&mut self, index: u64, primary: &Secret, promoted: SecretUid) {
         self.copy_policy(index, primary, promoted);
     }
 

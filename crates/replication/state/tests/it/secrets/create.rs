@@ -44,6 +44,20 @@ fn lookup_needs_uid_name_or_full_arn() {
 }
 
 #[test]
+fn names_with_the_same_hash_are_told_apart() {
+    let mut node = Node::new();
+    for (text, suffix) in [("a", "000001"), ("b", "000002")] {
+        let mut command = node.create_command(text, "1", Some("v"));
+        // The hash comes from the ARN, so this has the effect of a collision.
+        command.arn = SecretArn::new(&namespace(), &name("c"), suffix);
+        node.run(Command::CreateSecret(command)).unwrap();
+    }
+
+    let suffix_of = |text| node.state.secret_named(&namespace(), &name(text)).map(|secret| secret.arn.suffix());
+    assert_eq!(["a", "b", "c"].map(suffix_of), [Some("000001"), Some("000002"), None]);
+}
+
+#[test]
 fn name_is_unique_in_namespace() {
     let mut node = Node::new();
     node.create("a", "1", Some("v")).unwrap();
