@@ -13,6 +13,9 @@ use super::{LoadedCheckpoint, StateStore, StateStoreError};
 use crate::head::Head;
 use crate::log::LogId;
 
+/// Cluster versions whose checkpoints are plain and compressed.
+pub(crate) const LEVELS: [Level; 2] = [Level::FIRST, Level::NEWEST];
+
 /// A location where a store can be opened repeatedly.
 pub trait StateStoreFixture {
     type Store: StateStore;
@@ -27,11 +30,13 @@ pub trait StateStoreFixture {
 /// If the store violates its contract.
 pub fn check_all<P: StateStoreFixture>(fresh: impl Fn() -> P) {
     new_store_has_no_checkpoint(&fresh());
-    checkpoint_survives_reopen(&fresh());
-    reopened_store_accepts_checkpoints(&fresh());
-    checkpoint_replaces_all_records(&fresh());
-    empty_checkpoint_advances_head(&fresh());
-    rewrite_preserves_state(&fresh());
+    for level in LEVELS {
+        checkpoint_survives_reopen(&fresh(), level);
+        reopened_store_accepts_checkpoints(&fresh(), level);
+        checkpoint_replaces_all_records(&fresh(), level);
+        empty_checkpoint_advances_head(&fresh(), level);
+        rewrite_preserves_state(&fresh(), level);
+    }
 }
 
 fn new_store_has_no_checkpoint(fixture: &impl StateStoreFixture) {
@@ -41,8 +46,8 @@ fn new_store_has_no_checkpoint(fixture: &impl StateStoreFixture) {
     }
 }
 
-fn checkpoint_survives_reopen(fixture: &impl StateStoreFixture) {
-    let mut history = History::new(1);
+fn checkpoint_survives_reopen(fixture: &impl StateStoreFixture, level: Level) {
+    let mut history = History::at_level(1, level);
     let (store, _) = fixture.open().expect("a new store opens");
     store.checkpoint(&history.run(50), history.head()).expect("the checkpoint is written");
     drop(store);
@@ -50,8 +55,8 @@ fn checkpoint_survives_reopen(fixture: &impl StateStoreFixture) {
     expect_loaded(fixture, &history);
 }
 
-fn rewrite_preserves_state(fixture: &impl StateStoreFixture) {
-    let mut history = History::new(9);
+fn rewrite_preserves_state(fixture: &impl StateStoreFixture, level: Level) {
+    let mut history = History::at_level(9, level);
     let (store, _) = fixture.open().expect("a new store opens");
     store.checkpoint(&history.run(50), history.head()).expect("the checkpoint is written");
     store.checkpoint(&history.state, history.head()).expect("the checkpoint is rewritten");
@@ -61,8 +66,8 @@ fn rewrite_preserves_state(fixture: &impl StateStoreFixture) {
     expect_loaded(fixture, &history);
 }
 
-fn reopened_store_accepts_checkpoints(fixture: &impl StateStoreFixture) {
-    let mut history = History::new(3);
+fn reopened_store_accepts_checkpoints(fixture: &impl StateStoreFixture, level: Level) {
+    let mut history = History::at_level(3, level);
     for _ in 0..5 {
         let (store, _) = fixture.open().expect("the store opens");
         history.run(40);
@@ -72,9 +77,9 @@ fn reopened_store_accepts_checkpoints(fixture: &impl StateStoreFixture) {
     }
 }
 
-fn checkpoint_replaces_all_records(fixture: &impl StateStoreFixture) {
-    let mut old = History::new(4);
-    let mut new = History::new(5);
+fn checkpoint_replaces_all_records(fixture: &impl StateStoreFixture, level: Level) {
+    let mut old = History::at_level(4, level);
+    let mut new = History::at_level(5, level);
     let (store, _) = fixture.open().expect("a new store opens");
     store.checkpoint(&old.run(50), old.head()).expect("the checkpoint is written");
     store.checkpoint(&new.run(60), new.head()).expect("the checkpoint is written");
@@ -82,8 +87,8 @@ fn checkpoint_replaces_all_records(fixture: &impl StateStoreFixture) {
     expect_loaded(fixture, &new);
 }
 
-fn empty_checkpoint_advances_head(fixture: &impl StateStoreFixture) {
-    let mut history = History::new(6);
+fn empty_checkpoint_advances_head(fixture: &impl StateStoreFixture, level: Level) {
+    let mut history = History::at_level(6, level);
     let (store, _) = fixture.open().expect("a new store opens");
     let state = history.run(10);
     store.checkpoint(&state, history.head()).expect("the checkpoint is written");
@@ -110,20 +115,27 @@ const STEP_MS: u64 = 20_000;
 pub(crate) struct History {
     pub(crate) state: State,
     pub(crate) index: u64,
+    level: Level,
     seed: u64,
     draws: u64,
     secrets: Vec<SecretArn>,
 }
 
 impl History {
+    #[cfg(test)]
     pub(crate) fn new(seed: u64) -> Self {
-        Self { state: State::default(), index: 0, seed, draws: seed, secrets: Vec::new() }
+        Self::at_level(seed, Level::FIRST)
+    }
+
+    pub(crate) fn at_level(seed: u64, level: Level) -> Self {
+        Self { state: State::default(), index: 0, level, seed, draws: seed, secrets: Vec::new() }
     }
 
     /// Applies the given number of additional commands and returns the resulting state.
     pub(crate) fn run(&mut self, commands: usize) -> State {
         for _ in 0..commands {
-            let command = if self.index == 0 { Command::Bootstrap(bootstrap()) } else { self.random_command() };
+            let command =
+                if self.index == 0 { Command::Bootstrap(bootstrap(self.level)) } else { self.random_command() };
             self.apply(command);
         }
         self.state.clone()
@@ -142,7 +154,7 @@ impl History {
         }
     }
 
-    fn apply(&mut self, command: Command) {
+    pub(crate) fn apply(&mut self, command: Command) {
         let decided_at = self.index;
         self.index += 1;
         let envelope = Envelope {
@@ -242,7 +254,7 @@ fn namespace() -> Namespace {
     Namespace { account: account(), region: Region::parse("us-east-1").expect("a region") }
 }
 
-fn bootstrap() -> Bootstrap {
+fn bootstrap(level: Level) -> Bootstrap {
     Bootstrap {
         account: account(),
         access_key_id: AccessKeyId::parse("AKIACANARY").expect("an access key id"),
@@ -251,6 +263,6 @@ fn bootstrap() -> Bootstrap {
         idempotency_key: b"sealed idempotency key".as_slice().into(),
         default_key: KeyId([1; 16]),
         default_key_material: b"sealed material".as_slice().into(),
-        level: Level::FIRST,
+        level,
     }
 }

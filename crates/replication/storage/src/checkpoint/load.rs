@@ -20,15 +20,19 @@ use std::{iter, panic, thread};
 use key_service::{Barrier, SealedKind, record_term};
 use sled::IVec;
 use state::{Record, RecordKey, State, StateBuilder};
+use zstd::bulk::Decompressor;
 
+use super::compression::decompress;
 use super::engine::Engine;
 use super::merge::{Pack, merge};
 use super::pack_key::{HEAD, KeyRange, PackKey, PackSetDigest, pack_range, unused_ranges};
 use super::{Damage, StateStoreError};
 use crate::codec::{CheckpointHead, PackEntry, decode_head, decode_pack};
 
-/// Bytes of packs that are decrypted and decoded as one unit of work.
+/// Stored bytes of packs that are decrypted and decoded as one unit of work.
 pub(super) const CHUNK_BYTES: usize = 128 << 10;
+/// The most packs in a unit of work, which bounds its size when they compress well.
+const CHUNK_PACKS: usize = 16;
 /// Capacity of each decoder's input and output queue.
 const QUEUE_CHUNKS: usize = 2;
 const MAX_DECODERS: usize = 8;
@@ -41,6 +45,15 @@ struct SealedPack {
     sealed: IVec,
 }
 
+/// What the packs of a checkpoint hold.
+pub(super) struct LoadedPacks {
+    pub(super) state: State,
+    /// The oldest barrier key term that encrypts any pack, or `u32::MAX` if there are none.
+    pub(super) oldest_term: u32,
+    /// The bytes that compression has saved.
+    pub(super) saved_bytes: u64,
+}
+
 /// Returns the head and the barrier key term that encrypts it.
 pub(super) fn read_head(engine: &mut Engine, barrier: &Barrier) -> Result<(CheckpointHead, u32), StateStoreError> {
     let sealed = engine.get(HEAD)?.ok_or(Damage::NoHead)?;
@@ -49,13 +62,12 @@ pub(super) fn read_head(engine: &mut Engine, barrier: &Barrier) -> Result<(Check
     Ok((head, record_term(&sealed).unwrap_or(0)))
 }
 
-/// Builds the state from the packs of the current checkpoint. Also returns the oldest barrier key term used to encrypt
-/// any pack, or `u32::MAX` if there are no packs.
+/// Builds the state from the packs of the current checkpoint.
 pub(super) fn load(
     engine: &mut Engine,
     barrier: &Barrier,
     head: &CheckpointHead,
-) -> Result<(State, u32), StateStoreError> {
+) -> Result<LoadedPacks, StateStoreError> {
     for keys in unused_ranges() {
         if let Some((key, _)) = engine.first(keys)? {
             return Err(Damage::StrayKey(key.len()).into());
@@ -71,13 +83,16 @@ pub(super) fn load(
             to_decoders.push(to_decoder);
             from_decoders.push(decoded);
             // The thread exits when its input ends or the builder has stopped.
-            scope.spawn(move || sealed.into_iter().try_for_each(|chunk| to_builder.send(decode(barrier, chunk))));
+            scope.spawn(move || {
+                let mut decompressor = Decompressor::default();
+                sealed.into_iter().try_for_each(|chunk| to_builder.send(decode(barrier, &mut decompressor, chunk)))
+            });
         }
         let reader = scope.spawn(move || read(engine, head, &to_decoders));
-        let state = build(from_decoders, head);
+        let loaded = build(from_decoders, head);
         // Propagate an engine panic, so that it is reported as the cause.
         reader.join().unwrap_or_else(|panicked| panic::resume_unwind(panicked))?;
-        Ok(state?)
+        Ok(loaded?)
     })
 }
 
@@ -101,7 +116,7 @@ fn read(
         let rest = (Bound::Excluded(pack.key.encode().to_vec()), pack_range(checkpoint).1);
         bytes += pack.sealed.len();
         chunk.push(pack);
-        if bytes >= CHUNK_BYTES {
+        if bytes >= CHUNK_BYTES || chunk.len() >= CHUNK_PACKS {
             bytes = 0;
             if !send(std::mem::take(&mut chunk)) {
                 return Ok(());
@@ -122,20 +137,34 @@ fn first_pack(engine: &mut Engine, keys: KeyRange) -> Result<Option<SealedPack>,
     Ok(Some(SealedPack { key, sealed }))
 }
 
-/// A decoded chunk, with its pack digest, entry count and oldest barrier key term.
+/// A decoded chunk, with its pack digest, entry count, oldest barrier key term and gain from compression.
 struct DecodedChunk {
     packs: Vec<Pack>,
     set: PackSetDigest,
     entries: u64,
     oldest_term: u32,
+    saved_bytes: u64,
 }
 
-fn decode(barrier: &Barrier, chunk: SealedChunk) -> Result<DecodedChunk, Damage> {
-    let mut decoded =
-        DecodedChunk { packs: Vec::new(), set: PackSetDigest::default(), entries: 0, oldest_term: u32::MAX };
+fn decode(barrier: &Barrier, decompressor: &mut Decompressor<'_>, chunk: SealedChunk) -> Result<DecodedChunk, Damage> {
+    let mut decoded = DecodedChunk {
+        packs: Vec::new(),
+        set: PackSetDigest::default(),
+        entries: 0,
+        oldest_term: u32::MAX,
+        saved_bytes: 0,
+    };
     for SealedPack { key, sealed } in chunk {
         let encoded = key.encode();
-        let entries = open(barrier, key, &encoded, &sealed)?;
+        let PackKey { checkpoint, first } = key;
+        let opened = barrier.open(SealedKind::StateRecord, &encoded, &sealed);
+        let mut opened = opened.map_err(|source| Damage::OpenPack { checkpoint, first, source })?;
+        let stored_bytes = opened.len();
+        let plain =
+            decompress(decompressor, &opened).map_err(|source| Damage::DecodePack { checkpoint, first, source })?;
+        let plain = plain.unwrap_or_else(|| std::mem::take(&mut *opened));
+        decoded.saved_bytes += plain.len().saturating_sub(stored_bytes) as u64;
+        let entries = decode_entries(key, plain)?;
         decoded.set.add(&encoded, &sealed);
         decoded.entries += entries.len() as u64;
         decoded.oldest_term = decoded.oldest_term.min(record_term(&sealed).unwrap_or(0));
@@ -144,20 +173,10 @@ fn decode(barrier: &Barrier, chunk: SealedChunk) -> Result<DecodedChunk, Damage>
     Ok(decoded)
 }
 
-fn open(
-    barrier: &Barrier,
-    key: PackKey,
-    encoded: &[u8],
-    sealed: &[u8],
-) -> Result<Vec<(RecordKey, Option<Record>)>, Damage> {
+fn decode_entries(key: PackKey, pack: Vec<u8>) -> Result<Vec<(RecordKey, Option<Record>)>, Damage> {
     let PackKey { checkpoint, first } = key;
-    let mut opened = barrier.open(SealedKind::StateRecord, encoded, sealed).map_err(|source| Damage::OpenPack {
-        checkpoint,
-        first,
-        source,
-    })?;
-    let entries = decode_pack(first.kind, std::mem::take(&mut *opened).into())
-        .map_err(|source| Damage::DecodePack { checkpoint, first, source })?;
+    let entries =
+        decode_pack(first.kind, pack.into()).map_err(|source| Damage::DecodePack { checkpoint, first, source })?;
     if entries.first().is_none_or(|entry| entry.key != first) {
         return Err(Damage::Misplaced { checkpoint, first });
     }
@@ -169,18 +188,20 @@ fn open(
 }
 
 /// Builds the state from the decoders' output, read round-robin, and verifies it against the head.
-fn build(decoders: Vec<Receiver<Result<DecodedChunk, Damage>>>, head: &CheckpointHead) -> Result<(State, u32), Damage> {
+fn build(decoders: Vec<Receiver<Result<DecodedChunk, Damage>>>, head: &CheckpointHead) -> Result<LoadedPacks, Damage> {
     let mut builder = StateBuilder::default();
     let mut set = PackSetDigest::default();
     let mut entries = 0;
     let mut records = 0;
     let mut oldest_term = u32::MAX;
+    let mut saved_bytes = 0;
     let mut turns = decoders.iter().cycle();
     let chunks = iter::from_fn(|| turns.next()?.recv().ok());
     let packs = chunks.flat_map(|decoded| match decoded {
         Ok(decoded) => {
             set.add_all(decoded.set);
             entries += decoded.entries;
+            saved_bytes += decoded.saved_bytes;
             oldest_term = oldest_term.min(decoded.oldest_term);
             decoded.packs.into_iter().map(Ok).collect()
         }
@@ -200,5 +221,5 @@ fn build(decoders: Vec<Receiver<Result<DecodedChunk, Damage>>>, head: &Checkpoin
     }
     // Every state has some records, but a store without a checkpoint has none.
     let state = if head.checkpoint == 0 { State::default() } else { builder.finish()? };
-    Ok((state, oldest_term))
+    Ok(LoadedPacks { state, oldest_term, saved_bytes })
 }

@@ -1,5 +1,6 @@
 //! Checkpoints persist the state, so that the Raft log before them can be purged.
 
+mod compression;
 mod engine;
 mod error;
 pub(crate) mod fsync;
@@ -63,7 +64,8 @@ pub trait StateStore: Send + Sync {
     /// Returns bounds on the age of the data in the store's files. Blocks while a checkpoint is being written.
     fn retained_data(&self) -> RetainedData;
 
-    /// Returns the size of one copy of the last checkpoint. Blocks while a checkpoint is being written.
+    /// Returns the size that one copy of the last checkpoint has without compression, as it has after a downgrade.
+    /// Blocks while a checkpoint is being written.
     fn checkpoint_bytes(&self) -> u64;
 }
 

@@ -20,6 +20,8 @@ pub(super) struct Found {
     pub(super) loaded: Option<LoadedCheckpoint>,
     pub(super) oldest_term: u32,
     pub(super) contents: TreeSummary,
+    /// The bytes that compression has saved.
+    pub(super) saved_bytes: u64,
 }
 
 impl Found {
@@ -79,8 +81,8 @@ pub(super) fn open(store: &Path, barrier: &Barrier) -> Result<(Marker, Found), S
 fn create(store: &Path, barrier: &Barrier) -> Result<(Marker, Found), StateStoreError> {
     let marker = Marker { cluster: barrier.cluster(), checkpoint: 0, files: EngineGeneration::default() };
     let oldest_term = barrier.active_term();
-    let contents = write::write(store, marker, barrier, None)?;
-    Ok((marker, Found { checkpoint: 0, loaded: None, oldest_term, contents }))
+    let write::Written { contents, saved_bytes } = write::write(store, marker, barrier, None)?;
+    Ok((marker, Found { checkpoint: 0, loaded: None, oldest_term, contents, saved_bytes }))
 }
 
 /// Returns the newest complete checkpoint of a store that has lost its marker. It may not be the last one that was
@@ -130,9 +132,15 @@ fn read_once(store: &Path, copy: &Path, marker: Marker, barrier: &Barrier) -> Re
         if head.checkpoint < marker.checkpoint {
             return Err(Damage::RolledBack { taken: marker.checkpoint, found: head.checkpoint }.into());
         }
-        let (state, pack_term) = load::load(&mut engine, barrier, &head)?;
+        let load::LoadedPacks { state, oldest_term, saved_bytes } = load::load(&mut engine, barrier, &head)?;
         let loaded = head.head.map(|head| LoadedCheckpoint { head, state });
-        Ok(Found { checkpoint: head.checkpoint, loaded, oldest_term: head_term.min(pack_term), contents })
+        Ok(Found {
+            checkpoint: head.checkpoint,
+            loaded,
+            oldest_term: head_term.min(oldest_term),
+            contents,
+            saved_bytes,
+        })
     });
     // sled also panics on intact files if it cannot write. Check that before the scratch copy's space is freed.
     if found.as_ref().is_err_and(StateStoreError::is_damage) {

@@ -43,6 +43,8 @@ struct Files {
     /// Names the newest complete directory.
     marker: Marker,
     contents: fsync::TreeSummary,
+    /// The bytes that compression has saved in that directory.
+    saved_bytes: u64,
     /// Whether the marker file is known to equal `marker`, and the older directories are gone.
     is_published: bool,
     /// `None` until the owner has decided. A checkpoint is then copied to be safe.
@@ -65,6 +67,7 @@ impl SledStateStore {
         let files = Files {
             marker,
             contents: found.contents,
+            saved_bytes: found.saved_bytes,
             is_published: true,
             keeps_second_copy: None,
             retained: RetainedData { oldest_term: found.oldest_term, from: marker.files.from },
@@ -133,7 +136,9 @@ impl StateStore for SledStateStore {
         let generation = EngineGeneration { number: files.marker.files.number + 1, from: index };
         let marker = Marker { checkpoint: files.marker.checkpoint + 1, files: generation, ..files.marker };
         let oldest_term = self.barrier.active_term();
-        files.contents = write::write(&self.directory, marker, &self.barrier, Some((state, head)))?;
+        let written = write::write(&self.directory, marker, &self.barrier, Some((state, head)))?;
+        files.contents = written.contents;
+        files.saved_bytes = written.saved_bytes;
         files.marker = marker;
         files.is_published = false;
         self.publish(files)?;
@@ -177,7 +182,8 @@ impl StateStore for SledStateStore {
     }
 
     fn checkpoint_bytes(&self) -> u64 {
-        self.files.lock().contents.bytes
+        let files = self.files.lock();
+        files.contents.bytes + files.saved_bytes
     }
 }
 

@@ -1,8 +1,9 @@
 //! Writes a state into a new sled database.
 //!
 //! A sled entry costs about 18 us regardless of its size, so records are grouped into encrypted *packs* of one kind.
-//! Each pack is authenticated together with its key. The *head* is written last, and holds the digest of all packs and
-//! the number of records, so a database with a missing or substituted pack fails to load.
+//! Each pack may be [compressed](super::compression), and is authenticated together with its key. The *head* is written
+//! last, and holds the digest of all packs and the number of records, so a database with a missing or substituted pack
+//! fails to load.
 
 use std::path::Path;
 
@@ -10,6 +11,7 @@ use key_service::{Barrier, SealedKind};
 use state::{RecordKey, State};
 use types::limits;
 
+use super::compression::PackCompressor;
 use super::engine::{Engine, catch_engine_panic};
 use super::fsync::{self, TreeSummary};
 use super::marker::Marker;
@@ -18,13 +20,20 @@ use super::{Damage, StateStoreError};
 use crate::codec::{CheckpointHead, begin_pack, encode_head, encode_record, push_entry};
 use crate::head::Head;
 
+/// What [`write()`] has produced.
+pub(super) struct Written {
+    pub(super) contents: TreeSummary,
+    /// The bytes that compression has saved.
+    pub(super) saved_bytes: u64,
+}
+
 /// Durably writes the directory that `marker` will name, and closes it. A failed attempt frees its space.
 pub(super) fn write(
     store: &Path,
     marker: Marker,
     barrier: &Barrier,
     contents: Option<(&State, Head)>,
-) -> Result<TreeSummary, StateStoreError> {
+) -> Result<Written, StateStoreError> {
     let path = marker.files.directory(store);
     // Detect a full or failing disk before sled does, because sled never releases its resources after a failed write.
     fsync::remove_tree(&path)
@@ -35,12 +44,13 @@ pub(super) fn write(
         let checkpoint = marker.checkpoint;
         let mut writer = Writer::new(Engine::new(path.clone()), barrier, checkpoint);
         let (state, head) = contents.unzip();
-        let records = state.map_or(Ok(0), |state| writer.write_records(state))?;
+        let records = state.map_or(Ok(0), |state| writer.write_records(state, &path))?;
         let packs = writer.digest.to_bytes();
         let head = CheckpointHead { checkpoint, base: checkpoint, records, packed: records, packs, head };
         writer.engine.insert(HEAD, barrier.seal(SealedKind::CheckpointHead, HEAD, &encode_head(&head)))?;
         writer.engine.finish()?;
-        fsync::summarize_tree(&path, |_| {}).map_err(StateStoreError::io("read", &path))
+        let contents = fsync::summarize_tree(&path, |_| {}).map_err(StateStoreError::io("read", &path))?;
+        Ok(Written { contents, saved_bytes: writer.saved_bytes })
     });
     if written.is_err()
         && let Err(error) = fsync::remove_tree(&path)
@@ -59,16 +69,28 @@ struct Writer<'a> {
     batch: Vec<(PackKey, Vec<u8>)>,
     batch_bytes: usize,
     last_written: Option<PackKey>,
+    saved_bytes: u64,
 }
 
 impl<'a> Writer<'a> {
     fn new(engine: Engine, barrier: &'a Barrier, checkpoint: u64) -> Self {
         let digest = PackSetDigest::default();
-        Self { engine, barrier, checkpoint, digest, batch: Vec::new(), batch_bytes: 0, last_written: None }
+        Self {
+            engine,
+            barrier,
+            checkpoint,
+            digest,
+            batch: Vec::new(),
+            batch_bytes: 0,
+            last_written: None,
+            saved_bytes: 0,
+        }
     }
 
     /// Returns the number of records.
-    fn write_records(&mut self, state: &State) -> Result<u64, StateStoreError> {
+    fn write_records(&mut self, state: &State, path: &Path) -> Result<u64, StateStoreError> {
+        let failed = |error| StateStoreError::io("compress a pack for", path)(error);
+        let mut compressor = PackCompressor::new(state.level()).map_err(failed)?;
         let mut records = state.records().map(|(key, record)| (key, encode_record(&record))).peekable();
         let mut previous = None;
         let mut total = 0;
@@ -87,7 +109,10 @@ impl<'a> Writer<'a> {
                 push_entry(&mut pack, key, Some(record));
                 total += 1;
             }
-            self.add_pack(first, &pack);
+            let compressed = compressor.compress(first.kind, &pack).map_err(failed)?;
+            let stored = compressed.as_ref().unwrap_or(&pack);
+            self.saved_bytes += (pack.len() - stored.len()) as u64;
+            self.add_pack(first, stored);
             if self.batch_bytes >= limits::CHECKPOINT_BATCH_BYTES {
                 self.write_batch()?;
                 // One large sync at the end would delay the log's syncs.

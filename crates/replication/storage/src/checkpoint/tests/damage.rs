@@ -6,90 +6,109 @@ use super::*;
 
 #[test]
 fn missing_head_is_detected() {
-    let fixture = SledFixture::with_checkpoint(&history());
-    fixture.tamper(|entries| drop(entries.remove(HEAD)));
-    assert_eq!(fixture.damage(), Damage::NoHead);
+    for level in LEVELS {
+        let fixture = SledFixture::with_checkpoint(&history_at(level));
+        fixture.tamper(|entries| drop(entries.remove(HEAD)));
+        assert_eq!(fixture.damage(), Damage::NoHead);
+    }
 }
 
 #[test]
 fn missing_engine_directory_is_detected() {
-    let fixture = SledFixture::with_checkpoint(&history());
-    fs::remove_dir_all(fixture.path().join("sled-1")).unwrap();
-    assert_eq!(fixture.damage(), Damage::Marker);
+    for level in LEVELS {
+        let fixture = SledFixture::with_checkpoint(&history_at(level));
+        fs::remove_dir_all(fixture.path().join("sled-1")).unwrap();
+        assert_eq!(fixture.damage(), Damage::Marker);
+    }
 }
 
 #[test]
 fn damaged_marker_is_rewritten() {
-    let history = history();
-    let original = SledFixture::with_checkpoint(&history);
-    let text = fs::read_to_string(marker::path(&original.path())).unwrap();
-    for damaged in
-        [None, Some(String::new()), Some(text.replace("files 1", "files 3")), Some(text.replace("from 3", "from 7"))]
-    {
-        let fixture = original.copy();
-        let path = marker::path(&fixture.path());
-        damaged.map_or_else(|| fs::remove_file(&path), |text| fs::write(&path, text)).unwrap();
-        // An unfinished checkpoint must not be chosen.
-        fs::create_dir(fixture.path().join("sled-2")).unwrap();
-        fixture.assert_holds(&history);
-        assert_eq!(engines(&fixture.path()), ["sled-1"]);
-        let (store, _) = fixture.open().unwrap();
-        store.verify().unwrap();
-        assert!(store.retained_data().from <= history.index);
+    for level in LEVELS {
+        let history = history_at(level);
+        let original = SledFixture::with_checkpoint(&history);
+        let text = fs::read_to_string(marker::path(&original.path())).unwrap();
+        for damaged in [
+            None,
+            Some(String::new()),
+            Some(text.replace("files 1", "files 3")),
+            Some(text.replace("from 3", "from 7")),
+        ] {
+            let fixture = original.copy();
+            let path = marker::path(&fixture.path());
+            damaged.map_or_else(|| fs::remove_file(&path), |text| fs::write(&path, text)).unwrap();
+            // An unfinished checkpoint must not be chosen.
+            fs::create_dir(fixture.path().join("sled-2")).unwrap();
+            fixture.assert_holds(&history);
+            assert_eq!(engines(&fixture.path()), ["sled-1"]);
+            let (store, _) = fixture.open().unwrap();
+            store.verify().unwrap();
+            assert!(store.retained_data().from <= history.index);
+        }
     }
 }
 
 #[test]
 fn missing_pack_is_detected() {
-    let fixture = SledFixture::with_checkpoint(&history());
-    // The last pack holds proposal results, so the state would still load without it.
-    fixture.tamper(|entries| drop(entries.pop_last()));
-    let damage = fixture.damage();
-    assert!(matches!(damage, Damage::Count { what: "entries", expected, found } if expected > found), "{damage:?}");
+    for level in LEVELS {
+        let fixture = SledFixture::with_checkpoint(&history_at(level));
+        // The last pack holds proposal results, so the state would still load without it.
+        fixture.tamper(|entries| drop(entries.pop_last()));
+        let damage = fixture.damage();
+        assert!(matches!(damage, Damage::Count { what: "entries", expected, found } if expected > found), "{damage:?}");
+    }
 }
 
 #[test]
 fn packs_cannot_be_swapped() {
-    let fixture = SledFixture::with_checkpoint(&history());
-    fixture.tamper(|entries| {
-        let mut last = entries.values_mut().rev();
-        std::mem::swap(last.next().unwrap(), last.next().unwrap());
-    });
-    assert!(matches!(fixture.damage(), Damage::OpenPack { source: OpenError::NotAuthentic, .. }));
+    for level in LEVELS {
+        let fixture = SledFixture::with_checkpoint(&history_at(level));
+        fixture.tamper(|entries| {
+            let mut last = entries.values_mut().rev();
+            std::mem::swap(last.next().unwrap(), last.next().unwrap());
+        });
+        assert!(matches!(fixture.damage(), Damage::OpenPack { source: OpenError::NotAuthentic, .. }));
+    }
 }
 
 #[test]
 fn pack_from_aborted_checkpoint_is_rejected() {
-    let history = history();
-    let fixture = SledFixture::new();
-    let other = SledFixture { directory: directory(), barrier: fixture.barrier.clone() };
-    for fixture in [&fixture, &other] {
-        let (store, _) = fixture.open().unwrap();
-        store.checkpoint(&history.state, history.head()).unwrap();
-        store.keep_second_copy(false).unwrap();
+    for level in LEVELS {
+        let history = history_at(level);
+        let fixture = SledFixture::new();
+        let other = SledFixture { directory: directory(), barrier: fixture.barrier.clone() };
+        for fixture in [&fixture, &other] {
+            let (store, _) = fixture.open().unwrap();
+            store.checkpoint(&history.state, history.head()).unwrap();
+            store.keep_second_copy(false).unwrap();
+        }
+        let (key, pack) = other.entries().pop_last().unwrap();
+        fixture.tamper(|entries| drop(entries.insert(key, pack)));
+        assert_eq!(fixture.damage(), Damage::PackDigestMismatch);
     }
-    let (key, pack) = other.entries().pop_last().unwrap();
-    fixture.tamper(|entries| drop(entries.insert(key, pack)));
-    assert_eq!(fixture.damage(), Damage::PackDigestMismatch);
 }
 
 #[test]
 fn count_mismatch_is_detected() {
-    for (what, change) in
-        [("records", (|head| head.records -= 1) as fn(&mut CheckpointHead)), ("entries", |head| head.packed += 1)]
-    {
-        let fixture = SledFixture::with_checkpoint(&history());
-        fixture.tamper(|entries| fixture.change_head(entries, change));
-        assert!(matches!(fixture.damage(), Damage::Count { what: found, .. } if found == what), "{what}");
+    for level in LEVELS {
+        for (what, change) in
+            [("records", (|head| head.records -= 1) as fn(&mut CheckpointHead)), ("entries", |head| head.packed += 1)]
+        {
+            let fixture = SledFixture::with_checkpoint(&history_at(level));
+            fixture.tamper(|entries| fixture.change_head(entries, change));
+            assert!(matches!(fixture.damage(), Damage::Count { what: found, .. } if found == what), "{what}");
+        }
     }
 }
 
 #[test]
 fn stray_key_is_detected() {
-    for stray in [&b"stray"[..], b"a", b"i", b"p\0\0\0\0\0\0\0\x01"] {
-        let fixture = SledFixture::with_checkpoint(&history());
-        fixture.tamper(|entries| drop(entries.insert(stray.to_vec(), b"value".to_vec())));
-        assert_eq!(fixture.damage(), Damage::StrayKey(stray.len()), "{stray:?}");
+    for level in LEVELS {
+        for stray in [&b"stray"[..], b"a", b"i", b"p\0\0\0\0\0\0\0\x01"] {
+            let fixture = SledFixture::with_checkpoint(&history_at(level));
+            fixture.tamper(|entries| drop(entries.insert(stray.to_vec(), b"value".to_vec())));
+            assert_eq!(fixture.damage(), Damage::StrayKey(stray.len()), "{stray:?}");
+        }
     }
 }
 
@@ -154,24 +173,29 @@ fn engine_files(fixture: &SledFixture) -> Vec<(String, usize)> {
 
 #[test]
 fn bit_flips_never_load_wrong_state() {
-    let history = history();
-    let fixture = SledFixture::with_checkpoint(&history);
-    for (file, used) in engine_files(&fixture) {
-        let flips = 24;
-        let flip = |step: usize| move |bytes: &mut Vec<u8>| bytes[used * step / flips] ^= 1 << (step % 8);
-        let rejected =
-            (0..flips).filter(|step| expect_rejected_or_intact(&fixture, &history.state, &file, flip(*step))).count();
-        assert!(rejected > 0 || file != "db", "no bit flip had any effect");
+    for level in LEVELS {
+        let history = history_at(level);
+        let fixture = SledFixture::with_checkpoint(&history);
+        for (file, used) in engine_files(&fixture) {
+            let flips = 24;
+            let flip = |step: usize| move |bytes: &mut Vec<u8>| bytes[used * step / flips] ^= 1 << (step % 8);
+            let rejected = (0..flips)
+                .filter(|step| expect_rejected_or_intact(&fixture, &history.state, &file, flip(*step)))
+                .count();
+            assert!(rejected > 0 || file != "db", "no bit flip had any effect");
+        }
     }
 }
 
 #[test]
 fn truncated_files_never_load_wrong_state() {
-    let history = history();
-    let fixture = SledFixture::with_checkpoint(&history);
-    for (file, used) in engine_files(&fixture) {
-        for step in 0..12 {
-            expect_rejected_or_intact(&fixture, &history.state, &file, |bytes| bytes.truncate(used * step / 12));
+    for level in LEVELS {
+        let history = history_at(level);
+        let fixture = SledFixture::with_checkpoint(&history);
+        for (file, used) in engine_files(&fixture) {
+            for step in 0..12 {
+                expect_rejected_or_intact(&fixture, &history.state, &file, |bytes| bytes.truncate(used * step / 12));
+            }
         }
     }
 }

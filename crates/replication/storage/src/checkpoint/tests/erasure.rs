@@ -4,17 +4,19 @@ use super::*;
 
 #[test]
 fn checkpoint_erases_old_data_from_every_copy() {
-    let mut history = history();
-    let fixture = SledFixture::with_checkpoint(&history);
-    let (_, old) = fixture.entries().pop_last().unwrap();
-    let old = &old[old.len() - 32..];
-    let (store, _) = fixture.open().unwrap();
-    store.keep_second_copy(true).unwrap();
-    assert!(holds(&fixture.path().join("sled-mirror"), old));
-    store.checkpoint(&history.run(5), history.head()).unwrap();
-    assert!(!holds(&fixture.path(), old), "the old ciphertext is still present");
-    drop(store);
-    assert_eq!(fixture.open().unwrap().0.retained_data(), RetainedData { oldest_term: 1, from: history.index });
+    for level in LEVELS {
+        let mut history = history_at(level);
+        let fixture = SledFixture::with_checkpoint(&history);
+        let (_, old) = fixture.entries().pop_last().unwrap();
+        let old = &old[old.len() - 32..];
+        let (store, _) = fixture.open().unwrap();
+        store.keep_second_copy(true).unwrap();
+        assert!(holds(&fixture.path().join("sled-mirror"), old));
+        store.checkpoint(&history.run(5), history.head()).unwrap();
+        assert!(!holds(&fixture.path(), old), "the old ciphertext is still present");
+        drop(store);
+        assert_eq!(fixture.open().unwrap().0.retained_data(), RetainedData { oldest_term: 1, from: history.index });
+    }
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Tests the sled state store's guarantees across reopening, corruption, crashes and I/O failures.
 
+mod compression;
 mod crash;
 mod damage;
 mod earlier_releases;
@@ -13,10 +14,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use key_service::{Barrier, SealedKind};
+use state::Level;
 use tempfile::TempDir;
 use types::{ClusterId, limits};
 
-use super::conformance::{self, History, StateStoreFixture};
+use super::conformance::{self, History, LEVELS, StateStoreFixture};
 use super::pack_key::{HEAD, PackKey};
 use super::*;
 use crate::codec::{CheckpointHead, decode_head, encode_head};
@@ -63,8 +65,12 @@ impl SledFixture {
 
     /// Returns the keys and values of the first checkpoint.
     fn entries(&self) -> Entries {
+        self.entries_in("sled-1")
+    }
+
+    fn entries_in(&self, engine: &str) -> Entries {
         let copy = self.copy();
-        let mut engine = engine::Engine::new(copy.path().join("sled-1"));
+        let mut engine = engine::Engine::new(copy.path().join(engine));
         let mut entries = Entries::new();
         let mut start = Bound::Unbounded;
         while let Some((key, value)) = engine.first((start, Bound::Unbounded)).unwrap() {
@@ -126,7 +132,11 @@ fn copy_tree(from: &Path, to: &Path) {
 }
 
 fn history() -> History {
-    let mut history = History::new(12);
+    history_at(Level::FIRST)
+}
+
+fn history_at(level: Level) -> History {
+    let mut history = History::at_level(12, level);
     history.run(300);
     history
 }
@@ -207,9 +217,11 @@ fn large_state_is_written_in_bounded_packs() {
 
 #[test]
 fn no_plaintext_names_on_disk() {
-    let fixture = SledFixture::with_checkpoint(&history());
-    assert!(holds(&fixture.path(), HEAD));
-    for canary in ["canary", "CANARY", "us-east-1"] {
-        assert!(!holds(&fixture.path(), canary.as_bytes()), "{canary}");
+    for level in LEVELS {
+        let fixture = SledFixture::with_checkpoint(&history_at(level));
+        assert!(holds(&fixture.path(), HEAD));
+        for canary in ["canary", "CANARY", "us-east-1"] {
+            assert!(!holds(&fixture.path(), canary.as_bytes()), "{canary}");
+        }
     }
 }
