@@ -10,9 +10,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use proto::raft::v1 as pb;
-use storage::log::{LogStore, Payload};
-use storage::{RetainedData as StateHoldings, payload_term};
-use types::limits;
+use storage::RetainedData as StateHoldings;
 
 use crate::base::data_dir::node_file;
 use crate::protocol::local_store::LocalStore;
@@ -56,6 +54,7 @@ impl Holdings {
 impl LocalStore {
     pub(crate) async fn holdings(&self) -> io::Result<Holdings> {
         let log = self.log.clone();
+        let log_terms = self.log_terms.clone();
         let checkpoints = self.checkpoints.clone();
         let dir = self.incoming.clone();
         let is_receiving = self.receiving.try_lock().is_err() || self.refill.is_pending();
@@ -66,7 +65,7 @@ impl LocalStore {
             // Read the active term first: anything encrypted later uses this term or a newer one.
             let active_term = barrier.active_term();
             let StateHoldings { oldest_term, from } = checkpoints.holdings();
-            let of_log = oldest_term_of(&*log)?.unwrap_or(active_term);
+            let of_log = log_terms.lock().oldest(&*log)?.unwrap_or(active_term);
             let of_others = custody.reencrypt_other_files()?.unwrap_or(active_term);
             let purged = log.state().purged;
             Ok(Holdings {
@@ -124,24 +123,6 @@ pub(crate) enum CompactionError {
     Checkpoint(#[from] CheckpointError),
     #[error("cannot rewrite the files: {0}")]
     Io(#[from] io::Error),
-}
-
-/// Returns the oldest barrier key term among the log entries that may still be read.
-fn oldest_term_of(log: &dyn LogStore) -> io::Result<Option<u32>> {
-    let mut oldest = None;
-    let state = log.state();
-    let mut next = state.purged.map_or(0, |purged| purged.index + 1);
-    let end = state.last.map_or(0, |last| last.index + 1);
-    while next < end {
-        let entries = log.read(next..end, limits::LOG_READ_BYTES)?;
-        // The remaining entries were purged in the meantime and will not be read again.
-        let Some(last) = entries.last() else { break };
-        next = last.id.index + 1;
-        let terms = entries.iter().filter(|entry| entry.payload != Payload::Blank);
-        let terms = terms.map(|entry| payload_term(&entry.payload).unwrap_or(0));
-        oldest = oldest.into_iter().chain(terms).min();
-    }
-    Ok(oldest)
 }
 
 /// Counts the directories that were set aside by a rejoin.

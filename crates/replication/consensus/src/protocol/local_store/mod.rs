@@ -3,6 +3,7 @@
 pub(crate) mod checkpoint;
 pub(crate) mod compaction;
 pub(crate) mod log_end;
+mod log_terms;
 pub(crate) mod scrub;
 
 use std::path::PathBuf;
@@ -22,6 +23,7 @@ use crate::base::raft::view::RaftView;
 use crate::protocol::handles::Handles;
 use crate::protocol::local_store::checkpoint::Retention;
 use crate::protocol::local_store::log_end::EndRecorder;
+use crate::protocol::local_store::log_terms::LogTerms;
 
 /// Maintains this node's files: checkpoints, compaction, scrubs and the record of the log's end.
 pub(crate) struct LocalStore {
@@ -31,6 +33,7 @@ pub(crate) struct LocalStore {
     pub(crate) retention: Retention,
     /// What the checkpoint store was last told.
     keeps_second_copy: tokio::sync::Mutex<Option<bool>>,
+    log_terms: Arc<Mutex<LogTerms>>,
     /// Held during a compaction.
     pub(crate) compacting: tokio::sync::Mutex<()>,
     /// Directory for incoming snapshots, which are received one at a time.
@@ -63,6 +66,7 @@ impl LocalStore {
             checkpoints,
             retention,
             keeps_second_copy: tokio::sync::Mutex::default(),
+            log_terms: Arc::default(),
             compacting: tokio::sync::Mutex::default(),
             incoming,
             receiving: tokio::sync::Mutex::default(),
