@@ -3,9 +3,11 @@
 use std::fs;
 use std::path::Path;
 
-use types::NodeId;
+use state::{Access, Command, DeleteMode, DeleteSecret, Envelope, Proposal, Record, State, TagResource, Touch};
+use types::{NodeId, Tag, Timestamp};
 
 use super::harness::*;
+use crate::protocol::local_store::usage;
 
 /// Returns the stored bytes of the log entry at `index`.
 fn payload(cluster: &Cluster, id: u64, index: u64) -> Vec<u8> {
@@ -129,4 +131,35 @@ async fn hung_follower_does_not_pin_the_log() {
     wait(&cluster.node(1), "the log is purged", |metrics| metrics.purged.is_some_and(|id| id.index >= index)).await;
     drop(hung);
     cluster.converge().await;
+}
+
+#[test]
+fn only_reads_postpone_a_checkpoint() {
+    let now = Timestamp::from_millis(1_700_000_000_000);
+    let apply = |state: &State, index, proposal: Proposal| {
+        let mut next = state.clone();
+        next.apply(index, Envelope { proposal, stamped: Timestamp::from_millis(now.as_millis() + index * 1_000) })
+            .unwrap();
+        next
+    };
+    let empty = apply(&State::default(), 1, proposal(0, Command::Bootstrap(bootstrap())));
+    let created = apply(&empty, 2, create("first"));
+    let checkpoint = apply(&created, 3, create("second"));
+    let mut secrets = checkpoint.records().filter_map(|(_, record)| match record {
+        Record::Secret(record) => Some(record.secret),
+        _ => None,
+    });
+    let secret = secrets.next().unwrap();
+
+    let touch = Touch { day: now, entries: vec![Access { secret: secret.uid, part: 0 }] };
+    let read = apply(&checkpoint, 4, proposal(next_number(), Command::Touch(touch)));
+    assert!(usage::is_only_change(&read, &checkpoint, 3));
+
+    let tags = vec![Tag { key: "key".into(), value: "value".into() }];
+    let tag = Command::TagResource(TagResource { target: secret.arn.clone(), tags });
+    let delete = DeleteSecret { target: secret.arn.clone(), mode: DeleteMode::Force, expected_current: None };
+    for (what, command) in [("tag", tag), ("delete", Command::DeleteSecret(delete))] {
+        let written = apply(&read, 5, Proposal { decided_at: 4, ..proposal(next_number(), command) });
+        assert!(!usage::is_only_change(&written, &checkpoint, 3), "{what}");
+    }
 }

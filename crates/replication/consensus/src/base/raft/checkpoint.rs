@@ -29,7 +29,7 @@ pub(crate) const RETRY_PAUSE: Duration = Duration::from_secs(5);
 pub(crate) struct Checkpointed {
     pub(crate) meta: SnapshotMeta,
     pub(crate) state: State,
-    /// The size of its files.
+    /// The size that its files have without compression.
     pub(crate) bytes: u64,
 }
 
@@ -140,7 +140,7 @@ impl Checkpoints {
         let _stopping = updated.await;
     }
 
-    /// Returns the size of the last checkpoint.
+    /// Returns the uncompressed size of the last checkpoint.
     pub(crate) fn bytes(&self) -> u64 {
         self.last().map_or(0, |last| last.bytes)
     }

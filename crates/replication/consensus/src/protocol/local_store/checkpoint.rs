@@ -1,7 +1,7 @@
 //! Triggers checkpoints by log size, by age or on demand, and purges the log behind them.
 //!
 //! A checkpoint writes the whole state. Both thresholds therefore grow with the state, which bounds the bytes written
-//! per command and per day.
+//! per command and per day. A cluster that [only serves reads](usage) writes about one checkpoint a day.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use types::limits;
 
 use crate::base::raft::checkpoint::RETRY_PAUSE;
-use crate::protocol::local_store::LocalStore;
+use crate::protocol::local_store::{LocalStore, usage};
 
 /// How often log growth is checked.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -22,12 +22,14 @@ const RETRY_PAUSE_FACTOR: u32 = 10;
 const CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(300);
 /// Log growth that replays too quickly to be worth a checkpoint.
 const MIN_LOG_BYTES: u64 = 32 << 20;
+/// The log may grow to this multiple of the last checkpoint's uncompressed size.
+const LOG_GROWTH_FACTOR: u64 = 2;
 /// Every segment holds a file descriptor, and a damaged log can be rebuilt only if it fits in the largest segment.
 const DEFAULT_MAX_LOG_BYTES: u64 = 512 << 20;
 const MIN_AGE: Duration = Duration::from_mins(5);
 const MAX_AGE: Duration = Duration::from_hours(24);
-/// The average rate at which a quiet node writes checkpoints.
-const QUIET_BYTES_PER_SECOND: u64 = 32 << 10;
+/// The average rate at which a node with few writes produces checkpoints, before compression.
+const QUIET_BYTES_PER_SECOND: u64 = 4 << 10;
 /// The state has shrunk once it has lost one part in this many.
 const SHRINK_DIVISOR: u64 = 8;
 /// With fewer voters, no leader can be elected without a damaged node, so a refill is not guaranteed.
@@ -36,10 +38,11 @@ const VOTERS_FOR_REFILL: usize = 3;
 /// When to take checkpoints, and how much log to retain behind them for followers that were briefly unavailable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Retention {
-    /// A checkpoint is taken once the log has grown by the size of the last one, or by this many bytes if that is less.
+    /// A checkpoint is taken once the log has grown by twice the uncompressed size of the last one, or by this many
+    /// bytes if that is less.
     pub log_bytes: u64,
     /// Take a checkpoint once the previous checkpoint is at most this old, if any entry has been applied since then.
-    /// The default depends on its size.
+    /// The default depends on its size, and is at least a day if the cluster has only served reads.
     pub age: Option<Duration>,
     /// Maximum number of entries retained behind a checkpoint.
     pub retained_entries: u64,
@@ -60,14 +63,14 @@ impl Default for Retention {
 
 impl Retention {
     /// Estimates the free space that the checkpoint after one of `size` bytes needs. Until then, both the log and the
-    /// state can grow.
+    /// state can grow. `size` is the uncompressed size, because a downgrade writes a plain checkpoint.
     pub fn next_checkpoint_bytes(&self, size: u64) -> u64 {
         size + 2 * self.max_growth(size)
     }
 
     /// Returns how much the log may grow after a checkpoint of `size` bytes.
     fn max_growth(&self, size: u64) -> u64 {
-        size.max(MIN_LOG_BYTES).min(self.log_bytes)
+        size.saturating_mul(LOG_GROWTH_FACTOR).max(MIN_LOG_BYTES).min(self.log_bytes)
     }
 
     /// Returns how old a checkpoint of `size` bytes may become. It keeps deleted data in memory and on disk, so it is
@@ -132,6 +135,15 @@ impl LocalStore {
             self.raft.trigger().purge_log(up_to).await.map_err(|_| CheckpointError::Stopping)?;
         }
         Ok(checkpoint)
+    }
+
+    /// Returns whether the cluster has done nothing but serve reads since the last checkpoint.
+    async fn has_only_served_reads(&self) -> bool {
+        let Some(last) = self.checkpoints.last() else { return false };
+        let index = last.meta.last_log_id.map_or(0, |id| id.index);
+        let current = self.publisher.current();
+        // Reads can have touched every secret.
+        tasks::blocking(move || usage::is_only_change(&current.state, &last.state, index)).await.unwrap_or(false)
     }
 
     /// Keeps a second copy of the checkpoint while the membership cannot guarantee a refill.
@@ -202,6 +214,8 @@ pub(crate) async fn run(ticker: Ticker<LocalStore>, stored_bytes: impl Fn() -> u
     let mut peak_stored = 0;
     let mut last = None;
     let mut last_at = Instant::now();
+    // Like `last_at`, but also reset when the state turns out to have only been read.
+    let mut waiting_since = last_at;
     let mut percent = stagger_percent();
     let mut retry_pause = RETRY_PAUSE;
     while let Some(store) = ticker.after(POLL_INTERVAL).await {
@@ -214,6 +228,7 @@ pub(crate) async fn run(ticker: Ticker<LocalStore>, stored_bytes: impl Fn() -> u
         if checkpoint != last {
             last = checkpoint;
             last_at = Instant::now();
+            waiting_since = last_at;
             percent = stagger_percent();
             // The checkpoint may predate the deletions since the previous poll.
             peak_stored = stored;
@@ -227,8 +242,16 @@ pub(crate) async fn run(ticker: Ticker<LocalStore>, stored_bytes: impl Fn() -> u
             store.checkpoints.is_idle_for(retry_pause)
         } else {
             let has_grown = store.retention.is_due(checkpoint.map(|id| id.index), size, &log);
-            let max_age = store.retention.max_age(size, peak_stored - stored > peak_stored / SHRINK_DIVISOR);
-            applied > checkpoint && (has_grown || last_at.elapsed() >= max_age / 100 * percent)
+            let has_shrunk = peak_stored - stored > peak_stored / SHRINK_DIVISOR;
+            let max_age = store.retention.max_age(size, has_shrunk);
+            let has_passed = |since: Instant, age: Duration| since.elapsed() >= age / 100 * percent;
+            let mut is_old = applied > checkpoint && has_passed(waiting_since, max_age);
+            let may_wait = store.retention.age.is_none() && !has_shrunk && !has_passed(last_at, MAX_AGE);
+            if is_old && may_wait && store.has_only_served_reads().await {
+                waiting_since = Instant::now();
+                is_old = false;
+            }
+            is_old || (applied > checkpoint && has_grown)
         };
         if is_due {
             let began = Instant::now();
@@ -240,6 +263,7 @@ pub(crate) async fn run(ticker: Ticker<LocalStore>, stored_bytes: impl Fn() -> u
             }
             retry_pause = (began.elapsed() * RETRY_PAUSE_FACTOR).clamp(RETRY_PAUSE, CHECKPOINT_TIMEOUT);
             last_at = Instant::now();
+            waiting_since = last_at;
         }
     }
 }
@@ -282,14 +306,14 @@ mod tests {
     #[test]
     fn log_grows_in_proportion_to_the_state() {
         let growth_mib = |size_mib: u64| Retention::default().max_growth(size_mib << 20) >> 20;
-        assert_eq!([1, 100, 4_000].map(growth_mib), [32, 100, 512]);
+        assert_eq!([1, 100, 4_000].map(growth_mib), [32, 200, 512]);
     }
 
     #[test]
     fn large_quiet_state_is_rewritten_rarely() {
         let default = Retention::default();
         let minutes = |size_mib: u64| default.max_age(size_mib << 20, false).as_secs() / 60;
-        assert_eq!([5, 100, 10_000].map(minutes), [5, 53, 24 * 60]);
+        assert_eq!([1, 100, 10_000].map(minutes), [5, 426, 24 * 60]);
         assert_eq!(default.max_age(1 << 30, true), MIN_AGE);
         let age = Duration::from_mins(10);
         for has_shrunk in [false, true] {

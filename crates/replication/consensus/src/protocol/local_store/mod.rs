@@ -5,6 +5,7 @@ pub(crate) mod compaction;
 pub(crate) mod log_end;
 mod log_terms;
 pub(crate) mod scrub;
+pub(crate) mod usage;
 
 use std::path::PathBuf;
 use std::sync::Arc;
