@@ -667,12 +667,9 @@ fn version() -> impl Strategy<Value = Version> {
 }
 
 fn proposal_result() -> impl Strategy<Value = ProposalResult> {
-    (any::<u64>(), timestamp(), proposal_id(), outcome()).prop_map(|(index, at, proposal, outcome)| ProposalResult {
-        index,
-        at,
-        proposal,
-        outcome,
-    })
+    let shared = (proposal_id(), outcome()).prop_map(|(proposal, outcome)| state::SharedResult { proposal, outcome });
+    (any::<u64>(), timestamp(), proposal_id(), outcome(), vec(shared.boxed(), 0..3))
+        .prop_map(|(index, at, proposal, outcome, shared)| ProposalResult { index, at, proposal, outcome, shared })
 }
 
 fn encryption_key() -> impl Strategy<Value = EncryptionKey> {
