@@ -208,7 +208,7 @@ pub trait LogStore: Send + Sync {
     /// Fails if the store has failed.
     fn purge(&self, up_to: LogId) -> io::Result<()>;
 
-    /// Starts a new segment in a new file. The earlier ones are deleted, and not reused, as soon as all their entries are
+    /// Starts a new segment in a blank file. The earlier ones are deleted, and not reused, as soon as all their entries are
     /// purged. Does not wait for the disk, and starts no segment if there is no space for it.
     ///
     /// # Errors

@@ -49,6 +49,8 @@ pub(super) struct Pool {
     segment_bytes: u64,
     /// Oldest first.
     files: VecDeque<FreeFile>,
+    /// The files that have left the pool, until their deletion succeeds.
+    unwanted: Vec<u32>,
 }
 
 #[derive(Debug)]
@@ -60,11 +62,11 @@ struct FreeFile {
 
 impl Pool {
     pub(super) const fn new(directory: Arc<Directory>, shared: Arc<Shared>, segment_bytes: u64) -> Self {
-        Self { directory, shared, segment_bytes, files: VecDeque::new() }
+        Self { directory, shared, segment_bytes, files: VecDeque::new(), unwanted: Vec::new() }
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.files.is_empty()
+        self.files.is_empty() && self.unwanted.is_empty()
     }
 
     /// Durably takes a segment out of the log, and keeps its file if possible. Can be repeated after an error.
@@ -72,7 +74,7 @@ impl Pool {
         let number = segment.number;
         let has_room = (self.files.len() as u64 + 1) * self.segment_bytes <= POOL_BYTES && !self.is_disk_full();
         let reusable = segment.reusable.filter(|_| has_room);
-        if reusable.is_some_and(|written| self.free(number, written).inspect_err(warn).unwrap_or(false)) {
+        if reusable.is_some_and(|written| self.free(number, written).inspect_err(log_failure).unwrap_or(false)) {
             self.files.push_back(FreeFile { number, readers: segment.readers.clone(), added: Instant::now() });
         } else {
             self.directory.remove(&file_name(number))?;
@@ -88,11 +90,11 @@ impl Pool {
     pub(super) fn take(&mut self) -> Option<Spare> {
         while let Some(FreeFile { number, readers, .. }) = self.files.pop_front() {
             if readers.strong_count() == 0
-                && let Ok(Some(spare)) = self.reuse(number).inspect_err(warn)
+                && let Ok(Some(spare)) = self.reuse(number).inspect_err(log_failure)
             {
                 return Some(spare);
             }
-            let _logged = self.delete(number).inspect_err(warn);
+            self.unwanted.push(number);
         }
         None
     }
@@ -109,7 +111,10 @@ impl Pool {
 
     fn delete_while(&mut self, is_unwanted: impl Fn(&FreeFile) -> bool) {
         while let Some(file) = self.files.pop_front_if(|file| is_unwanted(file)) {
-            let _logged = self.delete(file.number).inspect_err(warn);
+            self.unwanted.push(file.number);
+        }
+        while self.unwanted.last().is_some_and(|number| self.delete(*number).inspect_err(log_failure).is_ok()) {
+            self.unwanted.pop();
         }
     }
 
@@ -160,12 +165,15 @@ impl Pool {
         Ok(Some(file))
     }
 
-    /// If this fails, the segment's entries count as being on disk until the log is reopened, which deletes the file.
     fn delete(&self, number: u32) -> Result<(), LogError> {
         self.directory.remove_durably(&free_name(number))?;
         self.shared.set_removed(number);
         Ok(())
     }
+}
+
+pub(super) fn has_files(directory: &Directory) -> Result<bool, LogError> {
+    Ok(!directory.numbers(EXTENSION)?.is_empty())
 }
 
 /// Deletes the pool of an earlier process.
@@ -177,6 +185,6 @@ fn free_name(number: u32) -> String {
     format!("{number:010}.{EXTENSION}")
 }
 
-fn warn(error: &LogError) {
+fn log_failure(error: &LogError) {
     tracing::warn!(error = error as &dyn std::error::Error, "cannot reuse or delete a purged log segment");
 }

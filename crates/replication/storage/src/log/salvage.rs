@@ -57,10 +57,7 @@ impl DamagedSegment {
         };
         if format == Format::V2 {
             for (at, bytes) in sectors.as_chunks_mut().0.iter_mut().enumerate() {
-                // The CRC is ignored, so that a flipped bit in unused space does not look like lost data. One of this
-                // segment's own sectors would need damage in both numbers.
-                let claimed = sector::claimed_address(bytes, at);
-                if (1..number).contains(&claimed.segment) && claimed.batch < first_sequence {
+                if is_from_earlier_segment(bytes, at, number, first_sequence) {
                     bytes.fill(0);
                 }
             }
@@ -97,6 +94,25 @@ impl DamagedSegment {
         }
         end
     }
+}
+
+/// Recognizes a predecessor's sector even if it is damaged, so that a flipped bit in unused space does not look like lost
+/// data.
+fn is_from_earlier_segment(bytes: &[u8; SECTOR_BYTES], at: usize, number: u32, first_sequence: u64) -> bool {
+    let claims_to_be = |bytes: &[u8; SECTOR_BYTES]| {
+        let claimed = sector::claimed_address(bytes, at);
+        (1..number).contains(&claimed.segment) && claimed.batch < first_sequence
+    };
+    let is_intact_after_flipping = |bit: usize| {
+        let mut repaired = *bytes;
+        repaired[bit / 8] ^= 1 << (bit % 8);
+        claims_to_be(&repaired) && sector::is_intact(&repaired, sector::claimed_address(&repaired, at).segment, at)
+    };
+    if sector::is_blank(bytes) || sector::is_intact(bytes, number, at) {
+        return false;
+    }
+    // One of the segment's own sectors would need damage in both of its numbers to make the claim.
+    claims_to_be(bytes) || (0..8 * Format::V2.header_bytes()).any(is_intact_after_flipping)
 }
 
 /// Returns the format of a segment whose header is damaged, and the sequence number from which frames are its own.

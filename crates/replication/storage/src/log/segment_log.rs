@@ -135,7 +135,7 @@ impl SegmentLog {
         self.shared.set_reuse(is_allowed);
     }
 
-    /// Waits until the last segment in the format that [`Self::set_reuse`] allows has been deleted.
+    /// Waits until the last segment in the format that [`Self::set_reuse`] allows has been durably deleted.
     ///
     /// # Errors
     /// Fails if one remains, or if a segment's header cannot be read.
@@ -147,7 +147,7 @@ impl SegmentLog {
             }
             thread::sleep(DELETION_POLL_INTERVAL);
         }
-        Ok(())
+        Ok(self.directory.sync()?)
     }
 
     pub(super) fn has_reusable_format(&self) -> Result<bool, LogError> {
@@ -159,7 +159,7 @@ impl SegmentLog {
                 loaded => _ = loaded?,
             }
         }
-        Ok(false)
+        pool::has_files(&self.directory)
     }
 
     /// Sets the free space that other files need. While the disk has less, purged segments are deleted and not reused.

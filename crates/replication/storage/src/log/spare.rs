@@ -52,6 +52,12 @@ impl Directory {
         Ok(Spare { file: file?, predecessor: None })
     }
 
+    /// Durably overwrites a reused spare file with zeros.
+    pub(super) fn erase_spare(&self, spare: &Spare, bytes: u64) -> Result<(), LogError> {
+        let erased = fill_with_zeros(&spare.file, bytes, &AtomicBool::new(false));
+        erased.map_err(LogError::io("erase", &self.path().join(SPARE)))
+    }
+
     /// Returns whether the spare file still exists and has the given size.
     pub(super) fn has_spare(&self, bytes: u64) -> bool {
         fs::metadata(self.path().join(SPARE)).is_ok_and(|metadata| metadata.len() == bytes)

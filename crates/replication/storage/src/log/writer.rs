@@ -11,7 +11,7 @@ use super::recover::RetainedSegment;
 use super::sector::{Batch, Format, SectorAddress};
 use super::segment::{Directory, SECOND_BATCH, Segment, sector_offset};
 use super::shared::{Change, Shared, Work};
-use super::spare::{Allocation, SPARE, Spare};
+use super::spare::{Allocation, Spare};
 use super::sync_metrics::{timed, watch_sync};
 use super::{LogError, LogId};
 
@@ -79,7 +79,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Starts a segment in a new file, and ensures that all earlier files are deleted instead of reused.
+    /// Starts a segment in a blank file, and ensures that all earlier files are deleted instead of reused.
     fn roll(&mut self) -> Result<(), LogError> {
         self.forbid_reuse_of_old_files();
         match self.spare(false) {
@@ -180,17 +180,18 @@ impl Writer {
 
     fn spare(&self, may_be_reused: bool) -> Result<Spare, LogError> {
         static NEVER: AtomicBool = AtomicBool::new(false);
-        if let Some(spare) = self.housekeeper.take_spare() {
-            let predecessor = spare.predecessor;
-            if (may_be_reused || predecessor.is_none()) && self.directory.has_spare(self.segment_bytes) {
-                return Ok(spare);
-            }
-            if let Some(predecessor) = predecessor {
-                self.directory.remove_durably(SPARE)?;
+        if let Some(mut spare) = self.housekeeper.take_spare() {
+            let exists = self.directory.has_spare(self.segment_bytes);
+            if let Some(predecessor) = spare.predecessor.take_if(|_| !(may_be_reused && exists)) {
+                // Unlike a new file, this needs no free space.
+                self.directory.erase_spare(&spare, self.segment_bytes)?;
                 self.shared.set_removed(predecessor.segment);
             }
+            if exists {
+                return Ok(spare);
+            }
         }
-        // If the housekeeper has failed, disk space may have been freed in the meantime.
+        // Retry here, because disk space may have been freed in the meantime.
         self.directory.preallocate_spare(self.segment_bytes, Allocation::Zeros, &NEVER)
     }
 

@@ -192,6 +192,18 @@ fn rebuild_tells_damaged_old_sectors_from_lost_entries() {
 }
 
 #[test]
+fn bit_flip_in_the_header_of_an_old_sector_loses_nothing() {
+    let reused = reused_log();
+    for bit in 0..20 * 8 {
+        let mut files = reused.files.clone();
+        files[0].1[LAST_BATCH.end * SECTOR_BYTES + bit / 8] ^= 1 << (bit % 8);
+        let directory = copy(&files);
+        let found = SalvagedLog::read(directory.path(), CLUSTER, NODE, Some(reused.purged), reused.end).unwrap();
+        assert_eq!((found.is_exact(), found.last()), (true, Some(reused.last.id)), "bit {bit}");
+    }
+}
+
+#[test]
 fn old_entries_count_as_on_disk_after_a_restart() {
     let reused = reused_log();
     let directory = copy(&reused.files);
