@@ -31,7 +31,7 @@ const MAX_ENTRY_BYTES: u64 = 1 << 20;
 const MAX_FILE_BYTES: u64 = 64 << 10;
 const MAGIC: &[u8; 8] = b"concldc1";
 /// The extensions of the two copies, in the order in which they are written.
-const COPIES: [&str; 2] = ["a", "b"];
+pub(super) const COPIES: [&str; 2] = ["a", "b"];
 const TEMP_FILE: &str = "new";
 const ZSTD_LEVEL: i32 = 1;
 

@@ -373,21 +373,36 @@ impl Store {
     /// Hard-links the log segments into a quarantine directory, where they are never deleted. Returns that directory.
     fn quarantine_segments(&self) -> io::Result<PathBuf> {
         let kept = self.quarantine_dir()?;
-        let directory = kept.join(LOG);
-        DirBuilder::new().recursive(true).mode(0o700).create(&directory)?;
-        for entry in fs::read_dir(self.dir.join(LOG))? {
-            let path = entry?.path();
-            let is_segment = path.extension().is_some_and(|extension| extension == SEGMENT);
-            let Some(name) = path.file_name().filter(|_| is_segment) else { continue };
-            match fs::hard_link(&path, directory.join(name)) {
-                // The segment was fully archived in the meantime, or already linked for an earlier damaged entry.
-                Err(error) if [io::ErrorKind::NotFound, io::ErrorKind::AlreadyExists].contains(&error.kind()) => {}
-                linked => linked?,
-            }
-        }
-        [&directory, &kept, &self.dir].into_iter().try_for_each(|dir| File::open(dir)?.sync_all())?;
+        link_files(&self.dir, &kept, LOG, &[SEGMENT])?;
+        preserve_dictionaries(&self.dir, &kept)?;
         Ok(kept)
     }
+}
+
+/// Hard-links the dictionaries into a quarantine directory, because its log cannot be read without them.
+pub(super) fn preserve_dictionaries(dir: &Path, aside: &Path) -> io::Result<()> {
+    if dir.join(dictionaries::DIR).try_exists()? {
+        link_files(dir, aside, dictionaries::DIR, &dictionaries::COPIES)
+    } else {
+        Ok(())
+    }
+}
+
+/// Durably hard-links the files with these extensions from a subdirectory of `dir` into the same one of `aside`.
+fn link_files(dir: &Path, aside: &Path, subdirectory: &str, extensions: &[&str]) -> io::Result<()> {
+    let directory = aside.join(subdirectory);
+    DirBuilder::new().recursive(true).mode(0o700).create(&directory)?;
+    for entry in fs::read_dir(dir.join(subdirectory))? {
+        let path = entry?.path();
+        let is_wanted = path.extension().is_some_and(|found| extensions.iter().any(|extension| found == *extension));
+        let Some(name) = path.file_name().filter(|_| is_wanted) else { continue };
+        match fs::hard_link(&path, directory.join(name)) {
+            // The file was deleted in the meantime, or already linked for an earlier damaged entry.
+            Err(error) if [io::ErrorKind::NotFound, io::ErrorKind::AlreadyExists].contains(&error.kind()) => {}
+            linked => linked?,
+        }
+    }
+    [&directory, aside, dir].into_iter().try_for_each(|dir| File::open(dir)?.sync_all())
 }
 
 /// Waits until all previous writes to the log are durable.

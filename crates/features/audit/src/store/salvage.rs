@@ -19,7 +19,7 @@ use crate::store::archive::Archive;
 use crate::store::catalog::{Catalog, Index, Slot};
 use crate::store::dictionaries::Dictionaries;
 use crate::store::entry::{self, Content};
-use crate::store::files::{ARCHIVE, LOG, OpenError, create_quarantine_dir, sync};
+use crate::store::files::{ARCHIVE, LOG, OpenError, create_quarantine_dir, preserve_dictionaries, sync};
 use crate::store::intents::PendingIntents;
 use crate::store::keys::TrailKeys;
 use crate::store::run::{Head, Run, to_frame};
@@ -77,6 +77,7 @@ pub(crate) fn rescue(
         return Err(error);
     }
     let aside = create_quarantine_dir(dir)?;
+    preserve_dictionaries(dir, &aside).map_err(failed(dir))?;
     fs::rename(&damaged, aside.join(LOG)).map_err(failed(&damaged))?;
     install_rescued_log(dir).map_err(failed(dir))?;
     Ok(aside)

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use storage::log::salvage;
 
-use super::{TrailFixture, all, found, only_chain, until};
+use super::{TrailFixture, all, damage_log, found, only_chain, until};
 use crate::fixtures::read;
 use crate::{NodeTrail, Record, Trail};
 
@@ -100,6 +100,20 @@ async fn lost_dictionary_is_reported_as_a_gap() {
 
     let gap = records.iter().find(|record| record.action.ends_with("AuditGap")).unwrap();
     assert_eq!(gap.count + records.len() as u64 - 1, WARM_UP + 20);
+}
+
+#[tokio::test]
+async fn quarantined_log_keeps_its_dictionary() {
+    let home = TrailFixture::new();
+    drop(trail_with_dictionary(&home, home.open()).await);
+    damage_log(&home);
+
+    let trail = home.open();
+    trail.archive_all().await.unwrap();
+    trail.update_dictionaries();
+
+    assert!(dictionary_files(&home).is_empty());
+    assert_eq!(fs::read_dir(home.audit().join("damaged-1/dictionaries")).unwrap().count(), 2);
 }
 
 #[tokio::test]
