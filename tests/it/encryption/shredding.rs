@@ -10,6 +10,7 @@ use serde_json::Value;
 use testkit::{Canary, Cluster, WAIT_TIMEOUT, until};
 
 use crate::encryption::seal::{NAME, VALUE, assert_readable, conclave, restart};
+use crate::support::bulk::{self, SHORT_LOG};
 use crate::support::kms::{create_key, sign};
 
 /// The length of a ciphertext sample, long enough to be unique.
@@ -42,10 +43,12 @@ fn shred_status(cluster: &Cluster, key: &str, more: &[&str]) -> Value {
 #[ignore = "cluster"]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn compaction_erases_old_ciphertext() {
-    let cluster = Cluster::start(3).unwrap();
+    let cluster = Cluster::start_with(3, &SHORT_LOG).unwrap();
     let ids = cluster.ids().unwrap();
     cluster.conclave(["secret", "create", NAME]).stdin(VALUE).run().unwrap().success().unwrap();
     let key = conclave(&cluster, &["key", "create"])["KeyMetadata"]["KeyId"].as_str().unwrap().to_owned();
+    // The end of a reused segment still holds purged entries.
+    bulk::reuse_segments(&cluster).await.unwrap();
     conclave(&cluster, &["cluster", "snapshot"]);
     cluster.settled().await.unwrap();
 

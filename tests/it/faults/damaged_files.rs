@@ -12,7 +12,7 @@ use tempfile::TempDir;
 use testkit::settings::{scale, seed};
 use testkit::{Cluster, Node, WAIT_TIMEOUT, until};
 
-use crate::support::bulk::SHORT_LOG;
+use crate::support::bulk::{self, SHORT_LOG};
 use crate::support::server::{Running, server};
 
 const BLOCK_BYTES: usize = 4_096;
@@ -55,6 +55,7 @@ async fn node_survives_damage_to_any_file() {
     let logs = TempDir::new().unwrap();
     let cluster = Cluster::start_with(3, &SHORT_LOG).unwrap();
     cluster.conclave(["secret", "create", SECRET]).stdin("first").run().unwrap().success().unwrap();
+    bulk::reuse_segments(&cluster).await.unwrap();
     cluster.settled().await.unwrap();
     cluster.conclave(["cluster", "snapshot"]).run().unwrap().success().unwrap();
     let node = cluster.node(3).unwrap();

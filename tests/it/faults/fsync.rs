@@ -118,7 +118,11 @@ async fn checkpoint_is_synced_before_log_purge() {
     let mut synced = 0;
     for call in &calls {
         let target = call.text(0).map(Path::new);
-        if call.name == "unlink" && call.result == Some(0) && target.is_some_and(|path| is_segment(path, &log)) {
+        // A segment that is kept for reuse is renamed.
+        if ["unlink", "rename"].contains(&call.name.as_str())
+            && call.result == Some(0)
+            && target.is_some_and(|path| is_segment(path, &log))
+        {
             assert!(unsynced.0.is_empty(), "{call:?} came before syncs of {:?}", unsynced.0);
             deleted += 1;
         }

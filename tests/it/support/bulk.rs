@@ -1,5 +1,7 @@
 //! Writes many large secrets, so that logs, checkpoints and snapshots take noticeable time and space.
 
+use std::fs::File;
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
@@ -46,15 +48,15 @@ pub(crate) async fn write(cluster: &Cluster, count: usize, except: Option<u64>) 
     Ok(())
 }
 
-/// Creates a secret, retrying with the same token while the node is unavailable.
-async fn create(node: &mut SecretsClient<Channel>, value: &str) -> Result<()> {
+/// Creates a secret, retrying with the same token while the node is unavailable. Returns its name.
+async fn create(node: &mut SecretsClient<Channel>, value: &str) -> Result<String> {
     let token = Uuid::new_v4().to_string();
     let began = Instant::now();
     loop {
         let request = requests::create_secret(&format!("bulk/{token}"), &token, value);
         match node.create_secret(request).await {
             Err(status) if is_transient(&status) && began.elapsed() < WAIT_TIMEOUT => tokio::task::yield_now().await,
-            response => return Ok(response.map(drop)?),
+            response => return Ok(response?.into_inner().name),
         }
     }
 }
@@ -73,6 +75,32 @@ pub(crate) async fn checkpoint(cluster: &Cluster, at: u64) -> Result<Vec<u64>> {
 /// Returns the last segment of a node's log.
 pub(crate) fn last_segment(cluster: &Cluster, of: u64) -> Result<PathBuf> {
     cluster.node(of)?.log_segments()?.pop().context("the node has no log")
+}
+
+/// Writes and checkpoints until every node appends to a log segment that has reused the file of a purged one. The state
+/// stays small. Needs [`SHORT_LOG`] or similar settings.
+pub(crate) async fn reuse_segments(cluster: &Cluster) -> Result<()> {
+    let ids = cluster.ids()?;
+    let mut node = cluster.secrets(ids[0])?;
+    let value = "v".repeat(VALUE_BYTES);
+    let began = Instant::now();
+    while !ids.iter().all(|id| last_segment(cluster, *id).and_then(|path| is_reused(&path)).unwrap_or(false)) {
+        anyhow::ensure!(began.elapsed() < 2 * WAIT_TIMEOUT, "the nodes do not reuse their log segments");
+        for _ in 0..WRITERS {
+            let name = create(&mut node, &value).await?;
+            let _only_saves_space = node.delete_secret(requests::force_delete(&name)).await;
+        }
+        checkpoint(cluster, ids[0]).await?;
+    }
+    Ok(())
+}
+
+/// Returns whether a segment's header names the segment that its file held before.
+fn is_reused(segment: &Path) -> Result<bool> {
+    const PREDECESSOR_OFFSET: u64 = 56;
+    let mut predecessor = [0; 4];
+    File::open(segment)?.read_exact_at(&mut predecessor, PREDECESSOR_OFFSET)?;
+    Ok(predecessor != [0; 4])
 }
 
 /// Writes and checkpoints until the leader has purged `segment`. openraft postpones a purge while it is replicating the

@@ -8,8 +8,9 @@ use testkit::process::{is_alive, signal};
 use testkit::{Cluster, Links, Program, WAIT_TIMEOUT, until, until_async};
 
 use super::ledger::Ledger;
+use crate::support::bulk;
 
-/// With these settings, two megabytes of requests cause new segments, checkpoints, purges and an audit archive.
+/// With these settings, a few megabytes of requests cause new and reused segments, checkpoints, purges and an audit archive.
 pub(super) const SETTINGS: &[(&str, &str)] = &[
     ("CONCLAVE_STORAGE_LOG_SEGMENT_BYTES", "1048576"),
     ("CONCLAVE_STORAGE_CHECKPOINT_LOG_BYTES", "1048576"),
@@ -28,6 +29,7 @@ pub(super) async fn exercise_all_files(cluster: &Cluster) -> Ledger {
     let recording = Ledger::start(cluster);
     run(&cluster.conclave(["cluster", "snapshot"]));
     run(&cluster.conclave(["operator", "rotate-barrier"]));
+    bulk::reuse_segments(cluster).await.unwrap();
     if ids.len() > 1 {
         // The others purge the entries that this node misses, so it receives a snapshot.
         links.isolate(if cluster.leader(None).await.unwrap() == 2 { 3 } else { 2 });

@@ -3,6 +3,7 @@
 mod client_cas;
 mod mixed_versions;
 
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,6 +19,7 @@ use tokio::task::JoinSet;
 use self::client_cas::ClientCas;
 use crate::clients::rollback::model::Model;
 use crate::operations::startup_checks::files;
+use crate::support::bulk::{self, SHORT_LOG};
 use crate::support::health::Health;
 use crate::support::load::{Load, read_all};
 
@@ -159,6 +161,14 @@ async fn kill_leader_during_finalize(cluster: &Cluster, new: Release<'_>, round:
 async fn revert(cluster: &Cluster, new: Release<'_>) {
     new.upgrade(cluster, "revert").success().unwrap();
     assert_level(cluster, Level::NEWEST.0 - 1).await;
+    for node in cluster.nodes().unwrap() {
+        let logs = ["log", "audit/log"].into_iter().flat_map(|log| fs::read_dir(node.data_dir.join(log)).unwrap());
+        for path in logs.map(|file| file.unwrap().path()).filter(|path| path.extension().is_some_and(|it| it == "log"))
+        {
+            // The segment may have been purged meanwhile.
+            assert!(fs::read(&path).iter().all(|segment| segment.starts_with(b"conclog\n\x01")), "{path:?}");
+        }
+    }
 }
 
 #[ignore = "cluster, heavy"]
@@ -168,11 +178,11 @@ async fn upgrade_and_rollback_from_previous_level() {
     let level = Level::NEWEST.0 - 1;
     let rises = scaled(FINALIZE_KILLS);
     let max_level = level.to_string();
-    let limited = [("CONCLAVE_MAX_LEVEL", max_level.as_str())];
+    let limited = [("CONCLAVE_MAX_LEVEL", max_level.as_str()), SHORT_LOG[0], SHORT_LOG[1]];
     let cluster = Cluster::start_with(3, &limited).unwrap();
     let binary = cluster.provision().binary().to_owned();
     let old = Release { binary: &binary, settings: &limited };
-    let new = Release { binary: &binary, settings: &[] };
+    let new = Release { binary: &binary, settings: &SHORT_LOG };
     let ids = cluster.ids().unwrap();
     let last = ids[2];
     new.replace(&cluster, ids[0]).await;
@@ -211,6 +221,7 @@ async fn upgrade_and_rollback_from_previous_level() {
     old.must_not_start(&cluster, last, &format!(" {}: conclave ", Level::NEWEST));
     new.start(&cluster, last);
     cluster.settled().await.unwrap();
+    bulk::reuse_segments(&cluster).await.unwrap();
     revert(&cluster, new).await;
     for id in ids {
         old.replace(&cluster, id).await;
@@ -224,9 +235,9 @@ async fn upgrade_and_rollback_from_previous_level() {
 async fn previous_release_upgrades_and_rolls_back() {
     let previous = PathBuf::from(std::env::var_os(PREVIOUS).unwrap());
     let provision = Provision::from_environment().unwrap();
-    let old = Release { binary: &previous, settings: &[] };
-    let new = Release { binary: provision.binary(), settings: &[] };
-    let cluster = Cluster::start_build(&previous, 3, &[]).unwrap();
+    let old = Release { binary: &previous, settings: &SHORT_LOG };
+    let new = Release { binary: provision.binary(), settings: &SHORT_LOG };
+    let cluster = Cluster::start_build(&previous, 3, &SHORT_LOG).unwrap();
     let cas = ClientCas::install(&cluster);
     let ids = cluster.ids().unwrap();
     new.replace(&cluster, ids[0]).await;
@@ -234,8 +245,8 @@ async fn previous_release_upgrades_and_rolls_back() {
     let mixed = Health(cluster.program(provision.binary())).expect("version", "an upgrade is in progress");
     mixed.printed("replication", "conclave cluster upgrade status").run();
     let old_node = cluster.node(ids[1]).unwrap().client_addr;
-    let revert = cluster.program(provision.binary()).args(["cluster", "upgrade", "revert", "--endpoints", &old_node]);
-    let refusal = revert.run().unwrap();
+    let too_low = cluster.program(provision.binary()).args(["cluster", "upgrade", "revert", "--endpoints", &old_node]);
+    let refusal = too_low.run().unwrap();
     assert_eq!(refusal.code, Some(1), "{refusal:?}");
     assert!(refusal.stderr.contains("cannot be lowered below 7"), "{refusal:?}");
     let clients = Clients::start(&cluster).await;
@@ -255,7 +266,8 @@ async fn previous_release_upgrades_and_rolls_back() {
     old.must_not_start(&cluster, ids[0], &format!(" {}: conclave ", Level::NEWEST));
     new.start(&cluster, ids[0]);
     cluster.settled().await.unwrap();
-    new.upgrade(&cluster, "revert").success().unwrap();
+    bulk::reuse_segments(&cluster).await.unwrap();
+    revert(&cluster, new).await;
     for id in &ids {
         old.replace(&cluster, *id).await;
     }

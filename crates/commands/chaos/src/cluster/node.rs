@@ -29,10 +29,12 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(30);
 const PAUSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The text with which Rust reports a panic.
 const PANIC_MARKER: &str = "panicked at";
-/// Settings for nodes that share a machine. Keeping few log entries lets a checkpoint force a snapshot transfer.
-const SETTINGS: [(&str, &str); 3] = [
+/// Settings for nodes that share a machine. Keeping few log entries lets a checkpoint force a snapshot transfer, and a
+/// short log reuses its segments between two faults.
+const SETTINGS: [(&str, &str); 4] = [
     ("CONCLAVE_NODE_WORKER_THREADS", "2"),
-    ("CONCLAVE_STORAGE_LOG_SEGMENT_BYTES", "4194304"),
+    ("CONCLAVE_STORAGE_LOG_SEGMENT_BYTES", "1048576"),
+    ("CONCLAVE_STORAGE_CHECKPOINT_LOG_BYTES", "1048576"),
     ("CONCLAVE_STORAGE_KEPT_LOG_ENTRIES", "5"),
 ];
 
