@@ -48,7 +48,7 @@ pub(crate) struct Holders {
 pub(super) struct Holder {
     holders: Arc<Holders>,
     watch: Arc<TrackedWatch>,
-    /// True if the node has ended the watch.
+    /// True if the node has closed the stream with an error.
     has_failed: bool,
     last_seen: Timestamp,
 }

@@ -75,7 +75,7 @@ impl Step<'_> {
         if current == Some(version_id) {
             return Ok(());
         }
-        ensure!(version_with(&self.secret, PENDING) == Some(version_id), "the rotation has ended");
+        ensure!(version_with(&self.secret, PENDING) == Some(version_id), "the version is no longer AWSPENDING");
         ensure!(Instant::now() < self.deadline, "the step timed out");
         let mut request = UpdateSecretVersionStage::new(&self.secret.arn, CURRENT).move_to_version_id(version_id);
         if let Some(current) = current {
