@@ -12,9 +12,9 @@ use state::{
     Access, AddReplicas, Applied, Bootstrap, CancelRotateSecret, ChangeRotation, Command, CreateSecret, DeleteMode,
     DeleteResourcePolicy, DeleteSecret, Envelope, Forget, Level, Outcome, Proposal, Purge, PutResourcePolicy,
     PutSecretValue, Quota, Refusal, RemoveRegionsFromReplication, ReplicaRegion, ReplicateSecretToRegions,
-    RestoreSecret, RotateSecret, RotationChange, RotationRules, RotationSchedule, RotationTask, Secret, SetQuota,
-    State, StopReplicationToReplica, TagResource, Touch, UntagResource, UpdateSecret, UpdateSecretVersionStage,
-    Version, VersionEntry,
+    RestoreSecret, RotateSecret, Rotation, RotationChange, RotationRules, RotationSchedule, RotationTask, Secret,
+    SetQuota, State, StopReplicationToReplica, TagResource, Touch, UntagResource, UpdateSecret,
+    UpdateSecretVersionStage, Version, VersionEntry,
 };
 use types::{
     Namespace, Principal, ProposalId, Region, RotationStep, SecretArn, SecretName, StagingLabel, Tag, Timestamp,
@@ -721,10 +721,12 @@ impl World {
     }
 }
 
-/// Returns the secret without its last-accessed dates.
+/// Returns the secret without the fields that can change unnoticed: its last-accessed dates, and a rotation's permission
+/// to reset the password.
 fn unread(secret: &Secret) -> Secret {
+    let rotation = secret.rotation.as_deref().map(|rotation| Rotation { reset_token: None, ..rotation.clone() }.into());
     let versions = secret.versions.iter().map(|entry| VersionEntry::new(entry.version.clone(), None)).collect();
-    Secret { last_accessed: None, versions, ..secret.clone() }
+    Secret { last_accessed: None, versions, rotation, ..secret.clone() }
 }
 
 fn names((region, secret): (&str, &str)) -> (Namespace, SecretName) {
