@@ -9,7 +9,6 @@ use arcstr::ArcStr;
 use subtle::ConstantTimeEq;
 use types::{ApiError, ErrorCode, Namespace, Principal, SecretArn, StagingLabel, Timestamp, VersionId};
 
-use crate::cluster::level::Level;
 use crate::cluster::quotas::Quota;
 use crate::command::{
     ApplyContext, Bootstrap, Command, CreateSecret, DeleteMode, DeleteSecret, Envelope, ExpectedCurrent, Proposal,
@@ -18,7 +17,7 @@ use crate::command::{
 use crate::iam::{AccessKey, Binding, CertificateName, Cluster, Holder, Owner};
 use crate::kms::{EncryptionKey, KeyKind, KeyManager, KeyState, rewrap_labelled};
 use crate::outcome::{Applied, Outcome, Refusal};
-use crate::proposal_results::{ProposalResult, SharedResult};
+use crate::proposal_results::ProposalResult;
 use crate::refusals::{
     label_quota, name_exists, name_scheduled_for_deletion, tag_quota, token_in_use, version_is_reserved,
 };
@@ -36,47 +35,13 @@ impl State {
     /// # Panics
     /// Panics if `index` does not increase. The log has then violated its contract, and the node must stop.
     pub fn apply(&mut self, index: u64, envelope: Envelope) -> Outcome {
-        let mut results = None;
-        let outcome = self.apply_once(index, envelope, &mut results);
-        if let Some(results) = results {
-            self.proposals.insert_result(results);
-        }
-        outcome
-    }
-
-    /// Like [`Self::apply`], for all commands of a log entry. Returns their outcomes in order.
-    ///
-    /// If the level does not [allow](Self::allows_shared_entries) several commands, their entry has been overtaken by a
-    /// revert. It then has no effect and no outcomes, and the commands can be proposed again.
-    ///
-    /// # Panics
-    /// As for [`Self::apply`].
-    pub fn apply_entry(&mut self, index: u64, envelopes: Vec<Envelope>) -> Vec<Outcome> {
-        if envelopes.len() > 1 && !self.allows_shared_entries() {
-            return Vec::new();
-        }
-        let mut results = None;
-        let outcomes = envelopes.into_iter().map(|envelope| self.apply_once(index, envelope, &mut results)).collect();
-        if let Some(results) = results {
-            self.proposals.insert_result(results);
-        }
-        outcomes
-    }
-
-    /// Returns whether a log entry may contain several commands.
-    pub fn allows_shared_entries(&self) -> bool {
-        self.level() >= Level(8)
-    }
-
-    /// Applies one command, and adds a new outcome to its entry's `results`, which the caller stores.
-    fn apply_once(&mut self, index: u64, envelope: Envelope, results: &mut Option<ProposalResult>) -> Outcome {
         let last = self.proposals.by_index.get_max().map_or(self.proposals.forgotten_through, |(last, _)| *last);
         assert!(index > last, "log index {index} is not greater than the last applied index {last}");
         self.time = self.time.max(envelope.stamped);
 
         let Envelope { proposal: Proposal { id: proposal, principal, decided_at, command }, stamped } = envelope;
-        if let Some(known) = self.proposals.result(&proposal).or_else(|| results.as_ref()?.outcome_of(&proposal)) {
-            return known.clone();
+        if let Some(known) = self.proposals.result(&proposal) {
+            return known.outcome.clone();
         }
         if self.proposals.may_have_evicted(decided_at) {
             // This rejection does not need to be stored: the eviction threshold never decreases, so every retry is
@@ -88,13 +53,7 @@ impl State {
         let outcome = self.perform(index, &principal, decided_at, command);
         self.stamped = Timestamp::ZERO;
         self.applying = 0;
-        let stored = outcome.clone();
-        match results {
-            Some(results) => results.shared.push(SharedResult { proposal, outcome: stored }),
-            None => {
-                *results = Some(ProposalResult { index, at: self.time, proposal, outcome: stored, shared: Vec::new() });
-            }
-        }
+        self.proposals.insert_result(ProposalResult { index, at: self.time, proposal, outcome: outcome.clone() });
         outcome
     }
 

@@ -111,8 +111,7 @@ impl State {
     fn check_proposal_order(&self) -> Checked {
         let memory = &self.proposals;
         let is_in_order = memory.by_index.values().is_sorted_by_key(|result| result.at);
-        let results = memory.by_index.values().flat_map(|result| result.proposals()).count();
-        let holds = is_in_order && memory.by_id.len() == results;
+        let holds = is_in_order && memory.by_id.len() == memory.by_index.len();
         require(
             holds,
             || RecordKey::singleton(RecordKind::Proposal),

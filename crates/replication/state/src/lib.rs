@@ -155,7 +155,7 @@ pub use kms::{
     VersionWraps, WrapForReplica,
 };
 pub use outcome::{Applied, Outcome, Refusal};
-pub use proposal_results::{ProposalResult, Proposals, SharedResult};
+pub use proposal_results::{ProposalResult, Proposals};
 pub use restore::effects::{Effect, EffectBlocked};
 pub use restore::epoch::{Ancestor, FormerMember, INDEXES_PER_EPOCH, LastRestore, Lineage, RestoreParams, Resume};
 pub use restore::material::{Classification, InClone, Remedy, SecretMaterial, SigningKeys};

@@ -1,7 +1,5 @@
 //! A bounded table of recent proposal results, which makes retries idempotent.
 
-use std::iter;
-
 use imbl::OrdMap;
 use types::{ProposalId, Timestamp, limits};
 
@@ -10,7 +8,7 @@ use crate::outcome::Outcome;
 use crate::state::State;
 use crate::store::table::{Check, Stored, Table, ensure};
 
-/// The stored results of one log entry, which are evicted together.
+/// The stored result of one proposal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProposalResult {
     /// The log index at which the command was applied.
@@ -19,28 +17,6 @@ pub struct ProposalResult {
     pub at: Timestamp,
     pub proposal: ProposalId,
     pub outcome: Outcome,
-    /// The results of the entry's further commands, in order.
-    pub shared: Vec<SharedResult>,
-}
-
-/// The result of a command that followed another one in its log entry.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SharedResult {
-    pub proposal: ProposalId,
-    pub outcome: Outcome,
-}
-
-impl ProposalResult {
-    pub(crate) fn outcome_of(&self, proposal: &ProposalId) -> Option<&Outcome> {
-        if self.proposal == *proposal {
-            return Some(&self.outcome);
-        }
-        self.shared.iter().find(|shared| shared.proposal == *proposal).map(|shared| &shared.outcome)
-    }
-
-    pub(crate) fn proposals(&self) -> impl Iterator<Item = ProposalId> {
-        iter::once(self.proposal).chain(self.shared.iter().map(|shared| shared.proposal))
-    }
 }
 
 /// The results of recent proposals, bounded by count and by age in log time.
@@ -59,9 +35,9 @@ pub struct Proposals {
 
 impl Proposals {
     /// Returns the result of a proposal, unless it has been evicted.
-    pub fn result(&self, proposal: &ProposalId) -> Option<&Outcome> {
+    pub fn result(&self, proposal: &ProposalId) -> Option<&ProposalResult> {
         let index = self.by_id.get(proposal)?;
-        self.by_index.get(index)?.outcome_of(proposal)
+        self.by_index.get(index).map(AsRef::as_ref)
     }
 
     /// Returns `true` if a command authorized at `decided_at` may have an earlier attempt whose result was evicted.
@@ -75,7 +51,7 @@ impl Proposals {
     }
 
     pub fn len(&self) -> usize {
-        self.by_id.len()
+        self.by_index.len()
     }
 
     pub fn is_empty(&self) -> bool {
@@ -85,12 +61,10 @@ impl Proposals {
     /// Stores a result, then evicts those that exceed the count limit or have expired as of this result's time.
     pub(crate) fn insert_result(&mut self, result: ProposalResult) {
         let now = result.at;
-        for proposal in result.proposals() {
-            self.by_id.insert(proposal, result.index);
-        }
+        self.by_id.insert(result.proposal, result.index);
         self.by_index.put(result);
         while let Some((_, oldest)) = self.by_index.get_min() {
-            let too_many = self.len() > limits::PROPOSAL_RESULTS;
+            let too_many = self.by_index.len() > limits::PROPOSAL_RESULTS;
             let too_old = now.since(oldest.at) > limits::PROPOSAL_RESULT_AGE;
             if !too_many && !too_old {
                 return;
@@ -106,15 +80,16 @@ impl Proposals {
 
     /// Returns `true` if more than `count` results have a log index of at most `through`.
     pub(crate) fn has_more_than(&self, count: usize, through: u64) -> bool {
-        self.by_index.range(..=through).flat_map(|(_, result)| result.proposals()).nth(count).is_some()
+        self.by_index.range(..=through).nth(count).is_some()
     }
 
     pub(crate) fn evict_oldest(&mut self) {
-        let Some(oldest) = self.oldest().and_then(|index| self.by_index.remove(&index)) else { return };
-        for proposal in oldest.proposals() {
+        let oldest = self.by_index.get_min().map(|(index, oldest)| (*index, oldest.proposal));
+        if let Some((index, proposal)) = oldest {
+            self.by_index.remove(&index);
             self.by_id.remove(&proposal);
+            self.forgotten_through = index;
         }
-        self.forgotten_through = oldest.index;
     }
 
     /// Evicts all results, as if they had expired.
@@ -126,8 +101,7 @@ impl Proposals {
 
     /// Rebuilds `by_id` after loading.
     pub(crate) fn index(&mut self) {
-        let results = self.by_index.values();
-        self.by_id = results.flat_map(|result| result.proposals().map(|proposal| (proposal, result.index))).collect();
+        self.by_id = self.by_index.values().map(|result| (result.proposal, result.index)).collect();
     }
 }
 
@@ -143,15 +117,13 @@ impl Stored for ProposalResult {
         self.index
     }
 
-    /// Shared results never block a revert, because it evicts all results.
     fn level(&self) -> Level {
         Level::FIRST
     }
 
     fn check(&self, state: &State) -> Check {
         let memory = &state.proposals;
-        let is_indexed = self.proposals().all(|proposal| memory.by_id.get(&proposal) == Some(&self.index));
-        ensure(is_indexed, "is missing from the proposal ID index")?;
+        ensure(memory.by_id.get(&self.proposal) == Some(&self.index), "is missing from the proposal ID index")?;
         ensure(
             self.index > memory.forgotten_through,
             "has a log index at or below the eviction threshold for proposal results",

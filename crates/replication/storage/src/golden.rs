@@ -540,7 +540,7 @@ pub(crate) fn records() -> Vec<(&'static str, RecordKey, Record)> {
     let [replica, taken] = replica_records().map(|replica| Record::Replica(Arc::new(replica)));
     let [rotated, cancelled] = rotated_secrets();
     let outcome = outcomes()[1].1.clone();
-    let result = ProposalResult { index: 300, at: at(1), proposal: proposal_id(), outcome, shared: Vec::new() };
+    let result = ProposalResult { index: 300, at: at(1), proposal: proposal_id(), outcome };
     let boot = Boot { counter: 302, nonce: 1 };
     let resource_policy = ResourcePolicy {
         secret: SecretUid(9),
@@ -722,7 +722,7 @@ fn golden_log_payloads_decrypt() {
     let golden = golden!("log-payload");
     let codec = LogCodec::new(barrier());
     let command = Bytes::copy_from_slice(golden.bytes("command"));
-    assert_eq!(codec.open_commands(&command).unwrap(), [envelope()]);
+    assert_eq!(codec.open_command(&command).unwrap(), envelope());
     assert_eq!(codec.open_membership(7, golden.bytes("membership-at-7")).unwrap(), b"voters");
 }
 

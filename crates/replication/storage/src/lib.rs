@@ -50,5 +50,5 @@ pub use checkpoint::{Damage, LoadedCheckpoint, RetainedData, SledStateStore, Sta
 pub use checkpoint::{MemoryDisk, MemoryStateStore};
 pub use digest::digest;
 pub use head::Head;
-pub use log_codec::{CachedEnvelopes, EntryDraft, LogCodec, PayloadError, payload_term};
+pub use log_codec::{CachedEnvelope, LogCodec, PayloadError, payload_term};
 pub use snapshot::{Chunks, ReceivedSnapshot, SnapshotError, SnapshotReceiver, SnapshotSource, VerifiedSnapshot};

@@ -1,9 +1,8 @@
 //! Encryption of log payloads. The leader encrypts each payload once, and the same bytes go to disk and to peers.
 //!
-//! Encryption happens on the leader because the leader sets the timestamp inside the payload. Commands are encoded as
-//! `proposal id 16 | barrier record`, with the first command's proposal ID as the record key, so a payload can be
-//! replicated and stored without decrypting it. A membership is encoded as a barrier record whose key contains the
-//! entry's index.
+//! Encryption happens on the leader because the leader sets the timestamp inside the payload. A command is encoded as
+//! `proposal id 16 | barrier record`, with the proposal ID as the record key, so a payload can be replicated and stored
+//! without decrypting it. A membership is encoded as a barrier record whose key contains the entry's index.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -15,15 +14,12 @@ use parking_lot::{Mutex, MutexGuard};
 use state::Envelope;
 use types::ProposalId;
 
-use crate::codec::{DecodeError, decode_envelopes, encode_envelope, join_envelopes};
+use crate::codec::{DecodeError, decode_envelope_from, encode_envelope};
 use crate::log::Payload;
 
 const PROPOSAL_BYTES: usize = 16;
 /// Prefix of a membership's record key. It ensures that the key is never the same length as a proposal ID.
 const MEMBERSHIP: &[u8; 10] = b"membership";
-
-/// Payloads and their plaintext, by the first proposal ID.
-type Cache = HashMap<ProposalId, (Bytes, Vec<Envelope>)>;
 
 /// An error decrypting or decoding a log payload.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -37,53 +33,21 @@ pub enum PayloadError {
     /// The payload is authentic, but this release does not recognize its format.
     #[error("cannot decode the log payload")]
     Decode(#[from] DecodeError),
-    /// The first envelope's proposal ID differs from the payload's prefix.
+    /// The envelope's proposal ID differs from the payload's prefix.
     #[error("the log payload's proposal ID does not match its contents")]
     ProposalMismatch,
-}
-
-/// The commands of one log entry, before encryption. There is at least one.
-pub struct EntryDraft {
-    envelopes: Vec<Envelope>,
-    /// The encoding of each envelope.
-    encoded: Vec<Vec<u8>>,
-}
-
-impl EntryDraft {
-    pub fn new(envelope: Envelope) -> Self {
-        Self { encoded: vec![encode_envelope(&envelope)], envelopes: vec![envelope] }
-    }
-
-    /// Adds the commands of `later`. The level must [allow](state::State::allows_shared_entries) this.
-    pub fn append(&mut self, later: Self) {
-        self.envelopes.extend(later.envelopes);
-        self.encoded.extend(later.encoded);
-    }
-
-    pub fn envelopes(&self) -> &[Envelope] {
-        &self.envelopes
-    }
-
-    /// Returns the total size of the encoded commands.
-    pub fn bytes(&self) -> usize {
-        self.encoded.iter().map(Vec::len).sum()
-    }
-
-    fn first_proposal(&self) -> ProposalId {
-        self.envelopes[0].proposal.id
-    }
 }
 
 /// Encrypts and decrypts log payloads.
 #[derive(Clone)]
 pub struct LogCodec {
     barrier: Arc<Barrier>,
-    cached: Arc<Mutex<Cache>>,
+    cached: Arc<Mutex<HashMap<ProposalId, (Bytes, Envelope)>>>,
 }
 
-/// Guard that caches a payload's plaintext envelopes until the payload is decrypted or the guard is dropped.
+/// Guard that caches a payload's plaintext envelope until the payload is decrypted or the guard is dropped.
 #[must_use]
-pub struct CachedEnvelopes<'a> {
+pub struct CachedEnvelope<'a> {
     codec: &'a LogCodec,
     proposal: ProposalId,
     payload: Bytes,
@@ -94,50 +58,47 @@ impl LogCodec {
         Self { barrier, cached: Arc::default() }
     }
 
-    /// Encrypts an entry's commands. The proposer must check that the result fits in
+    /// Encrypts a command. The proposer must check beforehand that the result fits in
     /// [`types::limits::LOG_PAYLOAD_BYTES`].
-    pub fn seal_commands(&self, draft: &EntryDraft) -> Bytes {
-        let proposal = &draft.first_proposal().0;
-        let plaintext = join_envelopes(&draft.encoded[0], &draft.encoded[1..]);
-        self.barrier.seal_with_prefix(proposal, SealedKind::LogPayload, proposal, &plaintext).into()
+    pub fn seal_command(&self, envelope: &Envelope) -> Bytes {
+        let proposal = &envelope.proposal.id.0;
+        self.barrier.seal_with_prefix(proposal, SealedKind::LogPayload, proposal, &encode_envelope(envelope)).into()
     }
 
-    /// Caches the envelopes of `draft`, so that this codec and its clones do not have to decrypt `payload`. `payload`
-    /// must be the result of calling [`Self::seal_commands`] on `draft`.
+    /// Caches `envelope`, so that this codec and its clones do not have to decrypt `payload`. `payload` must be the
+    /// result of calling [`Self::seal_command`] on `envelope`.
     ///
     /// # Correctness
     /// The cache matches only this exact buffer, not another buffer with the same contents. It compares addresses, and
     /// no other buffer can have the same address while the cache entry holds a reference.
-    pub fn cache_envelopes(&self, payload: &Bytes, draft: EntryDraft) -> CachedEnvelopes<'_> {
-        let proposal = draft.first_proposal();
-        self.lock_cache().insert(proposal, (payload.clone(), draft.envelopes));
-        CachedEnvelopes { codec: self, proposal, payload: payload.clone() }
+    pub fn cache_envelope(&self, payload: &Bytes, envelope: &Envelope) -> CachedEnvelope<'_> {
+        self.lock_cache().insert(envelope.proposal.id, (payload.clone(), envelope.clone()));
+        CachedEnvelope { codec: self, proposal: envelope.proposal.id, payload: payload.clone() }
     }
 
-    fn lock_cache(&self) -> MutexGuard<'_, Cache> {
+    fn lock_cache(&self) -> MutexGuard<'_, HashMap<ProposalId, (Bytes, Envelope)>> {
         self.cached.lock()
     }
 
-    /// Removes and returns the cached envelopes of `payload`.
-    fn take_cached(&self, proposal: &ProposalId, payload: &Bytes) -> Option<Vec<Envelope>> {
+    /// Removes and returns the cached envelope of `payload`.
+    fn take_cached(&self, proposal: &ProposalId, payload: &Bytes) -> Option<Envelope> {
         let mut cached = self.lock_cache();
         let (of, _) = cached.get(proposal)?;
         if !is_same_buffer(of, payload) {
             return None;
         }
-        cached.remove(proposal).map(|(_, envelopes)| envelopes)
+        cached.remove(proposal).map(|(_, envelope)| envelope)
     }
 
-    /// Decrypts and decodes an entry's commands. There is at least one.
-    pub fn open_commands(&self, payload: &Bytes) -> Result<Vec<Envelope>, PayloadError> {
+    /// Decrypts and decodes a command.
+    pub fn open_command(&self, payload: &Bytes) -> Result<Envelope, PayloadError> {
         let (proposal, sealed) = payload.split_first_chunk::<PROPOSAL_BYTES>().ok_or(PayloadError::TooShort)?;
-        if let Some(envelopes) = self.take_cached(&ProposalId(*proposal), payload) {
-            return Ok(envelopes);
+        if let Some(envelope) = self.take_cached(&ProposalId(*proposal), payload) {
+            return Ok(envelope);
         }
         let mut opened = self.barrier.open(SealedKind::LogPayload, proposal, sealed)?;
-        let envelopes = decode_envelopes(std::mem::take(&mut *opened).into())?;
-        let is_bound = envelopes.first().is_some_and(|first| first.proposal.id.0 == *proposal);
-        if is_bound { Ok(envelopes) } else { Err(PayloadError::ProposalMismatch) }
+        let envelope = decode_envelope_from(std::mem::take(&mut *opened).into())?;
+        if envelope.proposal.id.0 == *proposal { Ok(envelope) } else { Err(PayloadError::ProposalMismatch) }
     }
 
     /// Encrypts the membership of the entry at `index`.
@@ -152,7 +113,7 @@ impl LogCodec {
     }
 }
 
-impl Drop for CachedEnvelopes<'_> {
+impl Drop for CachedEnvelope<'_> {
     fn drop(&mut self) {
         drop(self.codec.take_cached(&self.proposal, &self.payload));
     }
@@ -176,28 +137,20 @@ fn membership_key(index: u64) -> Vec<u8> {
     [MEMBERSHIP.as_slice(), &index.to_be_bytes()].concat()
 }
 
-impl fmt::Debug for EntryDraft {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "EntryDraft({})", self.first_proposal())
-    }
-}
-
 impl fmt::Debug for LogCodec {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("LogCodec")
     }
 }
 
-impl fmt::Debug for CachedEnvelopes<'_> {
+impl fmt::Debug for CachedEnvelope<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "CachedEnvelopes({})", self.proposal)
+        write!(f, "CachedEnvelope({})", self.proposal)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::slice;
-
     use types::ClusterId;
 
     use super::*;
@@ -207,38 +160,13 @@ mod tests {
         LogCodec::new(Arc::new(Barrier::ephemeral(ClusterId([1; 16]))))
     }
 
-    fn draft(envelope: &Envelope) -> EntryDraft {
-        EntryDraft::new(envelope.clone())
-    }
-
-    #[test]
-    fn shared_entry_round_trips() {
-        let codec = codec();
-        let envelopes = [1, 2, 3].map(|id| {
-            let mut envelope = golden::envelope();
-            envelope.proposal.id = ProposalId([id; 16]);
-            envelope
-        });
-        let mut shared = draft(&envelopes[0]);
-        shared.append(draft(&envelopes[1]));
-        shared.append(draft(&envelopes[2]));
-        assert_eq!(codec.open_commands(&codec.seal_commands(&shared)).unwrap(), envelopes);
-    }
-
-    #[test]
-    fn nested_commands_are_rejected() {
-        let single = encode_envelope(&golden::envelope());
-        let nested = join_envelopes(&single, &[join_envelopes(&single, slice::from_ref(&single))]);
-        assert_eq!(decode_envelopes(nested.into()), Err(DecodeError::Invalid("Envelope.shared")));
-    }
-
     #[test]
     fn command_round_trips() {
         let codec = codec();
         let envelope = golden::envelope();
-        let payload = codec.seal_commands(&draft(&envelope));
+        let payload = codec.seal_command(&envelope);
         assert_eq!(payload[..16], envelope.proposal.id.0);
-        assert_eq!(codec.open_commands(&payload).unwrap(), slice::from_ref(&envelope));
+        assert_eq!(codec.open_command(&payload).unwrap(), envelope);
     }
 
     #[test]
@@ -247,24 +175,24 @@ mod tests {
         let envelope = golden::envelope();
         // The marked envelope differs from the encrypted one, which shows whether a result came from the cache.
         let marked = Envelope { stamped: types::Timestamp::ZERO, ..envelope.clone() };
-        let payload = codec.seal_commands(&draft(&envelope));
+        let payload = codec.seal_command(&envelope);
 
-        let cached = codec.cache_envelopes(&payload, draft(&marked));
+        let cached = codec.cache_envelope(&payload, &marked);
         let equal = Bytes::copy_from_slice(&payload);
-        assert_eq!(codec.open_commands(&equal).unwrap(), slice::from_ref(&envelope));
-        assert_eq!(codec.open_commands(&payload.slice(..payload.len() - 1)), Err(OpenError::NotAuthentic.into()));
-        assert_eq!(codec.clone().open_commands(&payload).unwrap(), slice::from_ref(&marked));
-        assert_eq!(codec.open_commands(&payload).unwrap(), slice::from_ref(&envelope));
+        assert_eq!(codec.open_command(&equal).unwrap(), envelope);
+        assert_eq!(codec.open_command(&payload.slice(..payload.len() - 1)), Err(OpenError::NotAuthentic.into()));
+        assert_eq!(codec.clone().open_command(&payload).unwrap(), marked);
+        assert_eq!(codec.open_command(&payload).unwrap(), envelope);
         drop(cached);
 
-        drop(codec.cache_envelopes(&payload, draft(&marked)));
-        assert_eq!(codec.open_commands(&payload).unwrap(), slice::from_ref(&envelope));
+        drop(codec.cache_envelope(&payload, &marked));
+        assert_eq!(codec.open_command(&payload).unwrap(), envelope);
 
         // A retry of the same proposal.
-        let first = codec.cache_envelopes(&equal, draft(&marked));
-        let second = codec.cache_envelopes(&payload, draft(&marked));
+        let first = codec.cache_envelope(&equal, &marked);
+        let second = codec.cache_envelope(&payload, &marked);
         drop(first);
-        assert_eq!(codec.open_commands(&payload).unwrap(), slice::from_ref(&marked));
+        assert_eq!(codec.open_command(&payload).unwrap(), marked);
         drop(second);
         assert!(codec.lock_cache().is_empty());
     }
@@ -272,22 +200,22 @@ mod tests {
     #[test]
     fn command_is_bound_to_its_proposal() {
         let codec = codec();
-        let mut other = codec.seal_commands(&draft(&golden::envelope())).to_vec();
+        let mut other = codec.seal_command(&golden::envelope()).to_vec();
         other[0] ^= 1;
-        assert_eq!(codec.open_commands(&other.into()), Err(OpenError::NotAuthentic.into()));
+        assert_eq!(codec.open_command(&other.into()), Err(OpenError::NotAuthentic.into()));
 
         let envelope = golden::envelope();
         let sealed = codec.barrier.seal(SealedKind::LogPayload, &[9; 16], &encode_envelope(&envelope));
         let renamed = [[9; 16].as_slice(), &sealed].concat();
-        assert_eq!(codec.open_commands(&renamed.into()), Err(PayloadError::ProposalMismatch));
+        assert_eq!(codec.open_command(&renamed.into()), Err(PayloadError::ProposalMismatch));
     }
 
     #[test]
     fn truncated_payload_is_rejected() {
         let codec = codec();
-        let payload = codec.seal_commands(&draft(&golden::envelope()));
+        let payload = codec.seal_command(&golden::envelope());
         for length in 0..payload.len() {
-            let rejected = codec.open_commands(&payload.slice(..length)).unwrap_err();
+            let rejected = codec.open_command(&payload.slice(..length)).unwrap_err();
             assert_eq!(rejected == PayloadError::TooShort, length < PROPOSAL_BYTES, "{length}: {rejected}");
         }
     }
@@ -295,7 +223,7 @@ mod tests {
     #[test]
     fn payload_leaks_no_names() {
         let envelope = golden::envelope();
-        let payload = codec().seal_commands(&draft(&envelope));
+        let payload = codec().seal_command(&envelope);
         let canary = b"prod/db";
         assert!(encode_envelope(&envelope).windows(canary.len()).any(|window| window == canary));
         assert!(!payload.windows(canary.len()).any(|window| window == canary));
@@ -307,6 +235,6 @@ mod tests {
         let payload = codec.seal_membership(7, b"voters");
         assert_eq!(codec.open_membership(7, &payload).unwrap(), b"voters");
         assert_eq!(codec.open_membership(8, &payload), Err(OpenError::NotAuthentic.into()));
-        assert!(codec.open_commands(&payload).is_err());
+        assert!(codec.open_command(&payload).is_err());
     }
 }

@@ -549,25 +549,6 @@ pub(super) fn put_policy(name: &str, policy: &str, decided_at: u64) -> Proposal 
     Proposal { decided_at, ..proposal(next_number(), command) }
 }
 
-/// Returns a command that adds the version `number` to a secret, with a ciphertext of `bytes` bytes.
-pub(super) fn put_version(name: &str, number: u64, bytes: usize) -> state::PutSecretValue {
-    let value = state::SealedValue {
-        kind: types::ValueKind::String,
-        key: bootstrap().default_key,
-        material: 1,
-        ciphertexts: state::Ciphertexts::new(&[1; 40], &vec![2; bytes]),
-        replica_wraps: state::RegionWraps::default(),
-        fingerprint: [0; 32],
-    };
-    state::PutSecretValue {
-        target: SecretArn::new(&namespace(), &SecretName::parse(name).unwrap(), "AbCdEf"),
-        token: VersionId::parse(&format!("{number:032}")).unwrap(),
-        value,
-        stages: vec![types::StagingLabel::Current],
-        expected_current: None,
-    }
-}
-
 pub(super) fn next_number() -> u64 {
     static NEXT: AtomicU64 = AtomicU64::new(1);
     NEXT.fetch_add(1, Ordering::Relaxed)

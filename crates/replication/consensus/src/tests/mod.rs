@@ -27,7 +27,6 @@ mod repair;
 mod replay;
 mod restore;
 mod rollback_detection;
-mod shared_entries;
 #[cfg(target_os = "linux")]
 mod sim;
 mod slow_disk;

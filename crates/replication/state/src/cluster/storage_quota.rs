@@ -18,8 +18,8 @@ use crate::kms::{KeyChange, RotationKind};
 use crate::state::State;
 use crate::store::stored_bytes::{EncodedLen, StoredBytes};
 
-/// A generous estimate of what one log entry adds: twice the largest value.
-const BYTES_PER_ENTRY: u64 = 128 << 10;
+/// A generous estimate of what one command adds: twice the largest value.
+const BYTES_PER_COMMAND: u64 = 128 << 10;
 /// Each account's reserve for access control is this fraction of a quota, within the bounds below.
 const RESERVE_DIVISOR: u64 = 16;
 const MIN_RESERVE: u64 = 512 << 10;
@@ -99,7 +99,7 @@ impl StoredBytes {
     /// Returns whether a proposal needs no [check](Self::check), given that `uncounted` log entries have been applied
     /// since this count.
     pub fn clearly_fits(&self, proposal: &Proposal, uncounted: u64, quotas: StorageQuotas) -> bool {
-        let growth = uncounted.saturating_add(1).saturating_mul(BYTES_PER_ENTRY);
+        let growth = uncounted.saturating_add(1).saturating_mul(BYTES_PER_COMMAND);
         let fits = |used: u64, quota: u64| used.saturating_add(growth) <= quota;
         let account = || affected_account(&proposal.command).map_or(self.total(), |account| self.of_account(account));
         fits(self.total(), quotas.cluster.min(quotas.per_account))

@@ -1,7 +1,7 @@
 //! Proposal deduplication: a proposal is applied once, its result is retained for a while, and later retries are
 //! rejected.
 
-use state::{Applied, Command, Forget, Level, Proposal, Refusal};
+use state::{Applied, Command, Forget, Proposal, Refusal};
 use types::{ProposalId, Timestamp, limits};
 
 use crate::support::node::{Node, written};
@@ -21,46 +21,6 @@ fn duplicate_proposal_is_applied_once() {
     // The retry returns the original result, even though the version is now AWSPREVIOUS.
     assert_eq!(written(&node.apply(put)), first);
     assert_eq!(*node.secret("a"), after);
-}
-
-/// Returns a put for each of two new secrets.
-fn two_puts(node: &mut Node) -> [Proposal; 2] {
-    node.create("a", "1", Some("v")).unwrap();
-    node.create("b", "1", Some("v")).unwrap();
-    [("a", 0xa0), ("b", 0xb0)].map(|(name, id)| {
-        let put = Command::PutSecretValue(node.put_command(name, "2", "v2", "AWSCURRENT"));
-        Proposal { id: ProposalId([id; 16]), ..node.proposal(put) }
-    })
-}
-
-#[test]
-fn shared_entry_retains_each_result_once() {
-    let mut node = Node::at_newest_level();
-    let [one, two] = two_puts(&mut node);
-    let before = node.state.proposals().len();
-    let entry = [&one, &two, &two].map(|proposal| node.appended(proposal.clone()));
-    node.index += 1;
-    let shared_at = node.index;
-    let outcomes = node.state.apply_entry(shared_at, entry.into());
-    assert_ne!(outcomes[0], outcomes[1]);
-    assert_eq!(outcomes[1], outcomes[2]);
-    assert_eq!(node.state.proposals().len(), before + 2);
-
-    node.put("b", "3", "v3", "AWSCURRENT").unwrap();
-    assert_eq!(node.apply(two.clone()), outcomes[1]);
-
-    node.run(Command::Forget(Forget { results_through: shared_at })).unwrap();
-    assert_eq!(node.apply(one), Err(Refusal::Forgotten));
-    assert_eq!(node.apply(two), Err(Refusal::Forgotten));
-}
-
-#[test]
-fn shared_entry_has_no_effect_at_level_7() {
-    let mut node = Node::at_level(Level(7));
-    let entry = two_puts(&mut node).map(|proposal| node.appended(proposal));
-    let before = node.state.clone();
-    assert_eq!(node.state.apply_entry(node.index + 1, entry.into()), []);
-    assert_eq!(node.state, before);
 }
 
 #[test]

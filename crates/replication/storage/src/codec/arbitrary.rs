@@ -667,9 +667,12 @@ fn version() -> impl Strategy<Value = Version> {
 }
 
 fn proposal_result() -> impl Strategy<Value = ProposalResult> {
-    let shared = (proposal_id(), outcome()).prop_map(|(proposal, outcome)| state::SharedResult { proposal, outcome });
-    (any::<u64>(), timestamp(), proposal_id(), outcome(), vec(shared.boxed(), 0..3))
-        .prop_map(|(index, at, proposal, outcome, shared)| ProposalResult { index, at, proposal, outcome, shared })
+    (any::<u64>(), timestamp(), proposal_id(), outcome()).prop_map(|(index, at, proposal, outcome)| ProposalResult {
+        index,
+        at,
+        proposal,
+        outcome,
+    })
 }
 
 fn encryption_key() -> impl Strategy<Value = EncryptionKey> {

@@ -1,16 +1,13 @@
 //! Encoding of log entry envelopes and forwarded proposals.
 
 use bytes::Bytes;
-use prost::{Message, encoding};
+use prost::Message;
 use state::{Envelope, Proposal};
 use types::Timestamp;
 
 use super::convert::InSchema;
 use super::{DecodeError, decode_versioned};
 use crate::schema::{self as pb, FORMAT};
-
-/// The number of the field `Envelope.shared`.
-const SHARED_FIELD: u32 = 7;
 
 /// Encodes a log entry's payload. The result is not yet encrypted.
 pub fn encode_envelope(envelope: &Envelope) -> Vec<u8> {
@@ -22,40 +19,18 @@ pub fn encode_envelope(envelope: &Envelope) -> Vec<u8> {
         decided_at: proposal.decided_at,
         stamped_ms: stamped.to_schema(),
         command: proposal.command.to_schema(),
-        shared: Vec::new(),
     }
     .encode_to_vec()
 }
 
-/// Joins the results of [`encode_envelope`] into the payload of one entry.
-pub(crate) fn join_envelopes(first: &[u8], shared: &[Vec<u8>]) -> Vec<u8> {
-    let mut payload = Vec::with_capacity(first.len() + encoding::bytes::encoded_len_repeated(SHARED_FIELD, shared));
-    payload.extend_from_slice(first);
-    encoding::bytes::encode_repeated(SHARED_FIELD, shared, &mut payload);
-    payload
-}
-
-/// Decodes the result of [`encode_envelope`].
+/// Decodes a log entry's payload.
 pub fn decode_envelope(bytes: &[u8]) -> Result<Envelope, DecodeError> {
-    single_envelope(decode_versioned(Bytes::copy_from_slice(bytes))?)
+    decode_envelope_from(Bytes::copy_from_slice(bytes))
 }
 
-/// Decodes a log entry's payload, which contains at least one command.
-pub(crate) fn decode_envelopes(bytes: Bytes) -> Result<Vec<Envelope>, DecodeError> {
-    let mut first: pb::Envelope = decode_versioned(bytes)?;
-    let shared = std::mem::take(&mut first.shared);
-    let mut envelopes = Vec::with_capacity(1 + shared.len());
-    envelopes.push(single_envelope(first)?);
-    for encoded in shared {
-        envelopes.push(single_envelope(decode_versioned(encoded)?)?);
-    }
-    Ok(envelopes)
-}
-
-fn single_envelope(envelope: pb::Envelope) -> Result<Envelope, DecodeError> {
-    if !envelope.shared.is_empty() {
-        return Err(DecodeError::Invalid("Envelope.shared"));
-    }
+/// Like [`decode_envelope`], but without copying the input.
+pub(crate) fn decode_envelope_from(bytes: Bytes) -> Result<Envelope, DecodeError> {
+    let envelope: pb::Envelope = decode_versioned(bytes)?;
     let proposal = Proposal {
         id: InSchema::from_schema(envelope.proposal, "Envelope.proposal")?,
         principal: InSchema::from_schema(envelope.principal, "Envelope.principal")?,

@@ -35,7 +35,7 @@ pub use outcome::{decode_outcome, encode_outcome};
 pub use record::{decode_record, encode_record, encoded_record_len};
 
 pub(crate) use convert::InSchema;
-pub(crate) use envelope::{decode_envelopes, join_envelopes};
+pub(crate) use envelope::decode_envelope_from;
 pub(crate) use head::{CheckpointHead, decode_head, encode_head};
 pub(crate) use pack::{PackEntry, begin_pack, decode_pack, push_entry};
 pub(crate) use record::decode_record_from;

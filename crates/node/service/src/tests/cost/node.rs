@@ -13,9 +13,9 @@ use consensus::{Clock, NoQuorum, Proposal, ProposeError, Published, Receipt, Sta
 use key_service::Barrier;
 use parking_lot::Mutex;
 use state::{CertificateName, Command, Envelope, Holder, IdentityChange, NewBinding, State};
+use storage::LogCodec;
 use storage::log::{LogEntry, LogId, LogStore, Payload, SegmentLog};
 use storage::space::Reserve;
-use storage::{EntryDraft, LogCodec};
 use tasks::Supervisor;
 use tokio::sync::oneshot;
 use types::{NodeId, Principal, ProposalId, Timestamp, limits};
@@ -154,9 +154,7 @@ pub(super) fn replay(barrier: &Arc<Barrier>, entries: &[LogEntry]) -> State {
     let mut state = State::default();
     for entry in entries {
         let Payload::Command(payload) = &entry.payload else { continue };
-        for outcome in state.apply_entry(entry.id.index, codec.open_commands(payload).unwrap()) {
-            outcome.unwrap();
-        }
+        state.apply(entry.id.index, codec.open_command(payload).unwrap()).unwrap();
     }
     state
 }
@@ -212,7 +210,7 @@ impl Backend {
     async fn commit(&self, proposal: Proposal) -> Receipt {
         let before = self.published.lock().clone();
         let index = before.applied_index + 1;
-        let payload = self.codec.seal_commands(&EntryDraft::new(Envelope { proposal, stamped: self.now() }));
+        let payload = self.codec.seal_command(&Envelope { proposal, stamped: self.now() });
         let entry = LogEntry { id: log_id(index), payload: Payload::Command(payload.clone()) };
         let (done, synced) = oneshot::channel();
         self.log.append(vec![entry], Box::new(move |result| drop(done.send(result))));
@@ -220,7 +218,7 @@ impl Backend {
         self.log.save_committed(log_id(index));
 
         let mut state = before.state.clone();
-        let outcome = state.apply_entry(index, self.codec.open_commands(&payload).unwrap()).remove(0);
+        let outcome = state.apply(index, self.codec.open_command(&payload).unwrap());
         *self.published.lock() = Arc::new(before.followed_by(state, index));
         Receipt { index, outcome }
     }

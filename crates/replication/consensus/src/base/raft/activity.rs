@@ -63,7 +63,7 @@ pub(crate) fn last_command_time(log: &dyn LogStore, codec: &LogCodec) -> Option<
     let last = log.state().last?.index;
     (last.saturating_sub(TAIL_ENTRIES)..=last).rev().find_map(|index| {
         let Payload::Command(sealed) = log.read(index..index + 1, usize::MAX).ok()?.pop()?.payload else { return None };
-        Some(codec.open_commands(&sealed).ok()?.last()?.stamped)
+        Some(codec.open_command(&sealed).ok()?.stamped)
     })
 }
 

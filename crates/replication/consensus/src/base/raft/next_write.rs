@@ -22,8 +22,7 @@ impl NextWrite {
         for next in index.saturating_add(1)..=committed {
             let Some(entry) = log.read(next..next + 1, usize::MAX)?.pop() else { return Ok(Self::Purged) };
             if let Payload::Command(sealed) = entry.payload {
-                let envelopes = codec.open_commands(&sealed).unwrap_or_default();
-                return Ok(envelopes.first().map_or(Self::Purged, |envelope| Self::At(envelope.stamped)));
+                return Ok(codec.open_command(&sealed).map_or(Self::Purged, |envelope| Self::At(envelope.stamped)));
             }
         }
         Ok(Self::None)

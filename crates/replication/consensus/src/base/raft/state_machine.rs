@@ -26,8 +26,7 @@ use crate::base::raft::type_config::{
     Applied, Config, LogId, Node, SealedCommand, Snapshot, SnapshotMeta, SnapshotState, StoredMembership,
 };
 
-/// Maximum number of entries applied before the state is published and their proposers are notified, and the
-/// number of commands after which other tasks get to run.
+/// Maximum number of entries applied before the state is published and their proposers are notified.
 const APPLY_BATCH: usize = 256;
 
 type Payload = EntryPayload<SealedCommand, openraft::Membership<NodeId, Node>>;
@@ -222,38 +221,36 @@ impl StateMachine {
         Self { replay_end: committed, ..self }
     }
 
-    async fn apply_entry(&mut self, id: LogId, payload: &Payload) -> io::Result<Vec<Applied>> {
+    async fn apply_entry(&mut self, id: LogId, payload: &Payload) -> io::Result<Option<Applied>> {
         let response = match payload {
-            EntryPayload::Blank => Vec::new(),
-            EntryPayload::Normal(command) => self.apply_commands(id.index, command).await?,
+            EntryPayload::Blank => None,
+            EntryPayload::Normal(command) => Some(self.apply_command(id.index, command).await?),
             EntryPayload::Membership(membership) => {
                 self.membership = StoredMembership::new(Some(id), membership.clone());
                 self.state.retain_boots(|node| membership.get_node(&node).is_some());
                 self.state.retain_certificates(|node| membership.get_node(&node).is_some());
-                Vec::new()
+                None
             }
         };
         self.applied = Some(id);
         Ok(response)
     }
 
-    async fn apply_commands(&mut self, index: u64, command: &SealedCommand) -> io::Result<Vec<Applied>> {
-        let envelopes = self.codec.open_commands(&command.0).map_err(io::Error::other)?;
-        let proposals: Vec<_> = envelopes.iter().map(|envelope| envelope.proposal.id).collect();
+    async fn apply_command(&mut self, index: u64, command: &SealedCommand) -> io::Result<Applied> {
+        let envelope = self.codec.open_command(&command.0).map_err(io::Error::other)?;
+        let proposal = envelope.proposal.id;
         let revision = revision_of(&self.state);
         let level = self.state.level();
         let before = self.state.time();
-        for envelope in &envelopes {
-            if !matches!(envelope.proposal.principal, Principal::System)
-                || matches!(envelope.proposal.command, Command::ChangeRotation(_))
-            {
-                self.publisher.activity.record_change(envelope.stamped);
-            }
+        if !matches!(envelope.proposal.principal, Principal::System)
+            || matches!(envelope.proposal.command, Command::ChangeRotation(_))
+        {
+            self.publisher.activity.record_change(envelope.stamped);
         }
         // A broken invariant must stop the node. An uncaught panic would only kill an openraft task and go unnoticed
         // until the next entry. The state is never published after a panic.
-        let applied = panic::catch_unwind(AssertUnwindSafe(|| self.state.apply_entry(index, envelopes)));
-        let outcomes = applied.map_err(|_| io::Error::other(format!("applying entry {index} panicked")))?;
+        let applied = panic::catch_unwind(AssertUnwindSafe(|| self.state.apply(index, envelope)));
+        let outcome = applied.map_err(|_| io::Error::other(format!("applying entry {index} panicked")))?;
         if revision_of(&self.state) != revision {
             // Persist the keyring before this entry counts as applied, and before the next entry, which may be
             // encrypted under a new key term.
@@ -265,7 +262,7 @@ impl StateMachine {
             self.record_level(self.state.level()).await?;
         }
         self.publisher.digests.applied(index, before, &self.state);
-        Ok(proposals.into_iter().zip(outcomes).map(|(proposal, outcome)| Applied { proposal, outcome }).collect())
+        Ok(Applied { proposal, outcome })
     }
 
     /// Records the level on a blocking thread, since this syncs to disk.
@@ -317,20 +314,14 @@ impl RaftStateMachine<Config> for StateMachine {
         Strm: Stream<Item = Result<EntryResponder<Config>, io::Error>> + Unpin + OptionalSend,
     {
         let mut batches = entries.ready_chunks(APPLY_BATCH);
-        let mut since_yield = 0;
         while let Some(batch) = batches.next().await {
             #[cfg(test)]
             self.publisher.released().await;
+            let is_full = batch.len() == APPLY_BATCH;
             let mut responses = Vec::with_capacity(batch.len());
             for item in batch {
-                if since_yield >= APPLY_BATCH {
-                    // Cached entries are always ready, so a backlog would otherwise delay heartbeats.
-                    tokio::task::yield_now().await;
-                    since_yield = 0;
-                }
                 let (entry, responder) = item?;
                 let response = self.apply_entry(entry.log_id, &entry.payload).await?;
-                since_yield += response.len().max(1);
                 responses.extend(responder.map(|responder| (responder, response)));
             }
             // Publish first, because a proposer may read as soon as it has its response.
@@ -339,6 +330,10 @@ impl RaftStateMachine<Config> for StateMachine {
             }
             for (responder, response) in responses {
                 responder.send(response);
+            }
+            if is_full {
+                // Cached entries are always ready, so a backlog would otherwise delay heartbeats.
+                tokio::task::yield_now().await;
             }
         }
         Ok(())

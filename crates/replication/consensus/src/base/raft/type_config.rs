@@ -14,7 +14,7 @@ openraft::declare_raft_types!(
     /// Conclave's Raft types. The rest are openraft's defaults.
     pub(crate) Config:
         D = SealedCommand,
-        R = Vec<Applied>,
+        R = Option<Applied>,
         NodeId = NodeId,
         Node = Node,
         AsyncRuntime = crate::base::raft::adaptive_clock::PacedRuntime,
@@ -40,7 +40,7 @@ pub(crate) struct Node {
     pub(crate) removed: Arc<BTreeSet<NodeId>>,
 }
 
-/// A log payload: a proposal ID and one or more envelopes, encrypted once by the leader that appended it.
+/// A log payload: the proposal ID and the envelope, encrypted once by the leader that appended it.
 ///
 /// openraft logs entries at debug level, so `Debug` and `Display` show only the size.
 #[derive(Clone, PartialEq, Eq)]
@@ -58,7 +58,7 @@ impl fmt::Display for SealedCommand {
     }
 }
 
-/// The state machine's response to the proposer of one command.
+/// The state machine's response to the proposer. Absent for entries that are not commands.
 #[derive(Clone)]
 pub(crate) struct Applied {
     pub(crate) proposal: ProposalId,

@@ -59,12 +59,6 @@ impl RaftView {
         self.server.borrow_watched().current_leader
     }
 
-    /// Returns whether this node has applied an entry of the current leader, and thus all entries of earlier ones.
-    pub(crate) fn has_applied_current_term(&self) -> bool {
-        let metrics = self.metrics.borrow_watched();
-        metrics.last_applied.is_some_and(|id| id.leader_id == metrics.vote.leader_id)
-    }
-
     /// Runs a call to `leader`. Returns `None` as soon as another node is known to lead, because a partitioned leader
     /// would not respond until the call times out.
     pub(crate) async fn unless_replaced<T>(&self, leader: NodeId, call: impl Future<Output = T>) -> Option<T> {

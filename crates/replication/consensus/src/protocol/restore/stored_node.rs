@@ -200,9 +200,9 @@ impl Replay {
             Payload::Command(sealed) => {
                 let revision = |state: &State| state.keyring().map(|keyring| keyring.revision);
                 let before = revision(&self.state);
-                let envelopes = self.codec.open_commands(sealed).map_err(io::Error::other)?;
+                let envelope = self.codec.open_command(sealed).map_err(io::Error::other)?;
                 // A rejected command is part of the history too.
-                let _outcomes = self.state.apply_entry(entry.id.index, envelopes);
+                let _outcome = self.state.apply(entry.id.index, envelope);
                 Levels::SUPPORTED.check_supported(self.state.level()).map_err(io::Error::other)?;
                 if revision(&self.state) == before { Ok(()) } else { self.admit_terms() }
             }

@@ -6,7 +6,6 @@ pub(crate) mod forward;
 pub(crate) mod memory_limit;
 pub(crate) mod propose;
 pub(crate) mod queue;
-mod sharing;
 pub(crate) mod storage_quota;
 
 use std::sync::Arc;
@@ -32,9 +31,6 @@ use crate::protocol::write::storage_quota::StorageMeter;
 pub(crate) struct Writes {
     codec: LogCodec,
     queue: ProposalQueue,
-    /// Held from a round's level checks until Raft has its entries. A round that has not seen a revert therefore cannot
-    /// be appended after the entry that drains the proposals in flight.
-    appending: tokio::sync::Mutex<()>,
     storage: StorageMeter,
     propose_stream: ProposeStream,
     /// Lets tests make the queue's task panic.
@@ -60,7 +56,6 @@ impl Writes {
         Arc::new(Self {
             codec,
             queue,
-            appending: tokio::sync::Mutex::default(),
             storage: StorageMeter::new(handles.id),
             propose_stream: ProposeStream::default(),
             #[cfg(test)]

@@ -3,13 +3,12 @@
 use std::fmt;
 
 /// Each path is recognized by the event that it logs. If an event is reworded, its path is reported as never reached.
-const PATHS: [&str; 30] = [
+const PATHS: [&str; 29] = [
     "a crash lost unsynced changes",
     "truncating conflicting entries",
     "snapshot received",
     "outcome=Unknown",
     "forwarding failed",
-    "appending a shared entry",
     "a term number has a second leader",
     "elected under a joint membership",
     "repeating an interrupted membership change",

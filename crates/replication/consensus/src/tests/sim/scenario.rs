@@ -13,7 +13,7 @@ use super::disk_monitor::DiskMonitor;
 use super::faults::Fault;
 use super::invariants::Invariants;
 use super::operator::Change;
-use super::workload::{REGISTERS, VERSION_REGISTERS, Workload};
+use super::workload::{REGISTERS, Workload};
 use crate::tests::harness::{Cluster, soon};
 use crate::{Replica, Retention, Role, Tuning};
 
@@ -64,7 +64,7 @@ impl Simulation {
         tracing::info!(size, kept_entries = retained_entries, checkpoint_seconds = age, "cluster");
         let retention = Retention { retained_entries, age: Some(Duration::from_secs(age)), ..Retention::default() };
         let cluster = Box::pin(Cluster::start_in_memory(dir, size, Tuning { retention, ..Tuning::default() })).await;
-        for register in REGISTERS.into_iter().chain(VERSION_REGISTERS) {
+        for register in REGISTERS {
             cluster.write(1, register).await;
         }
         let simulation = Self {

@@ -6,19 +6,16 @@ use std::time::Duration;
 
 use chaos::history::{Outcome, Recorder, Request, Value};
 use chaos::linearizable::Failure;
-use futures_util::future::join_all;
 use parking_lot::Mutex;
 use state::{Command, Proposal, State, UpdateSecret};
 use tokio::time::{Instant, sleep};
-use types::{Principal, ProposalId, SecretArn, SecretName, StagingLabel, VersionId};
+use types::{Principal, ProposalId, SecretArn, SecretName, VersionId};
 
-use crate::tests::harness::{create, find, has, namespace, next_number, put_version};
+use crate::tests::harness::{create, find, has, namespace, next_number};
 use crate::{ProposeError, Replica};
 
 /// A register is the description of the secret with this name.
 pub(super) const REGISTERS: [&str; 2] = ["x", "y"];
-/// These registers are the current version of a secret. They are written together, so that their puts share an entry.
-pub(super) const VERSION_REGISTERS: [&str; 2] = ["v", "w"];
 
 #[derive(Clone)]
 pub(super) struct Workload {
@@ -58,26 +55,13 @@ impl Workload {
     /// Runs one client on its node's host, so a crash leaves its operation without an outcome.
     pub(super) async fn run_client(self, replica: Replica) {
         let mut client = self.history.client(&format!("node {}", replica.id()));
-        let mut writers = VERSION_REGISTERS.map(|key| (key, self.history.client(&format!("node {}", replica.id()))));
         loop {
             sleep(Duration::from_millis(fastrand::u64(1..self.max_pause_ms))).await;
-            let uses_versions = fastrand::u8(..3) == 0;
-            let key = fastrand::choice(if uses_versions { VERSION_REGISTERS } else { REGISTERS }).unwrap();
+            let key = fastrand::choice(REGISTERS).unwrap();
             let timeout = Duration::from_millis(fastrand::u64(50..2_000));
             if fastrand::u8(..100) < self.read_percent {
                 let invocation = client.invoke(key, Request::Read);
                 client.complete(invocation, read(&replica, key, timeout).await);
-            } else if uses_versions {
-                let replica = &replica;
-                let puts = writers.iter_mut().map(|(key, writer)| async move {
-                    let put = put_version(key, next_number(), 16);
-                    let value = put.token.to_string();
-                    let invocation = writer.invoke(key, Request::Write(value.as_str().into()));
-                    let outcome = propose(replica, Command::PutSecretValue(put), timeout).await;
-                    tracing::debug!(key, value, ?outcome, "write");
-                    writer.complete(invocation, outcome);
-                });
-                join_all(puts).await;
             } else if fastrand::bool() {
                 let value = next_number().to_string();
                 let invocation = client.invoke(key, Request::Write(value.as_str().into()));
@@ -124,9 +108,7 @@ async fn read(replica: &Replica, key: &str, timeout: Duration) -> Outcome {
     let outcome = match replica.read_barrier(Instant::now() + timeout).await {
         Ok(published) => {
             let register = find(&published.state, key).expect("linearizability: a register does not exist");
-            let version = register.version_with_label(&StagingLabel::Current).map(ToString::to_string);
-            let value = register.description.as_deref().or(version.as_deref());
-            Outcome::Found(value.map_or_else(Value::null, Value::from))
+            Outcome::Found(register.description.as_deref().map_or_else(Value::null, Value::from))
         }
         Err(error) => Outcome::Failed(error.to_string().into()),
     };
