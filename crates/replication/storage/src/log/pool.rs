@@ -6,7 +6,8 @@
 //!   [`Predecessor`].
 //! * A file is not reused while a reader holds it, or if it has a second link, which keeps it as evidence of damage.
 //! * A segment's entries count as being on disk until the last file with its sectors is durably deleted or cleared.
-//! * The pool does not survive a restart. Its files thus have lower segment and sequence numbers than any later segment.
+//! * The pool does not survive a restart, so its files were part of the log as it was recovered. They thus have lower segment
+//!   and sequence numbers than any later segment.
 
 use std::collections::VecDeque;
 use std::fs::File;

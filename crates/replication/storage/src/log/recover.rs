@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::LogError;
 use super::frame::{self, Frame, LogRecord, Preamble};
 use super::index::{EntryLocation, Index};
-use super::sector::{self, SECTOR_BYTES, Sector, SectorAddress};
+use super::sector::{self, Format, SECTOR_BYTES, Sector, SectorAddress};
 use super::sector_reader::{SectorReader, Sectors};
 use super::segment::{Directory, FIRST_BATCH, Segment, sector_offset};
 
@@ -66,6 +66,8 @@ pub(super) fn recover(directory: &Directory, cache_bytes: usize) -> Result<Optio
             replay.check_start(first)?;
             segment.activate();
             tail.repair(&segment, &mut sectors)?;
+        } else if let Some(complete) = replay.retained.last_mut() {
+            complete.reusable = (segment.format == Format::V2).then_some(tail.last_batch.end);
         }
     }
     Ok(replay.map(|replay| Recovered {
@@ -304,7 +306,7 @@ impl Replay {
 
 #[cfg(test)]
 mod tests {
-    use super::super::sector::{Batch, Format};
+    use super::super::sector::Batch;
     use super::*;
 
     const DATA_BYTES: usize = Format::V1.data_bytes();

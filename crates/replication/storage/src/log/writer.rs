@@ -28,7 +28,7 @@ pub(super) struct Writer {
     /// The active segment, which is the last one in `retained`.
     pub(super) segment: Arc<Segment>,
     pub(super) retained: VecDeque<RetainedSegment>,
-    /// Whether the active segment's file may be reused once it is purged. Only files that this writer has started are.
+    /// Whether the active segment's file may be reused once it is purged.
     pub(super) is_reusable: bool,
     /// The number of batches that this writer has added to the active segment, and their sectors.
     pub(super) usage: Usage,

@@ -108,6 +108,27 @@ fn steady_log_creates_no_files() {
 }
 
 #[test]
+fn segments_from_before_a_restart_are_reused() {
+    let directory = directory();
+    let log = open(&directory, sectors(SECTORS)).unwrap();
+    log.set_reuse(true);
+    while active_segment(&log) < 4 {
+        append(&log, vec![entry(1, next(&log), CANARY)]).unwrap();
+    }
+    drop(log);
+
+    let log = open(&directory, sectors(SECTORS)).unwrap();
+    log.set_reuse(true);
+    purge_all(&log, &directory);
+    (0..2).for_each(|_| finish_segment(&log));
+    let expected = content(&log);
+    drop(log);
+
+    assert!(contains(&files(directory.path()).pop().unwrap().1, CANARY));
+    assert_eq!(content(&open(&directory, sectors(SECTORS)).unwrap()), expected);
+}
+
+#[test]
 fn torn_batch_over_old_sectors_is_discarded() {
     let reused = reused_log();
     for lost in 0..8 {
