@@ -106,16 +106,29 @@ async fn merge(
     keys: &Keys,
     account: AccountId,
 ) -> anyhow::Result<()> {
-    let marker = dir.with_file_name(ADOPTED_MARKER);
     let former = Arc::new(open(dir.to_owned(), trail.clone(), keys.clone()).await?);
+    let merged = merge_opened(dir, &former, trail, members, account).await;
+    // Closing a log waits for its threads, which may be waiting for the disk.
+    tasks::blocking(move || drop(former)).await?;
+    merged
+}
+
+async fn merge_opened(
+    dir: &Path,
+    former: &Arc<FormerTrail>,
+    trail: &Arc<NodeTrail>,
+    members: &BTreeSet<NodeId>,
+    account: AccountId,
+) -> anyhow::Result<()> {
+    let marker = dir.with_file_name(ADOPTED_MARKER);
     let known = trail.last_sequences();
-    import_records(&former, trail, members).await?;
+    import_records(former, trail, members).await?;
     // The old cluster may have gained members that this one never knew.
     for node in trail.last_sequences().into_keys().filter(|node| !known.contains_key(node) && !members.contains(node)) {
         trail.report_departure(node);
     }
     if !marker.try_exists()? {
-        trail.adopt_unfinished(&former)?.durable().await?;
+        trail.adopt_unfinished(former)?.durable().await?;
         tasks::blocking(move || files::create(&marker, Access::Private, b"")).await??;
     }
     if let Some(last) = former.end() {
