@@ -41,6 +41,8 @@ pub(crate) struct Visit<'a> {
     pub(crate) query: Fields,
     /// Empty for a GET.
     pub(crate) form: Fields,
+    /// What the page's forms carry to identify what the user saw.
+    pub(crate) shown: String,
     /// The error from a failed form submission. The page is rendered again with this error and the user's input.
     pub(crate) failure: Option<ApiError>,
 }

@@ -137,6 +137,7 @@ async fn identify<'a>(settings: &'a Settings, service: &'a Service, head: &'a Pa
         lacks_mfa: AtomicBool::new(false),
         query,
         form: Fields::default(),
+        shown: String::new(),
         failure: None,
     };
     visit.original = home::role_switch::original_session(&visit).await;
