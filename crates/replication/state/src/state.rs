@@ -22,7 +22,7 @@ use crate::cluster::quotas::Quotas;
 use crate::cluster::settings::Settings;
 use crate::iam::account::Account;
 use crate::iam::sign_in::SignIns;
-use crate::iam::{Cluster, Identities};
+use crate::iam::{BuiltInPolicy, Cluster, Identities};
 use crate::kms::{EncryptionKey, Keys};
 use crate::proposal_results::Proposals;
 use crate::restore::epoch::LastRestore;
@@ -219,10 +219,12 @@ impl State {
             monitoring: _,
             past_rotations: _,
         } = self;
+        let operator_version = |state: &Self| state.built_in_version(BuiltInPolicy::ConclaveOperator).number;
         is_same(cluster.as_ref(), earlier.cluster.as_ref())
             && is_same(client_authorities.as_ref(), earlier.client_authorities.as_ref())
             && is_same(settings.as_ref(), earlier.settings.as_ref())
             && self.legacy_read_only() == earlier.legacy_read_only()
+            && operator_version(self) == operator_version(earlier)
             && self.token_revocation() == earlier.token_revocation()
             && accounts.ptr_eq(&earlier.accounts)
             && identities.is_authorization_unchanged(&earlier.identities)

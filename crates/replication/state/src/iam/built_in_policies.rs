@@ -17,7 +17,7 @@ use policy::{Action, Kind, Policy, Scope, Tier};
 
 use crate::cluster::level::Level;
 
-/// The level that introduced the second versions, and `AWSSecretsManagerClientReadOnlyAccess`.
+/// The level that introduced `AWSSecretsManagerClientReadOnlyAccess`, and the second versions of AWS's policies.
 pub(super) const REVISED_SINCE: Level = Level(6);
 const ANY_SECRET: &str = "arn:aws:secretsmanager:*:*:secret:*";
 const OWN_USER: &str = "arn:aws:iam::*:user/${aws:username}";
@@ -91,8 +91,10 @@ built_in! {
     };
 
     ConclaveOperator,
-    "Provides access to operate the cluster, but not to secrets, keys, identities or the audit records of accounts.",
-    up_to(Tier::Operator, &["conclave"], &[]);
+    "Provides access to operate the cluster and to manage alarms and their subscriptions, but not to secrets, keys, \
+     identities or the audit records of accounts.",
+    // Not `logs`, because a metric filter can copy the fields of audit records into a metric's dimensions.
+    up_to(Tier::Operator, &["cloudwatch", "conclave", "sns"], &[]);
 
     IAMFullAccess,
     "Provides full access to IAM.",
@@ -153,6 +155,11 @@ impl BuiltInVersion {
 /// Returns the first version of a policy that has two.
 fn superseded(policy: BuiltInPolicy) -> Option<BuiltInVersion> {
     let (description, statements) = match policy {
+        BuiltInPolicy::ConclaveOperator => (
+            "Provides access to operate the cluster, but not to secrets, keys, identities or the audit records of \
+             accounts.",
+            up_to(Tier::Operator, &["conclave"], &[]),
+        ),
         BuiltInPolicy::IAMUserChangePassword => (policy.description(), change_password(&[OWN_USER])),
         BuiltInPolicy::ReadOnlyAccess => (
             "Provides read access to secrets with their values, keys, identities and the cluster.",
@@ -261,6 +268,14 @@ impl BuiltInPolicy {
         }
     }
 
+    /// Returns the level at which the newest version replaces the first.
+    pub(super) const fn revised_since(self) -> Level {
+        match self {
+            Self::ConclaveOperator => Level(8),
+            _ => REVISED_SINCE,
+        }
+    }
+
     /// Returns the JSON document of the newest version.
     pub fn text(self) -> &'static str {
         &self.newest_version().text
@@ -331,6 +346,11 @@ mod tests {
             (P::AdministratorAccess, "conclave:RemoveNode", true),
             (P::ConclaveOperator, "conclave:RemoveNode", true),
             (P::ConclaveOperator, "iam:ListUsers", false),
+            (P::ConclaveOperator, "cloudwatch:PutMetricAlarm", true),
+            (P::ConclaveOperator, "sns:Subscribe", true),
+            (P::ConclaveOperator, "sns:AddPermission", false),
+            (P::ConclaveOperator, "logs:FilterLogEvents", false),
+            (P::ConclaveOperator, "logs:PutMetricFilter", false),
             (P::ConclaveAuditor, "conclave:DescribeCluster", true),
             (P::ConclaveAuditor, "conclave:RemoveNode", false),
             (P::ConclaveAuditor, "secretsmanager:DescribeSecret", true),

@@ -58,7 +58,7 @@ impl State {
     /// Returns the version that is in effect for attachments and permissions boundaries.
     pub fn built_in_version(&self, policy: BuiltInPolicy) -> &'static BuiltInVersion {
         let is_kept = policy == POLICY && self.legacy_read_only() == Some(LegacyReadOnly::Everywhere);
-        if is_kept || self.level() < REVISED_SINCE { policy.first_version() } else { policy.newest_version() }
+        if is_kept || self.level() < policy.revised_since() { policy.first_version() } else { policy.newest_version() }
     }
 
     /// Like [`Self::load_managed_policy`], for a policy that restricts a session.
