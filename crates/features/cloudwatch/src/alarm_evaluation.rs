@@ -5,12 +5,13 @@
 use std::time::Duration;
 
 use serde_json::json;
-use state::{Alarm, AlarmState, Comparison, MetricWatch, MissingData, Monitoring, Point};
+use state::{Alarm, AlarmState, Comparison, MetricWatch, MissingData, Monitoring, Point, Series, SeriesKind};
 use types::{Steps, Timestamp};
 
 use crate::api_names::{format_timestamp, iso_8601_with_offset};
 use crate::budget::{OverBudget, charge};
 use crate::decimal::float;
+use crate::presets::{SECRET_READS, SECURITY, watched_secret};
 use crate::state_change::NewState;
 use crate::statistics::{Statistic, periods, series_of};
 
@@ -20,6 +21,7 @@ const REPORT_TIME: Duration = Duration::from_secs(15);
 const EARLIER_PERIODS: u32 = 2;
 /// Maximum number of data points listed in a state reason.
 const MAX_LISTED_POINTS: usize = 10;
+const MINUTE_MS: u64 = 60_000;
 /// Cost of finding an alarm's series and formatting a state reason.
 const ALARM_STEPS: usize = 1 << 15;
 
@@ -42,10 +44,11 @@ pub fn evaluate(
         return Ok(None);
     };
     charge(steps, ALARM_STEPS + 4 * window.periods as usize)?;
-    let range = (window.start, window.end);
     let mut found = Vec::new();
     for series in series_of(all, &alarm.home, &watch.metric, watch.unit.as_deref()) {
-        found = periods(all, series, range, watch.period_seconds, now, statistic.is_percentile(), steps)?;
+        for range in window.ranges_since(first_counted(all, alarm, watch, series)) {
+            found.extend(periods(all, series, range, watch.period_seconds, now, statistic.is_percentile(), steps)?);
+        }
         if !found.is_empty() {
             break;
         }
@@ -54,7 +57,32 @@ pub fn evaluate(
     for point in &found {
         values.extend(statistic.of(point, steps)?.map(|value| (point, value)));
     }
-    Ok(decide(alarm, watch, statistic, &window, &values, now))
+    let mut next = decide(alarm, watch, statistic, &window, &values, now);
+    if let Some(next) = &mut next
+        && let Some(arn) = secret_of(all, alarm, watch)
+    {
+        next.reason += &format!(" The metric counts the reads of {arn}.");
+    }
+    Ok(next)
+}
+
+/// Returns the time of the first data point that counts. An alarm on too many security events ignores those from before
+/// the minute of its creation. Any other alarm looks back, as on AWS: it could take the missing data for a breach.
+fn first_counted(all: &Monitoring, alarm: &Alarm, watch: &MetricWatch, series: &Series) -> Timestamp {
+    let is_event_count = series.kind == SeriesKind::Counter && *watch.metric.namespace == *SECURITY;
+    let fires_on_events = matches!(watch.comparison, Comparison::AtLeast | Comparison::Above)
+        && watch.missing_data != Some(MissingData::Breaching);
+    let created = (is_event_count && fires_on_events).then(|| all.alarm_created(alarm)).flatten().unwrap_or_default();
+    Timestamp::from_millis(created.as_millis() / MINUTE_MS * MINUTE_MS)
+}
+
+/// Returns the ARN of the secret whose reads the alarm counts. The metric's name does not reveal it.
+fn secret_of<'a>(all: &'a Monitoring, alarm: &Alarm, watch: &MetricWatch) -> Option<&'a str> {
+    if *watch.metric.namespace != *SECRET_READS {
+        return None;
+    }
+    let mut filters = all.filters_from(&alarm.home, "");
+    watched_secret(&filters.find(|filter| filter.settings.metric == watch.metric)?.settings)
 }
 
 /// The evaluation range: the periods that are searched for data points.
@@ -72,6 +100,14 @@ impl Window {
         let periods = watch.evaluation_periods + EARLIER_PERIODS;
         let start = Timestamp::from_millis(end.as_millis().checked_sub(u64::from(periods) * period_ms)?);
         Some(Self { start, end, period_ms, periods })
+    }
+
+    /// Returns the window from `since` on: the rest of the period that contains `since`, and then the whole periods.
+    fn ranges_since(&self, since: Timestamp) -> impl Iterator<Item = (Timestamp, Timestamp)> {
+        let from = since.clamp(self.start, self.end);
+        let skipped_ms = (from.as_millis() - self.start.as_millis()).next_multiple_of(self.period_ms);
+        let boundary = Timestamp::from_millis(self.start.as_millis() + skipped_ms);
+        [(from, boundary), (boundary, self.end)].into_iter().filter(|(from, until)| from < until)
     }
 }
 
@@ -225,6 +261,16 @@ mod tests {
         ("----0", 2, "OOAO"),
         ("---X-", 2, "A=AO"),
     ];
+
+    #[test]
+    fn shortened_window_keeps_its_period_boundaries() {
+        let at = Timestamp::from_millis;
+        let window = Window { start: at(100), end: at(400), period_ms: 100, periods: 3 };
+        let ranges = |since| window.ranges_since(at(since)).collect::<Vec<_>>();
+        assert_eq!(ranges(0), [(at(100), at(400))]);
+        assert_eq!(ranges(250), [(at(250), at(300)), (at(300), at(400))]);
+        assert_eq!(ranges(500), []);
+    }
 
     #[test]
     fn missing_data_handling_matches_aws_tables() {

@@ -124,8 +124,13 @@ pub fn secret_read_pattern(secret_arn: &str) -> String {
     [READ_PATTERN.0, secret_arn, READ_PATTERN.1].concat()
 }
 
+/// Returns the secret's ARN if `pattern` is one that [`secret_read_pattern`] returns.
+pub fn secret_in_pattern(pattern: &str) -> Option<&str> {
+    let arn = pattern.strip_prefix(READ_PATTERN.0)?.strip_suffix(READ_PATTERN.1)?;
+    (!arn.contains(['"', '*'])).then_some(arn)
+}
+
 /// Returns the secret's ARN if the filter is one that [`secret_read_pattern`] describes.
 pub(crate) fn watched_secret(filter: &FilterSettings) -> Option<&str> {
-    let arn = filter.pattern.strip_prefix(READ_PATTERN.0)?.strip_suffix(READ_PATTERN.1)?;
-    (*filter.metric.namespace == *SECRET_READS && !arn.contains(['"', '*'])).then_some(arn)
+    secret_in_pattern(&filter.pattern).filter(|_| *filter.metric.namespace == *SECRET_READS)
 }

@@ -267,6 +267,29 @@ impl Monitoring {
     ) -> impl DoubleEndedIterator<Item = &'a Arc<AlarmEvent>> + use<'a> {
         self.events.range((home.clone(), 0)..=(home.clone(), u64::MAX)).map(|(_, event)| event)
     }
+
+    /// Returns when an alarm was created, unless that has expired from the history.
+    pub fn alarm_created(&self, alarm: &Alarm) -> Option<Timestamp> {
+        // The entry for the creation gets the next UID after the alarm's.
+        let event = self.first_event_after(&alarm.home, alarm.uid)?;
+        (event.uid == alarm.uid + 1 && event.alarm == alarm.name).then_some(event.at)
+    }
+
+    /// Finds the first history entry that was created after the record `uid`, by binary search.
+    pub(super) fn first_event_after(&self, home: &Namespace, uid: u64) -> Option<&Arc<AlarmEvent>> {
+        let event = |sequence: u64| self.events.get(&(home.clone(), sequence));
+        let mut low = self.alarm_events(home).next()?.sequence;
+        let mut high = self.alarm_events(home).next_back()?.sequence + 1;
+        while low < high {
+            let middle = low.midpoint(high);
+            if event(middle).is_some_and(|event| event.uid > uid) {
+                high = middle;
+            } else {
+                low = middle + 1;
+            }
+        }
+        event(low)
+    }
 }
 
 impl State {

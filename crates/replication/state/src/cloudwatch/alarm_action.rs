@@ -120,20 +120,10 @@ impl State {
 }
 
 impl Monitoring {
-    /// Finds an action's history entry by binary search. It is the first entry created after the action's message.
+    /// Finds an action's history entry. It is the first entry created after the action's message.
     fn action_of(&self, notice: &Notice) -> Option<&Arc<AlarmEvent>> {
-        let event = |sequence: u64| self.events.get(&(notice.home.clone(), sequence));
-        let mut low = self.alarm_events(&notice.home).next()?.sequence;
-        let mut high = self.alarm_events(&notice.home).next_back()?.sequence + 1;
-        while low < high {
-            let middle = low.midpoint(high);
-            if event(middle).is_some_and(|event| event.uid > notice.uid) {
-                high = middle;
-            } else {
-                low = middle + 1;
-            }
-        }
         let names = format!(r#":{}","messageId":"{}""#, notice.topic, notice.text.id);
-        event(low).filter(|event| event.kind == AlarmEventKind::Action && event.data.contains(&names))
+        let event = self.first_event_after(&notice.home, notice.uid);
+        event.filter(|event| event.kind == AlarmEventKind::Action && event.data.contains(&names))
     }
 }

@@ -173,6 +173,23 @@ async fn adding_us_east_1_silences_nothing() {
     }
 }
 
+#[tokio::test]
+async fn alarm_counts_events_since_its_creation() {
+    let world = &People::new().world;
+    serve(world, &[CENTRAL]);
+    let alarm = || PutMetricAlarmInput { period: Some(3_600), ..alarm_on("failed", SECURITY, "FailedAuthentication") };
+    mistype_password(world).await;
+    world.pass_minutes(5);
+    write::<PutMetricAlarm>(world, CENTRAL, alarm()).await;
+    assert!(firing(world).await.is_empty());
+
+    // Changing the alarm must not make it forget an event.
+    mistype_password(world).await;
+    world.pass_minutes(5);
+    write::<PutMetricAlarm>(world, CENTRAL, alarm()).await;
+    assert_eq!(firing(world).await, [CENTRAL]);
+}
+
 #[test]
 fn read_pattern_is_the_one_that_earlier_releases_stored() {
     let stored = r#"{ $.eventName = "GetSecretValue" && $.errorCode NOT EXISTS && $.resources[0].ARN = "arn" }"#;
