@@ -1,9 +1,10 @@
 // Searches the audit trail, follows its links and exports it.
+const { SecretsManager } = require("@aws-sdk/client-secrets-manager");
 const { CANARY, assert, eventually, python, run, secrets, shots, signedIn, valueOf: storedValue } = require("./kit.cjs");
 const { createUser, download, readAndBeDenied, signInWithKey } = require("./operations_kit.cjs");
 
 const FORMULA = "=1+1";
-const [USER, EVENT, RESOURCE, OUTCOME] = [1, 2, 3, 5];
+const [TIME, USER, EVENT, RESOURCE, OUTCOME] = [0, 1, 2, 3, 5];
 
 /** Returns the distinct values of a column, sorted. */
 async function column(page, index) {
@@ -40,17 +41,46 @@ async function presets(page) {
 }
 
 async function spelling(page) {
-  await search(page, { Event: "get-secret-value", "Error code": "accessdeniedexception", "Secret or resource": "prod/db" });
+  await search(page, { Event: "get-secret-value", Outcome: "accessdeniedexception", "Secret or resource": "prod/db" });
   assert.deepEqual(await column(page, USER), ["anna"]);
-  assert.equal(await page.getByText("partial matches").count(), 0);
+  await search(page, { User: "ann" });
+  await page.sees("No matching events");
+  assert.equal(parseCsv(await download(page, "Download CSV")).count, 0, "an exact search exports nobody else's events");
   await search(page, { User: "ANN", "Secret or resource": "Prod/" });
-  await page.sees("No name matches exactly, so partial matches are shown.");
+  await page.send("Search for parts of names", "link");
   assert.deepEqual([await column(page, USER), await column(page, RESOURCE)], [["anna"], ["prod/db"]]);
   await search(page, { "Secret or resource": "prod/db", Event: "CreateSecret" });
   assert.deepEqual(await column(page, RESOURCE), ["prod/db"]);
   await page.checkbox("Match parts of names").check();
   await page.send("Search");
   assert.deepEqual(await column(page, RESOURCE), ["prod/db", "prod/db-replica"]);
+  await search(page, { "Secret or resource": "prod/", Event: "CreateSecret" });
+  assert.deepEqual(await column(page, RESOURCE), ["prod/db", "prod/db-replica"], "a folder needs no partial match");
+}
+
+async function successes(page) {
+  await page.goto("/audit?show=reads&secret=prod/db");
+  assert.deepEqual(await column(page, USER), ["anna", "root"]);
+  await page.getByLabel("Outcome").fill("success");
+  await page.send("Search");
+  assert.deepEqual([await column(page, USER), await column(page, OUTCOME)], [["root"], ["success"]]);
+}
+
+async function replicaReads(page) {
+  const { ARN } = await secrets.createSecret({ Name: "shared", SecretString: "x", AddReplicaRegions: [{ Region: "eu-west-1" }] });
+  const credentials = createUser("faraway", ["secretsmanager:GetSecretValue"]);
+  await new SecretsManager({ credentials, region: "eu-west-1" }).getSecretValue({ SecretId: "shared" });
+  const url = `/audit?${new URLSearchParams({ show: "reads", secret: ARN })}`;
+  await eventually("the primary's ARN finds the read", async () => (await page.goto(url)).ok() && (await column(page, USER)).includes("faraway"), 10);
+}
+
+async function oneMinute(page) {
+  await page.goto("/audit?range=1h");
+  const time = (await column(page, TIME)).find((text) => !text.endsWith(":00"));
+  await page.getByLabel("Time range").selectOption("Between dates");
+  for (const label of ["From (UTC)", "To (UTC)"]) await page.getByLabel(label).fill(time.slice(0, -3));
+  await page.send("Search");
+  assert((await column(page, TIME)).some((text) => text >= time), "the range covers the whole minute");
 }
 
 async function timeRanges(page) {
@@ -102,6 +132,11 @@ async function exportsAndPages(page) {
   const { count, last } = parseCsv(small);
   assert.deepEqual([small.name, count, last.resource, last.outcome], ["audit.csv", 1, `'${FORMULA}`, "AccessDenied"]);
 
+  const mallory = new SecretsManager({ credentials: createUser("mallory", ["sts:GetCallerIdentity"]) });
+  await assert.rejects(mallory.getSecretValue({ SecretId: `x;${FORMULA};y` }), { name: "ValidationException" });
+  await eventually("the request is searchable", async () => (await page.goto("/audit?user=mallory")).ok() && (await column(page, USER)).length === 1);
+  assert.equal(parseCsv(await download(page, "Download CSV")).last.resource, `x;'${FORMULA};y`);
+
   // Each secret in a batch has its own record.
   const SecretIdList = Array.from({ length: 20 }, (_, index) => `bulk/${index}`);
   await Promise.all(SecretIdList.map((Name) => secrets.createSecret({ Name, SecretString: "x" })));
@@ -119,7 +154,7 @@ async function exportsAndPages(page) {
   assert.equal(new Set([...first, ...(await events())]).size, 100, "a relative range stays valid on the next page");
 
   // The match is now older than the events that one page of a partial search covers.
-  await search(page, { User: "ANN" });
+  await page.goto("/audit?user=ANN&match=partial");
   await page.sees("The search is not complete.");
   await page.send("Next page", "link");
   assert.deepEqual(await column(page, USER), ["anna"]);
@@ -136,5 +171,8 @@ run(async () => {
   await spelling(page);
   await timeRanges(page);
   await links(page);
+  await successes(page);
+  await oneMinute(page);
+  await replicaReads(page);
   await exportsAndPages(page);
 });

@@ -32,13 +32,16 @@ pub enum Attribute {
     AccessKeyId(String),
     /// The error code, as seen by the client or as recorded. `None` matches any error.
     ErrorCode(Option<String>),
+    /// A request without any error.
+    Succeeded,
     /// The ARN or qualified name of the caller or of the caller's role, such as `user/anna` or `role/ci`.
     Caller(String),
     /// The `sub` claim of the token that the caller presented, or derived a session from.
     Subject(String),
     /// The ARN of that token's provider.
     IdentityProvider(String),
-    /// Like `ResourceName`, but a secret also matches by its ARN without the suffix, and by ARNs that it once had.
+    /// Like `ResourceName`, but a secret also matches by its ARN without the suffix, by ARNs that it once had, and by
+    /// its ARNs in other regions.
     Resource(String),
     /// The start of a secret's name.
     Folder(String),
@@ -148,6 +151,7 @@ impl Attribute {
             Self::Resource(wanted) => record.has_resource(wanted),
             Self::Folder(folder) => record.has_secret_in(folder),
             Self::Abandoned => record.is_abandoned(),
+            Self::Succeeded => record.failure.is_none(),
             Self::Alias(alias) => alias.matches(record),
             Self::ReadAttempt => record.is_read_attempt(),
             Self::Caller(caller) => record.has_caller(caller),
@@ -184,6 +188,7 @@ impl Attribute {
             Self::EventId(_)
             | Self::ReadOnly(_)
             | Self::Abandoned
+            | Self::Succeeded
             | Self::Alias(_)
             | Self::ReadAttempt
             | Self::Sessions { .. } => None,

@@ -2,6 +2,7 @@
 //!
 //! A record has a secret's complete ARN and its name if the secret existed. Otherwise it has only the request's text.
 
+use audit_event::is_same_secret;
 use types::AccountId;
 
 use crate::record::{Record, Resource, Value};
@@ -48,7 +49,8 @@ impl AliasFilter {
 }
 
 impl Record {
-    /// Returns whether the record concerns the resource with this name or ARN. A secret's ARN may lack its suffix.
+    /// Returns whether the record concerns the resource with this name or ARN. A secret's ARN may lack its suffix. A
+    /// complete one also matches the secret's primary and its replicas.
     pub(crate) fn has_resource(&self, wanted: &str) -> bool {
         let name = name_in(wanted);
         let prefix = &wanted[..wanted.len() - name.len()];
@@ -62,9 +64,15 @@ impl Record {
                 && self.text_parameter("secretId") == Some(&resource.arn)
                 && unresolved_stem(&resource.arn, resource.name.as_deref().unwrap_or_default()) == Some(name)
         };
+        let stem = unresolved_stem(wanted, name);
+        let is_regional_copy = |resource: &Resource| {
+            stem.is_some() && resource.name.as_deref() == stem && is_same_secret(&resource.arn, wanted)
+        };
         self.resources.iter().any(|resource| {
             let has_name = resource.name.as_deref() == Some(name) || is_stale_arn(resource);
-            resource.arn == wanted || has_name && (prefix.is_empty() || is_in_namespace(resource))
+            resource.arn == wanted
+                || is_regional_copy(resource)
+                || has_name && (prefix.is_empty() || is_in_namespace(resource))
         })
     }
 

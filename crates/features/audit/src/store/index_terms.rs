@@ -104,6 +104,10 @@ pub(crate) fn of_attribute(attribute: &Attribute) -> Option<AnyOf> {
             if name_in(text) != text {
                 terms.push(term(Kind::ResourceName, name_in(text)));
             }
+            // The records of other regions have another ARN, but the same name.
+            if let Some(name) = unresolved_stem(text, name_in(text)) {
+                terms.push(term(Kind::ResourceName, name));
+            }
             terms
         }
         Attribute::Folder(_) => vec![term(Kind::ResourceType, SECRET_TYPE)],
@@ -143,7 +147,7 @@ pub(crate) fn of_attribute(attribute: &Attribute) -> Option<AnyOf> {
         }
         Attribute::ErrorCode(None) => vec![term(Kind::Flag, FAILED)],
         Attribute::ReadOnly(false) | Attribute::Abandoned => vec![term(Kind::Flag, CHANGE)],
-        Attribute::EventId(_) | Attribute::ReadOnly(true) => return None,
+        Attribute::EventId(_) | Attribute::ReadOnly(true) | Attribute::Succeeded => return None,
     })
 }
 

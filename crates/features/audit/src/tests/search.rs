@@ -122,6 +122,21 @@ async fn secret_is_found_however_a_request_named_it() {
 }
 
 #[tokio::test]
+async fn complete_arn_finds_the_secret_in_all_its_regions() {
+    let primary = read(1).resources[0].clone();
+    let home = TrailFixture::new();
+    let trail = home.open();
+    add(&trail, [read(1)]).await;
+    trail.settle().await;
+
+    let replica = primary.arn.replace("us-east-1", "eu-west-1");
+    assert_ne!(replica, primary.arn);
+    assert_eq!(times(&trail, Attribute::Resource(replica.clone())).await, [1]);
+    let namesake = replica.replace("a1B2c3", "Other1");
+    assert!(times(&trail, Attribute::Resource(namesake)).await.is_empty());
+}
+
+#[tokio::test]
 async fn later_page_includes_the_block_that_spans_its_cursor() {
     let home = TrailFixture::new();
     let trail = home.open();

@@ -35,6 +35,8 @@ pub(super) fn search_attribute(key: &str, value: &str) -> Option<Attribute> {
         }
         "Folder" => checked(value).map(Attribute::Folder),
         "Abandoned" if value == "true" => Some(Attribute::Abandoned),
+        "ReadAttempt" if value == "true" => Some(Attribute::ReadAttempt),
+        "Succeeded" if value == "true" => Some(Attribute::Succeeded),
         "SessionKeys" if value.split(',').nth(Attribute::MAX_SESSIONS).is_none() => {
             let keys = value.split(',').map(|key| AccessKeyId::parse(key).map(|_| key.to_owned()));
             Some(Attribute::Sessions { keys: keys.collect::<Option<_>>()?, caller: Vec::new() })

@@ -20,7 +20,7 @@ pub(super) const PRESETS: [(&str, &str, &str); 5] = [
     (ACTIVITY, "Activity", "Changes, reads of secret values and denied requests"),
     (ALL, "All events", "Every request"),
     ("changes", "Changes", "Requests that are not read-only"),
-    ("reads", "Reads", "Reads of secret values"),
+    ("reads", "Reads", "Attempts to read secret values"),
     ("denied", "Denied", "Requests that a policy did not allow"),
 ];
 /// The value of `range` that selects the dates in `from` and `until`.
@@ -38,8 +38,10 @@ pub(super) const RANGES: [(&str, &str, Option<u64>); 7] = [
     (DATES, "Between dates", None),
 ];
 /// The value of `match` that selects partial matching.
-const PARTIAL: &str = "partial";
+pub(super) const PARTIAL: &str = "partial";
 const ANY_ERROR: &str = "*";
+/// The value of `outcome` that selects requests without an error.
+const SUCCESS: &str = "success";
 /// The limit of the lookup API.
 const MAX_VALUE_CHARS: usize = 2_000;
 
@@ -63,6 +65,8 @@ pub(super) struct Filter {
     /// The range as options of `conclave audit lookup`.
     range_options: Vec<(&'static str, String)>,
     only_changes: bool,
+    only_reads: bool,
+    only_successes: bool,
     /// Whether to omit listings and descriptions, several of which every console page requests.
     pub(super) only_activity: bool,
     /// Conditions from presets and known names, which are always exact.
@@ -80,11 +84,9 @@ pub(super) struct Filter {
 impl Filter {
     pub(super) fn parse(query: &Fields, now: Timestamp) -> Result<Self, ApiError> {
         let now = query.get("at").parse().map_or(now, Timestamp::from_millis);
-        let (known, only_changes) = match preset(query) {
-            ALL | ACTIVITY => (vec![], false),
-            "changes" => (vec![], true),
-            "reads" => (vec![(Field::Event, "GetSecretValue")], false),
-            "denied" => (vec![(Field::Error, "AccessDenied")], false),
+        let known = match preset(query) {
+            ALL | ACTIVITY | "changes" | "reads" => vec![],
+            "denied" => vec![(Field::Error, "AccessDenied")],
             _ => return Err(form_error("Choose one of the presets.")),
         };
         let typed = Vec::new();
@@ -96,7 +98,9 @@ impl Filter {
             from: None,
             until: None,
             range_options: Vec::new(),
-            only_changes,
+            only_changes: preset(query) == "changes",
+            only_reads: preset(query) == "reads",
+            only_successes: false,
             only_activity: preset(query) == ACTIVITY,
             known,
             typed,
@@ -109,6 +113,10 @@ impl Filter {
             [("user", Field::User), ("secret", Field::Resource), ("event", Field::Event), ("outcome", Field::Error)]
         {
             let Some(text) = value_of(query, name)? else { continue };
+            if field == Field::Error && text.eq_ignore_ascii_case(SUCCESS) {
+                filter.only_successes = true;
+                continue;
+            }
             let known = match field {
                 Field::Error if text == ANY_ERROR => Some(ANY_ERROR),
                 Field::Event if !is_partial => names::event(&text),
@@ -166,14 +174,9 @@ impl Filter {
         Ok(Some(instant))
     }
 
-    /// Returns the same search with partial matching, unless that would change nothing.
-    pub(super) fn relaxed(&self) -> Option<Self> {
-        (!self.is_partial && !self.typed.is_empty()).then(|| Self { is_partial: true, ..self.clone() })
-    }
-
-    /// Returns the value of the `match` parameter.
-    pub(super) const fn mode(&self) -> &'static str {
-        if self.is_partial { PARTIAL } else { "" }
+    /// Returns whether partial matching could find more.
+    pub(super) const fn has_exact_names(&self) -> bool {
+        !self.is_partial && !self.typed.is_empty()
     }
 
     /// Returns the conditions that the API evaluates, and those that are evaluated here.
@@ -208,6 +211,8 @@ impl Filter {
         let attribute =
             |key: &str, value: &str| input!(LookupAttributeInput { attribute_key: key, attribute_value: value });
         let mut attributes = Vec::from_iter(self.only_changes.then(|| attribute("ReadOnly", "false")));
+        attributes.extend(self.only_reads.then(|| attribute("ReadAttempt", "true")));
+        attributes.extend(self.only_successes.then(|| attribute("Succeeded", "true")));
         for (key, value) in [("Subject", &self.subject), ("IdentityProvider", &self.provider)] {
             if let Some(value) = value {
                 attributes.push(attribute(key, value));
@@ -218,6 +223,9 @@ impl Filter {
         for (field, text) in self.split().0 {
             match field {
                 Field::User => attributes.push(attribute(service::caller_attribute_key(text), text)),
+                Field::Resource if text.ends_with('/') && !text.contains(':') => {
+                    attributes.push(attribute("Folder", text));
+                }
                 Field::Resource => attributes.push(attribute("ResourceName", text)),
                 Field::Event => attributes.push(attribute("EventName", text)),
                 Field::Error => error = Some(text.to_owned()),
@@ -258,6 +266,7 @@ impl Filter {
             Field::Error => "--error",
         };
         let mut options: Vec<_> = self.split().0.into_iter().map(|(field, text)| (option(field), text)).collect();
+        options.extend(self.only_reads.then_some(("--event", "GetSecretValue")));
         options.extend(self.range_options.iter().map(|(option, text)| (*option, text.as_str())));
         if let (Some(provider), Some(subject)) = (&self.provider, &self.subject) {
             options.extend([("--provider", provider.as_str()), ("--subject", subject.as_str())]);
@@ -301,7 +310,7 @@ mod tests {
         let filter = parse("show=denied&user=anna&event=putsecretvalue&outcome=throttling").unwrap();
         let remote = [(Field::Error, "AccessDenied"), (Field::Event, "PutSecretValue"), (Field::User, "anna")];
         assert_eq!(filter.split(), (remote.to_vec(), vec![(Field::Error, "Throttling")]));
-        assert_eq!(filter.relaxed().unwrap().split().1, [(Field::Error, "Throttling"), (Field::User, "anna")]);
+        assert_eq!(parse("user=anna&match=partial").unwrap().split().1, [(Field::User, "anna")]);
     }
 
     #[test]

@@ -16,7 +16,7 @@ use service::UseCases;
 use types::format::counted;
 use types::{ApiError, ErrorCode};
 
-use self::filter::{ACTIVITY, DATES, Filter, PRESETS, RANGES, preset};
+use self::filter::{ACTIVITY, DATES, Filter, PARTIAL, PRESETS, RANGES, preset};
 use self::links::Links;
 use self::search::{Results, Search};
 use crate::layout::{render_page, status_of};
@@ -64,11 +64,16 @@ impl Page<'_> {
 
     fn next_url(&self, results: &Results) -> Option<String> {
         let now = results.filter.now.as_millis().to_string();
-        Some(self.url(&[("match", results.filter.mode()), ("at", &now), ("after", results.next.as_deref()?)]))
+        Some(self.url(&[("at", &now), ("after", results.next.as_deref()?)]))
     }
 
-    fn export_url(&self, results: &Results) -> String {
-        self.url(&[("match", results.filter.mode()), ("csv", "1")])
+    fn export_url(&self) -> String {
+        self.url(&[("csv", "1")])
+    }
+
+    /// Returns the URL of the same search with partial matching, unless that would change nothing.
+    fn partial_url(&self, results: &Results) -> Option<String> {
+        results.filter.has_exact_names().then(|| self.url(&[("match", PARTIAL)]))
     }
 
     fn clear_url(&self) -> Option<String> {
@@ -77,15 +82,12 @@ impl Page<'_> {
 
     /// Explains a search by parts of names, which covers fewer events than any other.
     fn coverage(&self, results: &Results) -> Option<String> {
-        let is_fallback = results.filter.mode() != self.visit.query.get("match") && !results.filter.mode().is_empty();
-        let reason = if is_fallback { "No name matches exactly, so partial matches are shown. " } else { "" };
         let examined = counted(results.examined, "event");
         let extent = match results.next {
             Some(_) => format!("This page covers {examined}. Go to the next page to search older ones."),
             None => "The search reached the oldest event.".to_owned(),
         };
-        let is_search = results.filter.is_scan() && !results.filter.only_activity;
-        (is_search || is_fallback).then(|| format!("{reason}{extent}"))
+        (results.filter.is_scan() && !results.filter.only_activity).then_some(extent)
     }
 
     fn command(&self) -> String {
@@ -97,7 +99,7 @@ impl Page<'_> {
 pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let results = match Filter::parse(&visit.query, visit.service.now()) {
         Ok(filter) if visit.query.has("csv") => return export::download(Search::new(visit, filter, None)).await,
-        Ok(filter) => search::page(visit, filter).await,
+        Ok(filter) => Search::new(visit, filter, visit.query.non_empty("after")).page().await,
         Err(error) => Err(error),
     };
     let status = match &results {

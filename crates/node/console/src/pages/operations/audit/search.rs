@@ -22,7 +22,6 @@ const SCAN_TIME: Duration = Duration::from_secs(5);
 
 /// One page of matching events, newest first.
 pub(super) struct Results {
-    /// The filter that was used, which is the relaxed one if nothing matched exactly.
     pub(super) filter: Filter,
     pub(super) events: Vec<Event>,
     /// The number of events that the API returned.
@@ -82,7 +81,7 @@ impl<'a> Search<'a> {
         self.token.is_none()
     }
 
-    async fn page(mut self) -> Result<Results, ApiError> {
+    pub(super) async fn page(mut self) -> Result<Results, ApiError> {
         let started = Instant::now();
         let mut events = Vec::new();
         let sizes: &[usize] = if self.filter.only_activity { &ACTIVITY_SIZES } else { &SCAN_SIZES };
@@ -95,18 +94,5 @@ impl<'a> Search<'a> {
             }
         }
         Ok(Results { filter: self.filter, events, examined: self.examined, next: self.token, gaps: self.gaps })
-    }
-}
-
-/// Returns the requested page. If no event at all matches exactly, searches for partial matches instead.
-pub(super) async fn page(visit: &Visit<'_>, filter: Filter) -> Result<Results, ApiError> {
-    let token = visit.query.non_empty("after");
-    let relaxed = filter.relaxed().filter(|_| token.is_none());
-    let results = Search::new(visit, filter, token).page().await?;
-    match relaxed {
-        Some(relaxed) if results.events.is_empty() && results.next.is_none() => {
-            Search::new(visit, relaxed, None).page().await
-        }
-        _ => Ok(results),
     }
 }
