@@ -5,6 +5,7 @@
 //! uses no clock or randomness; callers supply those.
 
 pub mod address;
+pub mod alarm_edit;
 pub mod audit_chain;
 pub mod backoff;
 pub mod bootstrap;

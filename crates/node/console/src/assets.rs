@@ -29,6 +29,7 @@ const SCRIPT: &str = concat!(
     include_str!("../assets/scripts/controls.js"),
     include_str!("../assets/scripts/shortcuts.js"),
     include_str!("../assets/scripts/iam.js"),
+    include_str!("../assets/scripts/overview.js"),
     include_str!("../assets/scripts/secrets.js"),
     include_str!("../assets/scripts/setup.js"),
 );

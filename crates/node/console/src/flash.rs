@@ -32,6 +32,7 @@ const FLASH_MESSAGES: &[(&str, &str)] = &[
     ("revoked", "Grant revoked."),
     // Operations
     ("leader-changed", "Leadership transferred."),
+    ("subscribed", "Subscription saved."),
     ("test-queued", "Test notification queued. Check that it arrives."),
 ];
 

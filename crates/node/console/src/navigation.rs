@@ -113,7 +113,7 @@ const GROUPS: [(&str, &[Section]); 4] = [
                 name: "alarms",
                 label: "Alarms",
                 actions: &[Action::DescribeAlarms],
-                pages: &["alarm", "new-alarm", "subscriptions"],
+                pages: &["alarm", "new-alarm", "edit-alarm", "subscriptions"],
                 icon: "M2.5 11.5 4 9V6a4 4 0 0 1 8 0v3l1.5 2.5zM6.5 14h3",
             },
             Section {

@@ -76,7 +76,7 @@ pub use admin::time_repair::RepairTimeOutput;
 pub use admin::upgrade::{KnownLevels, NodeLevels, UpgradeOutput};
 pub use audit::{Outcome as AuditOutcome, READ_SEARCHES, caller_attribute_key, caller_name, is_read_of};
 pub use cloudtrail::verify::{NodeTrail, TrailAnchorsOutput, VerifyTrailOutput};
-pub use cloudwatch::{MailServer, MailTls, Monitoring, MonitoringSettings, NotifySettings};
+pub use cloudwatch::{MailServer, MailTls, Monitoring, MonitoringSettings, NotifySettings, REPLACE_PASSWORD};
 pub use consensus::Role;
 pub use iam::policy_lint::{FindingKind, PolicyFinding, PolicyKind, policy_findings};
 pub use iam::user_search::UserSearch;

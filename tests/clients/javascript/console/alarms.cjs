@@ -1,9 +1,6 @@
 // Creates alarms in the browser, makes them fire, and manages them.
-const { once } = require("node:events");
-const net = require("node:net");
-const { createInterface } = require("node:readline");
 const { CANARY, assert, conclave, conclaveJson, eventually, python, run, secrets, shots, signedIn, valueOf: storedValue } = require("./kit.cjs");
-const { card, createUser, readAndBeDenied, signInWithKey } = require("./operations_kit.cjs");
+const { card, createUser, readAndBeDenied, signInWithKey, startMailServer } = require("./operations_kit.cjs");
 
 const describe = (name) => conclaveJson("alarm", "describe", name);
 const listed = (service, operation, list, field) =>
@@ -11,26 +8,6 @@ const listed = (service, operation, list, field) =>
 const topics = () => listed("sns", "list_topics", "Topics", "TopicArn").map((arn) => arn.split(":").pop());
 const filters = () => listed("logs", "describe_metric_filters", "metricFilters", "filterName");
 const select = (page, name, label) => page.getByRole("combobox", { name: new RegExp(`^${name}`) }).first().selectOption({ label });
-
-/** Starts a mail server on loopback, and makes the cluster use it. Returns the lines that it receives. */
-async function startMailServer() {
-  const lines = [];
-  const server = net.createServer((socket) => {
-    let isInMessage = false;
-    socket.unref().write("220 test\r\n");
-    const reader = createInterface({ input: socket }).on("error", () => socket.destroy());
-    reader.on("line", (line) => {
-      lines.push(line);
-      if (isInMessage && line !== ".") return;
-      isInMessage = line === "DATA";
-      socket.write(isInMessage ? "354 continue\r\n" : "250 ok\r\n");
-    });
-  });
-  await once(server.listen(0, "127.0.0.1").unref(), "listening");
-  const settings = { address: `127.0.0.1:${server.address().port}`, from: "conclave@example.com", tls: "none", allow_domains: '["example.com"]' };
-  conclave("cluster", "config", "set", ...Object.entries(settings).map(([key, value]) => `notify.smtp.${key}=${value}`));
-  return lines;
-}
 
 async function startAlarm(page, preset) {
   await page.goto("/alarms");
@@ -40,7 +17,7 @@ async function startAlarm(page, preset) {
 
 async function deniedReads(page) {
   await page.send("Overview", "link");
-  await page.sees("No alarms exist in us-east-1.");
+  await page.sees("No alarms exist in any region.");
   await page.send("Create alarm", "link");
   await page.send("Tell me about denied reads", "link");
   await page.textbox("New topic name").fill("security");
@@ -148,7 +125,7 @@ async function customMetric(page) {
   assert.equal(describe(name).ActionsEnabled, true);
   conclave("alarm", "delete", "--yes", name);
   await page.send("Disable actions");
-  await page.sees("This alarm does not exist");
+  await page.sees("The alarm has been deleted or replaced");
 }
 
 async function subscriptions(page, mail) {
@@ -176,6 +153,21 @@ async function readOnlyUser() {
   await page.sees("You need sns:ListSubscriptionsByTopic");
   assert.equal(await page.button("Delete").or(page.button("Disable actions")).count(), 0);
   assert.equal(conclave("audit", "lookup", "--user", "viewer", "--error", "AccessDenied"), "");
+}
+
+/** Creates an alarm with a long period, after the minute of an event that it would count. */
+async function lateAlarm(page, eventTime) {
+  await eventually("the next minute begins", () => Math.floor(Date.now() / 60_000) > Math.floor(eventTime / 60_000), 70);
+  await startAlarm(page, "Tell me when a deleted secret is needed");
+  await select(page, "Period", "1 hour");
+  await select(page, "Topic", "None: show the alarm only in the console");
+  await page.send("Create alarm");
+  await page.heading("deleted-secret-use").waitFor();
+}
+
+async function earlierEventIsIgnored() {
+  await eventually("the new alarm is evaluated", () => describe("deleted-secret-use").StateValue !== "INSUFFICIENT_DATA", 90);
+  assert.equal(describe("deleted-secret-use").StateValue, "OK");
 }
 
 async function firing(page, mail) {
@@ -217,6 +209,10 @@ run(async () => {
   const mail = await startMailServer();
   for (const Name of ["break", "break-glass"]) await secrets.createSecret({ Name, SecretString: CANARY });
   const mallory = createUser("mallory", ["sts:GetCallerIdentity"]);
+  await secrets.createSecret({ Name: "deleted", SecretString: "x" });
+  await secrets.deleteSecret({ SecretId: "deleted" });
+  await assert.rejects(storedValue("deleted"), { name: "InvalidRequestException" });
+  const eventTime = Date.now();
   const page = await signedIn();
   await deniedReads(page);
   await secretRead(page);
@@ -231,8 +227,11 @@ run(async () => {
   await subscriptions(page, mail);
   await readOnlyUser();
   await everyPresetIsAccepted();
+  await lateAlarm(page, eventTime);
   // An alarm returns to OK three minutes after its last event, which a slow machine may have used up.
   await trigger();
   await firing(page, mail);
+  assert.match(describe("break-glass-read").StateReason, /counts the reads of arn:.*:secret:break-glass-/);
   await listAndDelete(page);
+  await earlierEventIsIgnored();
 });

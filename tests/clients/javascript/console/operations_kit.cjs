@@ -1,7 +1,10 @@
 // Fixtures for the tests of the overview, alarms and the audit trail.
+const { once } = require("node:events");
 const { readFileSync } = require("node:fs");
+const net = require("node:net");
+const { createInterface } = require("node:readline");
 const { SecretsManager } = require("@aws-sdk/client-secrets-manager");
-const { assert, eventually, open, python } = require("./kit.cjs");
+const { assert, conclave, eventually, open, python } = require("./kit.cjs");
 
 /** Creates a user who is allowed `actions` on every resource, plus `statements`. Returns the user's access key. */
 function createUser(name, actions, statements = []) {
@@ -40,4 +43,24 @@ async function download(page, link) {
   return { name: file.suggestedFilename(), path, text: readFileSync(path, "utf8") };
 }
 
-module.exports = { card, createUser, download, readAndBeDenied, signInWithKey, waitForCard };
+/** Starts a mail server on loopback, and makes the cluster use it. Returns the lines that it receives. */
+async function startMailServer() {
+  const lines = [];
+  const server = net.createServer((socket) => {
+    let isInMessage = false;
+    socket.unref().write("220 test\r\n");
+    const reader = createInterface({ input: socket }).on("error", () => socket.destroy());
+    reader.on("line", (line) => {
+      lines.push(line);
+      if (isInMessage && line !== ".") return;
+      isInMessage = line === "DATA";
+      socket.write(isInMessage ? "354 continue\r\n" : "250 ok\r\n");
+    });
+  });
+  await once(server.listen(0, "127.0.0.1").unref(), "listening");
+  const settings = { address: `127.0.0.1:${server.address().port}`, from: "conclave@example.com", tls: "none", allow_domains: '["example.com"]' };
+  conclave("cluster", "config", "set", ...Object.entries(settings).map(([key, value]) => `notify.smtp.${key}=${value}`));
+  return lines;
+}
+
+module.exports = { card, createUser, download, readAndBeDenied, signInWithKey, startMailServer, waitForCard };

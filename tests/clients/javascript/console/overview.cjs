@@ -13,15 +13,17 @@ async function cards(page, backups) {
   await page.send("Overview", "link");
   await page.sees("No backups are scheduled.");
   await card(page, "Cluster health").getByText(/^conclave backup schedule set/).waitFor();
-  await page.sees("No rotation has failed or is overdue in us-east-1.");
+  await page.sees("No rotation has failed or is overdue in any region.");
   conclave("backup", "schedule", "set", "--to", backups, "--every", "1h");
   // The secret's host is not on the rotator's allow list, so rotation fails before it connects.
   conclave("rotator", "create", "postgres", "--builtin", "postgres", "--allow-host", "allowed.invalid", "--allow-user", "app");
-  await secrets.createSecret({ Name: "prod/db", SecretString: JSON.stringify({ engine: "postgres", host: "db.invalid", username: "app", password: "x" }) });
+  await secrets.createSecret({ Name: "prod/db", AddReplicaRegions: [{ Region: "eu-west-1" }], SecretString: JSON.stringify({ engine: "postgres", host: "db.invalid", username: "app", password: "x" }) });
   conclave("secret", "rotate", "prod/db", "--rotator", "postgres", "--automatically-after-days", "30");
   conclave("alarm", "put", "quiet", "--metric", "PendingDeletionKeyUse");
 
-  await waitForCard(page, "Rotations", /1 failed rotation in us-east-1/);
+  await waitForCard(page, "Rotations", /^1 failed rotation in /m);
+  await page.goto("/overview?region=us-west-2");
+  assert.match(await card(page, "Rotations").innerText(), /^1 failed rotation in .*us-east-1/m, "a replica is not counted again");
   await waitForCard(page, "Backups", /Last backup: /);
   await waitForCard(page, "Certificates", /No certificate needs renewal/);
   const { Alarms, Rotations, Backups, Certificates } = await statuses(page);

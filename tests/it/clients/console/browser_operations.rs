@@ -12,6 +12,12 @@ fn browser_creates_alarms_and_shows_them_on_the_overview() {
 
 #[ignore = "cluster, python, node, chromium, heavy, retry, on-change=console"]
 #[test]
+fn browser_edits_alarms_and_follows_them_in_all_regions() {
+    in_browser(Cluster::start(1).unwrap(), "alarm_changes.cjs", &[]);
+}
+
+#[ignore = "cluster, python, node, chromium, heavy, retry, on-change=console"]
+#[test]
 fn browser_searches_and_exports_the_audit_trail() {
     in_browser(Cluster::start(1).unwrap(), "audit.cjs", &[]);
 }

@@ -61,6 +61,7 @@ pub(crate) use self::publish::Publish;
 pub(crate) use self::put_metric_data::PutMetricData;
 pub use self::receivers::NotifySettings;
 use self::receivers::Receivers;
+pub use self::subscriptions::REPLACE_PASSWORD;
 pub(crate) use self::subscriptions::{
     GetSubscriptionAttributes, ListSubscriptions, ListSubscriptionsByTopic, SetSubscriptionAttributes, Unsubscribe,
 };

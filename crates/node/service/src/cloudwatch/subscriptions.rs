@@ -18,15 +18,20 @@ use super::targets::{ResourceRequest, Subject};
 use super::topics::{Attributes, one_page, topic};
 use super::validate::{self, invalid, page};
 use super::{Monitor, new_id};
-use crate::pipeline::authorize::{Action, Authorized, Conditions, Object, Target};
+use crate::pipeline::authorize::{Action, Authorized, Conditions, Object, Target, also_allowed};
 use crate::pipeline::caller::{Caller, ServiceResponse};
 use crate::pipeline::macros::{changes, no_resource, use_case};
 use crate::pipeline::replicated::Replicated;
 use crate::pipeline::{Pipeline, Plan, Read, RequestContext, UseCase, Write};
 
+/// An attribute of `Subscribe` that AWS lacks. If it is `true`, a subscription whose endpoint differs only in what
+/// listings mask gets the new endpoint, and keeps its ARN, its attributes and its pending messages.
+pub const REPLACE_PASSWORD: &str = "ReplacePassword";
 const PAGE: usize = 100;
 const FILTER_POLICY_BYTES: usize = 8 << 10;
 const NOT_ALLOWED: &str = "Invalid parameter: Endpoint Reason: the nodes are not allowed to send to this receiver.";
+const INVALID_REPLACEMENT: &str =
+    "Invalid parameter: Attributes Reason: ReplacePassword must be true, and the only attribute";
 const ALLOW_DOMAIN: &str = "An operator can allow its domain with `conclave cluster config set \
      notify.smtp.allow_domains='[\"DOMAIN\"]'`, which replaces the list. Email also needs notify.smtp.address and \
      notify.smtp.from.";
@@ -98,6 +103,30 @@ struct NewSubscription {
     /// allowed host.
     bare_endpoint: String,
     has_attributes: bool,
+    replaces_password: bool,
+}
+
+impl NewSubscription {
+    /// Returns whether `known` is to get this request's endpoint.
+    fn replaces(&self, known: &Subscription) -> bool {
+        self.replaces_password && masked(&known.endpoint) == masked(&self.subscription.endpoint)
+    }
+
+    /// Sets the endpoint of the replaced subscriptions, and drops those that then duplicate an earlier one.
+    fn replace_in(&self, all: &mut Vec<Subscription>) {
+        for mut known in std::mem::take(all) {
+            if self.replaces(&known) {
+                known.endpoint = self.subscription.endpoint.clone();
+            }
+            if !all.iter().any(|kept| is_equivalent(kept, &known)) {
+                all.push(known);
+            }
+        }
+    }
+}
+
+fn is_equivalent(one: &Subscription, other: &Subscription) -> bool {
+    *one == Subscription { id: one.id.clone(), ..other.clone() }
 }
 
 impl Target for NewSubscription {
@@ -132,11 +161,22 @@ impl<const IS_ALLOWED: bool> UseCase for Subscribe<IS_ALLOWED> {
         let endpoint = endpoint.into();
         let mut subscription =
             Subscription { id, protocol, endpoint, is_raw: false, filter_policy: None, filters_body: false };
-        let attributes = input.attributes.unwrap_or_default();
+        let mut attributes = input.attributes.unwrap_or_default();
+        let replaces_password = match attributes.remove(REPLACE_PASSWORD).as_deref() {
+            None => false,
+            Some("true") if attributes.is_empty() => true,
+            Some(_) => return Err(invalid(INVALID_REPLACEMENT)),
+        };
         attributes.iter().try_for_each(|(name, value)| set(&mut subscription, name, value))?;
         check_filter_policy(&subscription)?;
         let bare_endpoint = without_credentials(&subscription.endpoint);
-        Ok(NewSubscription { topic, subscription, bare_endpoint, has_attributes: !attributes.is_empty() })
+        Ok(NewSubscription {
+            topic,
+            subscription,
+            bare_endpoint,
+            has_attributes: !attributes.is_empty(),
+            replaces_password,
+        })
     }
 }
 
@@ -149,14 +189,15 @@ impl<const IS_ALLOWED: bool> Write for Subscribe<IS_ALLOWED> {
             return Err(invalid(format!("{NOT_ALLOWED} {remedy}")));
         }
         let all = &topic.settings.subscriptions;
+        if all.iter().any(|known| request.replaces(known) && known.endpoint != new.endpoint) {
+            // A wrong password ends the deliveries just as well.
+            also_allowed(ctx, Action::Unsubscribe, &request.topic)?;
+            return Ok(Plan::Propose(with_subscriptions(topic, |all| request.replace_in(all))));
+        }
         match all.iter().find(|known| known.endpoint == new.endpoint) {
-            Some(known)
-                if request.has_attributes && *known != (Subscription { id: known.id.clone(), ..new.clone() }) =>
-            {
-                Err(invalid(
-                    "Invalid parameter: Attributes Reason: Subscription already exists with different attributes",
-                ))
-            }
+            Some(known) if request.has_attributes && !is_equivalent(known, new) => Err(invalid(
+                "Invalid parameter: Attributes Reason: Subscription already exists with different attributes",
+            )),
             Some(known) => Ok(Plan::Respond(Subscribed(arn_of(topic, known)))),
             None if all.len() >= limits::SUBSCRIPTIONS_PER_TOPIC => {
                 Err(invalid(format!("A topic can have at most {} subscriptions.", limits::SUBSCRIPTIONS_PER_TOPIC)))
@@ -165,8 +206,10 @@ impl<const IS_ALLOWED: bool> Write for Subscribe<IS_ALLOWED> {
         }
     }
 
-    fn output(applied: Applied, request: &NewSubscription, _: &RequestContext<'_>) -> Option<Subscribed> {
-        (applied == Applied::Noted).then(|| Subscribed(format!("{}:{}", request.topic.arn, request.subscription.id)))
+    fn output(applied: Applied, request: &NewSubscription, ctx: &RequestContext<'_>) -> Option<Subscribed> {
+        let mut known = request.topic.find_topic(ctx).into_iter().flat_map(|topic| &topic.settings.subscriptions);
+        let id = &known.find(|known| request.replaces(known)).unwrap_or(&request.subscription).id;
+        (applied == Applied::Noted).then(|| Subscribed(format!("{}:{id}", request.topic.arn)))
     }
 }
 

@@ -2,6 +2,7 @@
 
 use anyhow::Context;
 use client::alarms::{DescribeAlarmsRequest, Dimension, MetricAlarm, PutMetricAlarmRequest};
+use types::alarm_edit::{Statistic, Topics};
 use types::report::Usage;
 
 use super::args::{Comparison, PutArgs};
@@ -43,36 +44,29 @@ fn request(args: PutArgs, stored: MetricAlarm) -> anyhow::Result<PutMetricAlarmR
         Some(texts) => texts.iter().map(|text| dimension(text)).collect::<anyhow::Result<_>>()?,
         None => stored.dimensions,
     };
-    // Topics for OK that differ from the alarm's topics were set through the API, and do not follow --topic.
-    let notifies_ok = args.notify_ok || !stored.ok_actions.is_empty() && stored.ok_actions == stored.alarm_actions;
-    let alarm_actions = given(args.topics).unwrap_or(stored.alarm_actions);
-    if args.notify_ok && alarm_actions.is_empty() {
+    let notify_ok = if args.no_notify_ok { Some(false) } else { args.notify_ok.then_some(true) };
+    let topics = Topics { on_alarm: stored.alarm_actions, on_ok: stored.ok_actions };
+    let topics = topics.changed(given(args.topics), notify_ok);
+    if args.notify_ok && topics.on_alarm.is_empty() {
         return Err(Usage("--notify-ok needs a topic: pass --topic".to_owned()).into());
     }
-    let ok_actions = if args.no_notify_ok {
-        Vec::new()
-    } else if notifies_ok {
-        alarm_actions.clone()
-    } else {
-        stored.ok_actions
+    let statistic = Statistic {
+        named: stored.statistic,
+        percentile: stored.extended_statistic,
+        low_sample_count: stored.evaluate_low_sample_count_percentile,
     };
-    let (statistic, extended_statistic) = match args.statistic {
-        Some(percentile) if percentile.starts_with('p') => (None, Some(percentile)),
-        Some(statistic) => (Some(statistic), None),
-        None => (stored.statistic, stored.extended_statistic),
-    };
-    let low_sample_count = stored.evaluate_low_sample_count_percentile.filter(|_| extended_statistic.is_some());
+    let statistic = statistic.changed(args.statistic);
     Ok(PutMetricAlarmRequest {
         alarm_name: args.alarm_name,
         alarm_description: args.description.or(stored.alarm_description).filter(|text| !text.is_empty()),
         actions_enabled: stored.actions_enabled,
-        ok_actions,
-        alarm_actions,
+        ok_actions: topics.on_ok,
+        alarm_actions: topics.on_alarm,
         insufficient_data_actions: stored.insufficient_data_actions,
         metric_name: Some(metric_name),
         namespace: args.namespace.or(stored.namespace),
-        statistic,
-        extended_statistic,
+        statistic: statistic.named,
+        extended_statistic: statistic.percentile,
         dimensions,
         period: args.period.or(stored.period),
         unit: stored.unit,
@@ -81,7 +75,7 @@ fn request(args: PutArgs, stored: MetricAlarm) -> anyhow::Result<PutMetricAlarmR
         threshold: args.threshold.or(stored.threshold),
         comparison_operator: args.comparison.map(|it| it.aws_name().to_owned()).or(stored.comparison_operator),
         treat_missing_data: args.treat_missing_data.or(stored.treat_missing_data),
-        evaluate_low_sample_count_percentile: low_sample_count,
+        evaluate_low_sample_count_percentile: statistic.low_sample_count,
         tags: Vec::new(),
         metrics: Vec::new(),
     })

@@ -2,13 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use api::monitoring::{DimensionInput, ListMetricsInput, PutMetricAlarmInput};
+use api::monitoring::{ListMetricsInput, PutMetricAlarmInput};
 use askama::Template;
 use axum::response::Response;
 use service::alarm_presets::{PRESETS, Preset, SECRET_READS, SECURITY, Source, secret_read_pattern};
 use service::{Action, Request};
+use types::alarm_edit::Statistic;
 use types::{ApiError, ErrorCode, Region};
 
+use super::fields::{PERIODS, STATISTICS, parse_dimensions, parse_period, parse_period_count, parse_threshold};
 use super::subscriptions::{Endpoint, Topic, list_topics};
 use super::undo::Created;
 use super::{Alarm, COMPARISONS, MISSING_DATA, can_create, secret_filter};
@@ -16,19 +18,6 @@ use crate::request::{Visit, call_optional, form_error, input, redirect_to};
 use crate::response_tree::Doc;
 
 const MAX_NAME_CHARS: usize = 255;
-/// Built-in metrics have one data point per minute, so an alarm with a shorter period would miss events.
-const PERIODS: [(&str, &str); 5] =
-    [("60", "1 minute"), ("300", "5 minutes"), ("900", "15 minutes"), ("3600", "1 hour"), ("86400", "1 day")];
-const STATISTICS: [(&str, &str); 8] = [
-    ("Sum", "Sum"),
-    ("Average", "Average"),
-    ("Minimum", "Minimum"),
-    ("Maximum", "Maximum"),
-    ("SampleCount", "Sample count"),
-    ("p50", "Median"),
-    ("p90", "90th percentile"),
-    ("p99", "99th percentile"),
-];
 /// Values of the `topic` field that are not topic names.
 const NO_TOPIC: &str = "(none)";
 const NEW_TOPIC: &str = "(new)";
@@ -141,7 +130,8 @@ pub(crate) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let mut plan = Plan::parse(visit, preset)?;
     // The write checks this again, but only after the topic and the filter have been created.
     if Alarm::find(visit, plan.name).await?.is_some() {
-        let message = "An alarm with this name already exists. Choose another name. Nothing was changed.";
+        let message =
+            "An alarm with this name already exists. Edit that alarm, or choose another name. Nothing was changed.";
         return Err(form_error(message));
     }
     if preset.source == Source::SecretReads {
@@ -235,31 +225,18 @@ fn condition(visit: &Visit<'_>, preset: &Preset) -> Result<PutMetricAlarmInput, 
         _ => ("GreaterThanOrEqualToThreshold", "1", "notBreaching"),
     };
     let default_description = matches!(preset.source, Source::Security { .. }).then(|| preset.description.to_owned());
-    let threshold = field("threshold").parse::<f64>().ok().filter(|threshold| threshold.is_finite());
-    let period = PERIODS.iter().find(|(seconds, _)| *seconds == field("period"));
-    let period = period.and_then(|(seconds, _)| seconds.parse::<i64>().ok());
-    let periods = periods.parse::<i64>().ok();
-    let is_percentile = statistic.starts_with('p');
+    let statistic = Statistic::default().changed(Some(statistic.to_owned()));
     Ok(input!(PutMetricAlarmInput {
         alarm_description: visit.form.non_empty("description").or(default_description),
         namespace: namespace,
         metric_name: metric,
         dimensions: parse_dimensions(dimensions)?,
-        statistic: (!is_percentile).then(|| statistic.to_owned()),
-        extended_statistic: is_percentile.then(|| statistic.to_owned()),
+        statistic: statistic.named,
+        extended_statistic: statistic.percentile,
         comparison_operator: comparison,
-        threshold: threshold.ok_or_else(|| form_error("The threshold must be a number."))?,
-        period: period.ok_or_else(|| form_error("Choose one of the periods."))?,
-        evaluation_periods: periods.ok_or_else(|| form_error("The number of periods must be a whole number."))?,
+        threshold: parse_threshold(field("threshold"))?,
+        period: parse_period(field("period"))?,
+        evaluation_periods: parse_period_count(periods)?,
         treat_missing_data: missing_data,
     }))
-}
-
-/// Parses one `NAME=VALUE` pair per line.
-fn parse_dimensions(text: &str) -> Result<Vec<DimensionInput>, ApiError> {
-    let dimension = |line: &str| {
-        let (name, value) = line.split_once('=').ok_or_else(|| form_error("Write each dimension as NAME=VALUE."))?;
-        Ok(input!(DimensionInput { name: name.trim(), value: value.trim() }))
-    };
-    text.lines().filter(|line| !line.trim().is_empty()).map(dimension).collect()
 }

@@ -8,8 +8,8 @@ use askama::Template;
 use axum::response::Response;
 use service::Action;
 use service::alarm_presets::{SECRET_READS, SECURITY};
+use types::ApiError;
 use types::shell::quoted;
-use types::{ApiError, ErrorCode};
 
 use super::{Alarm, secret_filter};
 use crate::confirmation::Confirmation;
@@ -47,21 +47,33 @@ impl Page<'_> {
 
     /// Returns the audit search for the events that the alarm counts, if there is one.
     fn audit_url(&self) -> Option<String> {
-        let filter = match (self.alarm.0.if_declared("Namespace").text(), self.alarm.0.if_declared("MetricName").text())
-        {
-            (SECURITY, "AccessDenied") => ("show", "denied"),
-            (SECURITY, "RotationFailed") => ("event", "RotationFailed"),
-            (SECURITY, "RootActivity") => ("user", "root"),
-            (SECURITY, "PolicyChange") => ("show", "changes"),
-            (SECRET_READS, _) => ("show", "reads"),
-            _ => return None,
-        };
-        self.visit.can_open("audit").then(|| self.visit.page_url("audit", &[filter]))
+        let filter =
+            match (self.alarm.doc.if_declared("Namespace").text(), self.alarm.doc.if_declared("MetricName").text()) {
+                (SECURITY, "AccessDenied") => ("show", "denied"),
+                (SECURITY, "RotationFailed") => ("event", "RotationFailed"),
+                (SECURITY, "RootActivity") => ("user", "root"),
+                (SECURITY, "PolicyChange") => ("show", "changes"),
+                (SECRET_READS, _) => ("show", "reads"),
+                _ => return None,
+            };
+        let secret = ("secret", self.alarm.secret.as_deref().unwrap_or_default());
+        self.visit.can_open("audit").then(|| self.visit.page_url("audit", &[filter, secret]))
+    }
+
+    fn edit_url(&self) -> Option<String> {
+        self.can(self.alarm.put_action()).then(|| self.visit.page_url("edit-alarm", &[("name", self.alarm.name())]))
+    }
+
+    /// Returns the URL of the watched secret's page, if the secret still exists and the user can open the page.
+    fn secret_url(&self) -> Option<String> {
+        let (arn, name) = self.alarm.secret.as_deref().zip(self.alarm.secret_name())?;
+        let can_open = self.visit.permissions.resource_exists(arn) && self.visit.can_open_secret(arn);
+        can_open.then(|| self.visit.secret_url(name))
     }
 }
 
 pub(crate) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let alarm = existing(visit).await?;
+    let alarm = Alarm::of_page(visit).await?;
     let mut topics = Vec::new();
     for (arn, states) in alarm.topics() {
         let subscriptions = match visit.can_on_arn(Action::ListSubscriptionsByTopic, arn.text()) {
@@ -86,7 +98,7 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
 
 pub(crate) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     // These operations ignore unknown names, and would report success for an alarm that someone else has deleted.
-    let alarm = existing(visit).await?;
+    let alarm = Alarm::of_page(visit).await?;
     let names = vec![alarm.name().to_owned()];
     match visit.action() {
         "enable" => call!(visit, EnableAlarmActionsInput { alarm_names: names }),
@@ -95,11 +107,6 @@ pub(crate) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
         _ => Err(unknown_action()),
     }?;
     Ok(visit.redirect_back("saved"))
-}
-
-async fn existing(visit: &Visit<'_>) -> Result<Alarm, ApiError> {
-    let missing = || ApiError::new(ErrorCode::NotFound, format!("This alarm does not exist in {}.", visit.region));
-    Alarm::find(visit, visit.name()).await?.ok_or_else(missing)
 }
 
 async fn delete(visit: &Visit<'_>, alarm: &Alarm) -> Result<Response, ApiError> {

@@ -2,6 +2,8 @@
 
 pub(super) mod create;
 pub(super) mod details;
+pub(super) mod edit;
+mod fields;
 pub(super) mod list;
 mod secret_filter;
 pub(super) mod subscriptions;
@@ -11,9 +13,10 @@ use std::time::Duration;
 
 use api::monitoring::DescribeAlarmsInput;
 use service::Action;
-use types::ApiError;
 use types::format::exact_duration;
+use types::{ApiError, ErrorCode};
 
+use super::audit::short_name;
 use crate::request::{Visit, call};
 use crate::response_tree::Doc;
 
@@ -40,16 +43,20 @@ pub(super) fn can_create(visit: &Visit<'_>) -> bool {
 }
 
 /// A metric alarm or a composite alarm in a `DescribeAlarms` response.
-pub(super) struct Alarm(pub(super) Doc);
+pub(super) struct Alarm {
+    doc: Doc,
+    /// The ARN of the secret whose reads it counts, if the user may see that.
+    secret: Option<String>,
+}
 
 /// One page of alarms, sorted by name.
-pub(super) struct AlarmPage {
-    pub(super) alarms: Vec<Alarm>,
-    pub(super) next: Doc,
+struct AlarmPage {
+    alarms: Vec<Alarm>,
+    next: Doc,
 }
 
 impl AlarmPage {
-    pub(super) async fn load(
+    async fn load(
         visit: &Visit<'_>,
         state: Option<String>,
         prefix: Option<String>,
@@ -66,6 +73,7 @@ impl AlarmPage {
         )?;
         let mut alarms: Vec<Alarm> = alarms_in(&response).collect();
         alarms.sort_by(|one, other| one.name().cmp(other.name()));
+        secret_filter::add_secrets(visit, &mut alarms).await?;
         Ok(Self { alarms, next: response["NextToken"].clone() })
     }
 }
@@ -76,24 +84,41 @@ impl Alarm {
         Ok(alarms_in(&response).next())
     }
 
+    /// Loads the alarm that the URL names.
+    async fn of_page(visit: &Visit<'_>) -> Result<Self, ApiError> {
+        let missing = || ApiError::new(ErrorCode::NotFound, format!("This alarm does not exist in {}.", visit.region));
+        let mut alarm = Self::find(visit, visit.name()).await?.ok_or_else(missing)?;
+        secret_filter::add_secrets(visit, std::slice::from_mut(&mut alarm)).await?;
+        Ok(alarm)
+    }
+
     pub(super) fn name(&self) -> &str {
-        self.0["AlarmName"].text()
+        self.doc["AlarmName"].text()
     }
 
     pub(super) fn state(&self) -> &str {
-        self.0["StateValue"].text()
+        self.doc["StateValue"].text()
     }
 
-    pub(super) fn url(&self, visit: &Visit<'_>) -> String {
+    fn url(&self, visit: &Visit<'_>) -> String {
         visit.page_url("alarm", &[("name", self.name())])
     }
 
     pub(super) fn has_actions_enabled(&self) -> bool {
-        self.0["ActionsEnabled"].is_present()
+        self.doc["ActionsEnabled"].is_present()
     }
 
-    fn at(&self, field: &str) -> &Doc {
-        &self.0[field]
+    pub(super) fn at(&self, field: &str) -> &Doc {
+        &self.doc[field]
+    }
+
+    fn secret_name(&self) -> Option<&str> {
+        self.secret.as_deref().map(short_name)
+    }
+
+    /// Returns the action that changes this kind of alarm.
+    fn put_action(&self) -> Action {
+        if self.is_composite() { Action::PutCompositeAlarm } else { Action::PutMetricAlarm }
     }
 
     fn state_label(&self) -> &str {
@@ -109,22 +134,22 @@ impl Alarm {
     }
 
     fn missing_data(&self) -> &str {
-        let given = self.0["TreatMissingData"].text();
+        let given = self.doc["TreatMissingData"].text();
         label(&MISSING_DATA, if given.is_empty() { "missing" } else { given })
     }
 
     fn dimensions(&self) -> String {
-        let pairs = self.0["Dimensions"].list().iter().map(|it| format!("{}={}", it["Name"], it["Value"]));
+        let pairs = self.doc["Dimensions"].list().iter().map(|it| format!("{}={}", it["Name"], it["Value"]));
         pairs.collect::<Vec<_>>().join(", ")
     }
 
     fn is_composite(&self) -> bool {
-        self.0.if_declared("AlarmRule").is_present()
+        self.doc.if_declared("AlarmRule").is_present()
     }
 
     /// Describes when the alarm fires, such as `Sum of AccessDenied ≥ 1 in 1 minute`.
     fn condition(&self) -> String {
-        let alarm = &self.0;
+        let alarm = &self.doc;
         if self.is_composite() {
             return alarm["AlarmRule"].to_string();
         }
@@ -135,21 +160,22 @@ impl Alarm {
             (_, 0) => format!("{periods} consecutive periods of {period}"),
             (_, needed) => format!("{needed} of {periods} periods of {period}"),
         };
+        let measure = match self.secret_name() {
+            Some(secret) if alarm["Statistic"].text() == "Sum" => format!("Reads of {secret}"),
+            _ => format!("{}{} of {}", alarm["Statistic"], alarm["ExtendedStatistic"], alarm["MetricName"]),
+        };
         format!(
-            "{}{} of {} {} {} in {window}",
-            alarm["Statistic"],
-            alarm["ExtendedStatistic"],
-            alarm["MetricName"],
+            "{measure} {} {} in {window}",
             label(&COMPARISONS, alarm["ComparisonOperator"].text()),
             alarm["Threshold"].number(),
         )
     }
 
     /// Returns the ARN of each topic that the alarm notifies, with the states that trigger a notification.
-    fn topics(&self) -> Vec<(&Doc, Vec<&'static str>)> {
+    pub(super) fn topics(&self) -> Vec<(&Doc, Vec<&'static str>)> {
         let mut topics: Vec<(&Doc, Vec<_>)> = Vec::new();
         for (field, (_, state)) in ["AlarmActions", "OKActions", "InsufficientDataActions"].into_iter().zip(STATES) {
-            for arn in self.0[field].list() {
+            for arn in self.doc[field].list() {
                 match topics.iter_mut().find(|(known, _)| known.text() == arn.text()) {
                     Some((_, states)) => states.push(state),
                     None => topics.push((arn, vec![state])),
@@ -164,12 +190,14 @@ impl Alarm {
     }
 }
 
-fn types() -> Vec<String> {
+/// Returns the types that a request must name to cover all alarms.
+pub(super) fn types() -> Vec<String> {
     vec!["MetricAlarm".to_owned(), "CompositeAlarm".to_owned()]
 }
 
-fn alarms_in(response: &Doc) -> impl Iterator<Item = Alarm> {
-    response["MetricAlarms"].list().iter().chain(response["CompositeAlarms"].list()).cloned().map(Alarm)
+pub(super) fn alarms_in(response: &Doc) -> impl Iterator<Item = Alarm> {
+    let all = response["MetricAlarms"].list().iter().chain(response["CompositeAlarms"].list());
+    all.map(|doc| Alarm { doc: doc.clone(), secret: None })
 }
 
 /// Returns the label of an API name, or the name itself if it has none.

@@ -8,12 +8,12 @@ use api::logs::{DeleteMetricFilterInput, DescribeMetricFiltersInput, MetricTrans
 use api::monitoring::DescribeAlarmsForMetricInput;
 use api::secrets::DescribeSecretInput;
 use service::Action;
-use service::alarm_presets::SECRET_READS;
+use service::alarm_presets::{SECRET_READS, secret_in_pattern};
 use sha2::{Digest, Sha256};
 use types::{ApiError, ErrorCode, SecretArn};
 
 use super::Alarm;
-use crate::request::{Visit, call, form_error, input};
+use crate::request::{Visit, call, call_optional, form_error, input};
 use crate::response_tree::Doc;
 
 const LOG_GROUP: &str = "conclave/cloudtrail";
@@ -64,6 +64,34 @@ pub(super) async fn find_secret(visit: &Visit<'_>, id: &str) -> Result<Doc, ApiE
     }
 }
 
+/// Looks up the secret of each alarm on a secret's reads, if the user may list the filters.
+pub(super) async fn add_secrets(visit: &Visit<'_>, alarms: &mut [Alarm]) -> Result<(), ApiError> {
+    let counts_reads = |alarm: &Alarm| alarm.doc.if_declared("Namespace").text() == SECRET_READS;
+    if !alarms.iter().any(counts_reads) || !visit.can(Action::DescribeMetricFilters) {
+        return Ok(());
+    }
+    let mut token: Option<String> = None;
+    // A region's filters fill at most two pages.
+    loop {
+        let page = call_optional!(
+            visit,
+            DescribeMetricFiltersInput { log_group_name: LOG_GROUP, metric_namespace: SECRET_READS, next_token: token }
+        )?;
+        for filter in page["metricFilters"].list() {
+            let Some(arn) = secret_in_pattern(filter["filterPattern"].text()) else { continue };
+            let feeds =
+                |name: &str| filter["metricTransformations"].list().iter().any(|it| it["metricName"].text() == name);
+            for alarm in alarms.iter_mut().filter(|alarm| counts_reads(alarm) && feeds(alarm.at("MetricName").text())) {
+                alarm.secret = Some(arn.to_owned());
+            }
+        }
+        if !page["nextToken"].is_present() {
+            return Ok(());
+        }
+        token = Some(page["nextToken"].to_string());
+    }
+}
+
 /// Returns whether the metric's filter already exists with this pattern. Fails if it exists with another one.
 pub(super) async fn exists(visit: &Visit<'_>, metric: &str, pattern: &str) -> Result<bool, ApiError> {
     let name = filter_name(metric);
@@ -104,9 +132,9 @@ pub(super) async fn delete(visit: &Visit<'_>, metric: &str) -> Result<(), ApiErr
 
 /// Returns the metric of the alarm's own filter, if the user may delete that filter and no other alarm depends on it.
 pub(super) async fn removable_with<'a>(visit: &Visit<'_>, alarm: &'a Alarm) -> Result<Option<&'a str>, ApiError> {
-    let metric = alarm.0.if_declared("MetricName").text();
+    let metric = alarm.doc.if_declared("MetricName").text();
     let is_own = metric.rsplit_once('-').is_some_and(|(prefix, _)| prefix == metric_prefix(alarm.name()));
-    let has_filter = is_own && alarm.0.if_declared("Namespace").text() == SECRET_READS;
+    let has_filter = is_own && alarm.doc.if_declared("Namespace").text() == SECRET_READS;
     if !(has_filter && visit.can(Action::DeleteMetricFilter) && visit.can(Action::DescribeAlarmsForMetric)) {
         return Ok(None);
     }

@@ -1,11 +1,13 @@
 //! The email addresses and webhooks that receive a region's notifications.
 
+use std::collections::BTreeMap;
+
 use api::topics::{
     CreateTopicInput, ListSubscriptionsInput, ListTopicsInput, PublishInput, SubscribeInput, UnsubscribeInput,
 };
 use askama::Template;
 use axum::response::Response;
-use service::Action;
+use service::{Action, REPLACE_PASSWORD};
 use types::ApiError;
 
 use super::undo::Created;
@@ -38,7 +40,7 @@ pub(crate) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
             let mut created = Created::default();
             topic.ensure_exists(visit, &mut created).await?;
             match topic.subscribe(visit, &endpoint, &mut created).await {
-                Ok(()) => Ok(visit.redirect_back("created")),
+                Ok(()) => Ok(visit.redirect_back("subscribed")),
                 Err(error) => Err(created.undo(visit, error).await),
             }
         }
@@ -74,16 +76,15 @@ pub(super) struct Topic {
 }
 
 impl Topic {
-    pub(super) fn parse(visit: &Visit<'_>, name: &str) -> Result<Self, ApiError> {
-        let name = name.trim();
+    /// Parses a topic's name or ARN.
+    pub(super) fn parse(visit: &Visit<'_>, text: &str) -> Result<Self, ApiError> {
+        let prefix = format!("arn:aws:sns:{}:{}:", visit.region, visit.visitor.account);
+        let name = text.trim().strip_prefix(&prefix).unwrap_or(text.trim());
         let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
         if !(1..=MAX_TOPIC_NAME_CHARS).contains(&name.len()) || !name.bytes().all(is_allowed) {
             return Err(form_error("A topic name has 1 to 256 letters, digits, hyphens and underscores."));
         }
-        Ok(Self {
-            name: name.to_owned(),
-            arn: format!("arn:aws:sns:{}:{}:{name}", visit.region, visit.visitor.account),
-        })
+        Ok(Self { name: name.to_owned(), arn: prefix + name })
     }
 
     pub(super) async fn ensure_exists(&self, visit: &Visit<'_>, created: &mut Created) -> Result<(), ApiError> {
@@ -105,7 +106,16 @@ impl Topic {
         created: &mut Created,
     ) -> Result<(), ApiError> {
         let Endpoint { protocol, address } = *endpoint;
-        call!(visit, SubscribeInput { topic_arn: self.arn.as_str(), protocol: protocol, endpoint: address })?;
+        let attributes = BTreeMap::from([(REPLACE_PASSWORD.to_owned(), "true".to_owned())]);
+        call!(
+            visit,
+            SubscribeInput {
+                topic_arn: self.arn.as_str(),
+                protocol: protocol,
+                endpoint: address,
+                attributes: attributes
+            }
+        )?;
         created.has_subscription = true;
         Ok(())
     }

@@ -117,7 +117,7 @@ impl Event {
 }
 
 /// Returns a secret's name, or the resource part of any other ARN.
-pub(super) fn short_name(arn: &str) -> &str {
+pub(crate) fn short_name(arn: &str) -> &str {
     let Some(resource) = arn.strip_prefix("arn:").and_then(|rest| rest.splitn(5, ':').nth(4)) else { return arn };
     let Some(secret) = resource.strip_prefix("secret:") else { return resource };
     let parts = secret.split_at_checked(secret.len().saturating_sub(SECRET_SUFFIX_CHARS));

@@ -16,6 +16,7 @@ use service::UseCases;
 use types::format::counted;
 use types::{ApiError, ErrorCode};
 
+pub(super) use self::event::short_name;
 use self::filter::{ACTIVITY, DATES, Filter, PARTIAL, PRESETS, RANGES, preset};
 use self::links::Links;
 use self::search::{Results, Search};

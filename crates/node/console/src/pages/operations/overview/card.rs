@@ -19,7 +19,7 @@ pub(super) struct Summary {
     /// The number of rows that were left out.
     pub(super) omitted: u64,
     /// The label and URL of each link.
-    pub(super) links: Vec<(&'static str, String)>,
+    pub(super) links: Vec<(String, String)>,
 }
 
 pub(super) struct Row {
@@ -54,8 +54,8 @@ impl Summary {
         self
     }
 
-    pub(super) fn link(mut self, label: &'static str, url: String) -> Self {
-        self.links.push((label, url));
+    pub(super) fn link(mut self, label: impl Into<String>, url: String) -> Self {
+        self.links.push((label.into(), url));
         self
     }
 }

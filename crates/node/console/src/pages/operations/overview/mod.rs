@@ -1,20 +1,24 @@
-//! The overview: one card for each thing that may need attention.
+//! The overview: one card for each thing that may need attention, in any region.
 //!
 //! Each card needs only its own permission. A card whose data cannot be read has the status "Unknown", never "OK".
 
-mod account;
+mod alarms;
 mod card;
 mod cluster;
+mod regions;
+mod rotations;
 
 use api::health::CheckHealthInput;
 use askama::Template;
 use axum::response::Response;
-use service::Action;
+use service::{Action, UseCases};
 use types::{ApiError, ErrorCode};
 
 use self::card::{Card, Summary};
+use self::regions::Regional;
 use super::status::Status;
 use crate::request::{Visit, call, is_signed_out};
+use crate::response_tree::format_timestamp;
 
 #[derive(Template)]
 #[template(path = "overview.html")]
@@ -24,6 +28,10 @@ struct Page<'a> {
 }
 
 impl Page<'_> {
+    fn checked_at(&self) -> String {
+        format_timestamp(self.visit.service.now(), "%Y-%m-%d %H:%M:%S UTC")
+    }
+
     fn verdict(&self) -> (Status, String) {
         let titles = |statuses: &[Status]| {
             let cards = self.cards.iter().filter(|card| statuses.contains(&card.summary.status));
@@ -51,14 +59,15 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     };
     // Without a quorum, every other call would wait for its timeout.
     let has_quorum = health.as_ref().map_or(true, |health| health["Quorum"].is_present());
-    let check = |action| match (visit.can(action), has_quorum) {
-        (false, _) => Err(missing_permission(action)),
-        (true, false) => Err(ApiError::new(ErrorCode::ServiceUnavailable, "The cluster has no quorum.")),
-        (true, true) => Ok(()),
+    let quorum = || match has_quorum {
+        true => Ok(()),
+        false => Err(ApiError::new(ErrorCode::ServiceUnavailable, "The cluster has no quorum.")),
     };
+    let check = |action| if visit.can(action) { quorum() } else { Err(missing_permission(action)) };
+    let regions = Regional::all(visit)?;
     let (alarms, rotations) = tokio::join!(
-        load("Alarms", check(Action::DescribeAlarms), Box::pin(account::alarms(visit))),
-        load("Rotations", check(Action::ListSecrets), Box::pin(account::rotations(visit))),
+        load("Alarms", quorum(), Box::pin(alarms::summary(visit, &regions))),
+        load("Rotations", quorum(), Box::pin(rotations::summary(visit, &regions))),
     );
     let mut cards = vec![alarms?, rotations?];
     if shows_cluster {
