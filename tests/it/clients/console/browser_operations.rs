@@ -1,6 +1,6 @@
 //! Browser tests of the overview, alarms, the CA download, the audit trail and the cluster page.
 
-use testkit::Cluster;
+use testkit::{Cluster, tool};
 
 use super::in_browser;
 
@@ -26,4 +26,11 @@ fn browser_searches_and_exports_the_audit_trail() {
 #[test]
 fn browser_overview_reports_only_what_it_could_read() {
     in_browser(Cluster::start(3).unwrap(), "overview.cjs", &[]);
+}
+
+#[ignore = "cluster, python, node, chromium, libreoffice, heavy, release-check"]
+#[test]
+fn csv_exports_stay_text_in_spreadsheets() {
+    let soffice = tool("libreoffice").unwrap();
+    assert_eq!(in_browser(Cluster::start(1).unwrap(), "spreadsheets.cjs", &[soffice.to_str().unwrap()])["exports"], 4);
 }

@@ -107,6 +107,8 @@ pub(crate) const CHROMIUM: Source = Debian {
 pub(crate) const FAKETIME: Source =
     Debian { packages: &["libfaketime"], find: || library("faketime/libfaketimeMT.so.1") };
 pub(crate) const IP: Source = Debian { packages: &["iproute2"], find: || on_path("ip") };
+pub(crate) const LIBREOFFICE: Source =
+    Debian { packages: &["libreoffice-calc"], find: || on_path("localc").and(on_path("soffice")) };
 pub(crate) const JQ: Source = Debian { packages: &["jq"], find: || on_path("jq") };
 pub(crate) const MOUNT: Source = Debian { packages: &["mount"], find: || on_path("mount") };
 pub(crate) const OPENSSL: Source = Debian { packages: &["openssl"], find: || on_path("openssl") };

@@ -31,6 +31,8 @@ enum Part {
     Platforms,
     /// Test the Python library on the oldest and newest Python, under gunicorn's sync and gevent workers
     Python,
+    /// Open each CSV export in LibreOffice, and check that no text becomes a formula
+    Spreadsheets,
     /// Run the tests with browsers, databases and third-party tools that CI runs only when their subject changes
     Tools,
 }
@@ -74,6 +76,7 @@ impl Part {
             Self::Fuzz => fuzz::run(),
             Self::Platforms => platforms::run(),
             Self::Python => python::run(),
+            Self::Spreadsheets => spreadsheets(),
             Self::Tools => tool_tests(),
         }
     }
@@ -83,6 +86,11 @@ fn upgrade() -> Result<()> {
     let previous = Some(previous_release::build(previous_release::LAST_RELEASE)?);
     let scope = Scope { packages: vec!["tests".to_owned()], ..Scope::default() };
     Plan::new(TestArgs { scope, previous, purpose: Purpose::Only(Need::PreviousRelease), ..TestArgs::default() })?.run()
+}
+
+fn spreadsheets() -> Result<()> {
+    let scope = Scope { all: true, packages: vec!["tests".to_owned()], ..Scope::default() };
+    Plan::new(TestArgs { scope, purpose: Purpose::Only(Need::Tool("libreoffice")), ..TestArgs::default() })?.run()
 }
 
 fn tool_tests() -> Result<()> {

@@ -26,6 +26,8 @@ pub(crate) enum Need {
     Contract,
     /// The test is expensive, so CI runs it only after a change that can affect its subject.
     OnChange(&'static Subject),
+    /// The test's tool is too large for CI, so only `cargo xtask release-check tools` and `--all` run it.
+    ReleaseCheck,
     /// The test serves hundreds of clients within request deadlines, or a busy neighbor could depose its leader.
     Exclusive,
     /// The test generates continuous load, traces every sync or runs a browser.
@@ -40,13 +42,14 @@ pub(crate) enum Need {
     Retry,
 }
 
-const KEYWORDS: [(&str, Need); 12] = [
+const KEYWORDS: [(&str, Need); 13] = [
     ("cluster", Need::Cluster),
     ("release-build", Need::ReleaseBuild),
     ("previous-release", Need::PreviousRelease),
     ("python-versions", Need::PythonVersions),
     ("essential", Need::Essential),
     ("contract", Need::Contract),
+    ("release-check", Need::ReleaseCheck),
     ("exclusive", Need::Exclusive),
     ("heavy", Need::Heavy),
     ("slow", Need::Slow),

@@ -94,7 +94,8 @@ impl Selection {
             Purpose::Development => selection.exclude_higher_tiers(scope),
             Purpose::Ci { changed_files } => {
                 let remedy = "run `cargo xtask release-check tools`";
-                selection.exclude("a change to their subject", remedy, |test| !runs_in_ci(test, changed_files));
+                selection
+                    .exclude("a release or a change to their subject", remedy, |test| !runs_in_ci(test, changed_files));
             }
             Purpose::ReleaseCheck => {
                 selection.excluded.extend(selection.included.extract_if(.., |test| runs_in_ci(test, &[])));

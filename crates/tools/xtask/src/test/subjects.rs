@@ -33,7 +33,12 @@ const LOCAL: &[&str] = &[
 pub(super) const SUBJECTS: &[Subject] = &[
     Subject {
         name: "console",
-        paths: &["crates/node/console", "crates/node/service/src/sign_in", "crates/replication/state/src/iam"],
+        paths: &[
+            "crates/features/secret-copy",
+            "crates/node/console",
+            "crates/node/service/src/sign_in",
+            "crates/replication/state/src/iam",
+        ],
     },
     Subject { name: "chaos-report", paths: &["crates/commands/chaos"] },
     Subject {
@@ -63,7 +68,7 @@ pub(super) const SUBJECTS: &[Subject] = &[
         paths: &["crates/commands/cli-admin/src/provision", "deploy/helm", "deploy/observability"],
     },
     Subject { name: "backup-store", paths: &["crates/features/backup-store", "deploy/docs/operations/backups.md"] },
-    Subject { name: "observability", paths: &["deploy/docs/reference/metrics.md", "deploy/observability"] },
+    Subject { name: "observability", paths: &["deploy/docs/reference/generated/metrics.md", "deploy/observability"] },
     Subject { name: "packages", paths: &["crates/commands/manual", "deploy"] },
 ];
 
@@ -73,7 +78,7 @@ pub(super) fn runs_in_ci(test: &Test, changed_files: &[PathBuf]) -> bool {
     let is_affected_by = |file: &PathBuf| {
         *file == test.file || affects_every_subject(file) || subjects.iter().any(|it| is_within(file, it.paths))
     };
-    subjects.is_empty() || changed_files.iter().any(is_affected_by)
+    !test.has(Need::ReleaseCheck) && (subjects.is_empty() || changed_files.iter().any(is_affected_by))
 }
 
 /// Cargo unifies features across the workspace, so any manifest can change the dependencies of any crate.
@@ -112,6 +117,11 @@ mod tests {
     #[test]
     fn ci_always_runs_a_test_without_a_subject() {
         assert!(runs_after("vault", "README.md"));
+    }
+
+    #[test]
+    fn ci_never_runs_a_release_check() {
+        assert!(!runs_after("vault, release-check", "Cargo.toml"));
     }
 
     #[test]

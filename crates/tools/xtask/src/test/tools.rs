@@ -50,6 +50,7 @@ pub(super) const TOOLS: &[Tool] = &[
     Tool::new("jq", sources::JQ),
     Tool::new("openssl", sources::OPENSSL),
     Tool::new("vim", sources::VIM),
+    Tool::new("libreoffice", sources::LIBREOFFICE),
     Tool::new("packaging", sources::PACKAGING).requires(check_can_chroot),
     Tool::new("debian", sources::DEBIAN_ROOT).requires(check_can_chroot),
     Tool::new("strace", sources::STRACE).requires(check_can_trace),
