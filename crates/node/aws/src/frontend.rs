@@ -221,6 +221,7 @@ impl<A: UseCases> AwsFrontend<A> {
             // The time that a slow client takes to send its body does not count against the service's deadline.
             arrived: Instant::now(),
             response_timeout: None,
+            condition: None,
         };
         // A form in the query string is treated as the body from here on.
         let body = if std::ptr::eq(input, &**body) { body } else { Zeroizing::new(input.to_vec()) };

@@ -8,11 +8,17 @@ use http::header::LOCATION;
 use http::{HeaderMap, StatusCode};
 
 const REQUEST_HEADER: &str = "conclave-fetch";
+const REFRESH_HEADER: &str = "conclave-refresh";
 const LOCATION_HEADER: &str = "conclave-location";
 
 /// Returns whether the console's script sent the request.
 pub(crate) fn is_scripted(headers: &HeaderMap) -> bool {
     headers.contains_key(REQUEST_HEADER)
+}
+
+/// Returns whether a page is refreshing itself, without its user's doing.
+pub(crate) fn is_refresh(headers: &HeaderMap) -> bool {
+    headers.contains_key(REFRESH_HEADER)
 }
 
 /// Turns a redirect into an empty response that names its target. Leaves other responses unchanged.

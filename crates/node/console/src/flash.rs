@@ -2,6 +2,8 @@
 
 use crate::request::Visit;
 
+pub(crate) const ROLE_ENDED: &str = "The role's session has expired or was revoked. You are back in your own session.";
+
 const FLASH_MESSAGES: &[(&str, &str)] = &[
     ("saved", "Changes saved."),
     ("created", "Created."),
@@ -12,6 +14,7 @@ const FLASH_MESSAGES: &[(&str, &str)] = &[
     ("mfa-verified", "MFA code accepted."),
     ("mfa-added", "MFA device added. You will need a code from it whenever you sign in with your password."),
     ("mfa-removed", "MFA device removed."),
+    ("role-ended", ROLE_ENDED),
     // Lists of secrets and keys
     ("scheduled", "Deletion scheduled. You can cancel it during the waiting period."),
     ("restored", "Deletion cancelled."),

@@ -24,9 +24,9 @@ impl Fields {
         self.0.iter().map(|(name, value)| (name.as_str(), value.as_str()))
     }
 
-    /// Returns whether a form holds anything besides the action of its button.
+    /// Returns whether a form holds anything besides its button's action and what its page showed.
     pub(crate) fn has_input(&self) -> bool {
-        self.pairs().any(|(name, value)| name != "do" && !value.is_empty())
+        self.pairs().any(|(name, value)| !["do", crate::shown::FIELD].contains(&name) && !value.is_empty())
     }
 
     /// Returns all values of a repeated field.

@@ -11,6 +11,7 @@
 //! * Resource names go in query parameters, never in the path, because `prod/../x` is a valid name. URLs are never
 //!   logged.
 //! * A GET has no side effects and never reveals a secret value. Values appear only in responses to a POST.
+//! * A form applies only to what its page showed: see `shown`.
 //! * Nothing is loaded from other hosts. Responses are never compressed, because their length could leak a secret
 //!   value.
 
@@ -33,6 +34,7 @@ mod policy_editor;
 mod request;
 mod response_tree;
 mod security;
+mod shown;
 mod time;
 mod validation;
 

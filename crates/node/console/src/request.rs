@@ -21,6 +21,7 @@ use zeroize::Zeroizing;
 use crate::form::{Fields, query};
 use crate::permissions::Attempt;
 use crate::response_tree::Doc;
+use crate::shown::Shown;
 use crate::{Settings, cookies, multipart, validation};
 
 /// Timeout for reading a form body.
@@ -41,8 +42,7 @@ pub(crate) struct Visit<'a> {
     pub(crate) query: Fields,
     /// Empty for a GET.
     pub(crate) form: Fields,
-    /// What the page's forms carry to identify what the user saw.
-    pub(crate) shown: String,
+    pub(crate) shown: Shown,
     /// The error from a failed form submission. The page is rendered again with this error and the user's input.
     pub(crate) failure: Option<ApiError>,
 }
@@ -113,7 +113,7 @@ impl Visit<'_> {
 
     async fn send(&self, mut request: Request, operation: usize) -> Result<Doc, ApiError> {
         let attempt = Attempt::of(&OPERATIONS[operation], &mut request);
-        let response = self.service.call(&caller(self.head, self.region.clone()), request).await;
+        let response = self.service.call(&self.caller(), request).await;
         if response.as_ref().is_err_and(|error| error.code == ErrorCode::AccessDenied) {
             attempt.denied(self);
         }
@@ -135,7 +135,7 @@ impl Visit<'_> {
     }
 
     pub(crate) fn caller(&self) -> Caller {
-        caller(self.head, self.region.clone())
+        Caller { condition: self.shown.condition.clone(), ..caller(self.head, self.region.clone()) }
     }
 
     /// Returns the path and query of this page, without its flash message and pagination token.
@@ -227,6 +227,7 @@ pub(crate) fn caller(head: &Parts, region: Region) -> Caller {
         host: None,
         arrived: Instant::now(),
         response_timeout: None,
+        condition: None,
     }
 }
 

@@ -104,6 +104,7 @@ fn caller(
         // The time that a slow client takes to send its message does not count against the service's deadline.
         arrived: Instant::now(),
         response_timeout: extensions.get::<ResponseDeadline>().map(|moment| moment.remaining()),
+        condition: None,
     })
 }
 

@@ -94,6 +94,7 @@ pub use pipeline::egress::Destinations;
 pub use pipeline::intake::{Intake, IntakePermit};
 pub use pipeline::policy_precondition::PolicyDigest;
 pub use pipeline::request_id::new_request_id;
+pub use pipeline::revision::{Revision, Subject, Unchanged};
 pub use pipeline::throttle::{Rate, ServiceLimits};
 pub use rotation::RotationSettings;
 pub use rotation::runtime::RotationCounts;

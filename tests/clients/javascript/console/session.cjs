@@ -38,11 +38,11 @@ async function singlePermission() {
   assert.deepEqual(keysOf("bert"), ["Active"]);
 }
 
-async function switchRole(page, role) {
+async function switchRole(page, role, shownAs = role) {
   await page.goto("/me");
   await page.textbox("Role").fill(role);
   await page.send("Switch role");
-  await page.locator("header").getByText(`ann as ${role}`).waitFor();
+  await page.locator("header").getByText(`ann as ${shownAs}`).waitFor();
 }
 
 /** Returns whether this cookie alone is a valid session. */
@@ -70,21 +70,28 @@ async function roles(page) {
   assert.deepEqual(await page.context().cookies(), []);
   assert.deepEqual(await validities(both), [false, false], "signing out revokes both sessions");
 
-  // The role's session can end first. Signing out still revokes the other, and any other request drops its cookie.
+  // The role's session can end first. Signing out still revokes the other, and any other request returns to it.
   for (const isSignOut of [true, false]) {
     await signIn(page, "ann", PASSWORD);
     await switchRole(page, "first");
     const held = await page.context().cookies();
     conclave("iam", "revoke-sessions", "--role-name", "first");
     assert.equal((await validities(held)).filter(Boolean).length, 1);
-    await page.locator("header").getByText("ann as first").click();
-    await (isSignOut ? page.send("Sign out") : page.send("Security credentials", "link"));
+    if (isSignOut) await page.locator("header").getByText("ann as first").click();
+    await page.send(isSignOut ? "Sign out" : "Switch back to ann");
     assert(!(await page.context().cookies()).some(({ name }) => name.endsWith("-original")));
     if (isSignOut) assert.deepEqual(await validities(held), [false, false]);
   }
 
+  await page.sees("You are back in your own session.");
+  await page.locator("header").getByText("ann", { exact: true }).waitFor();
+
+  for (const name of ["ops", "team/ops", "/team/ops", "role/team/ops"]) {
+    await switchRole(page, name, "ops");
+    await page.send("Switch back to ann");
+  }
+
   // The browser's next user does not inherit the session to switch back to.
-  await signIn(page, "ann", PASSWORD);
   await switchRole(page, "first");
   await page.goto("/sign-in");
   await signIn(page, "ann", PASSWORD);
@@ -174,8 +181,8 @@ run(async () => {
     carol: [allow(["secretsmanager:*", "iam:ChangePassword"])],
   });
   python(`
-for name in ["first", "second"]:
-    iam.create_role(RoleName=name, AssumeRolePolicyDocument=json.dumps({"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Principal": {"AWS": "123456789012"}, "Action": "sts:AssumeRole"}]}))
+for name, path in [("first", "/"), ("second", "/"), ("ops", "/team/")]:
+    iam.create_role(RoleName=name, Path=path, AssumeRolePolicyDocument=json.dumps({"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Principal": {"AWS": "123456789012"}, "Action": "sts:AssumeRole"}]}))
 iam.put_role_policy(RoleName="first", PolicyName="chain", PolicyDocument=json.dumps({"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "sts:AssumeRole", "Resource": "*"}]}))`);
   await secrets.createSecret({ Name: "app", SecretString: CANARY });
   const ann = await signedInAs("ann");

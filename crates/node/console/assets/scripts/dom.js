@@ -59,6 +59,23 @@ function onClick(handlers) {
   Object.assign(clickHandlers, handlers);
 }
 
+/** @type {Element | null | undefined} */
+let clickedControl;
+// The first click of a double click can change the page, and so put another control under the pointer.
+document.addEventListener(
+  "click",
+  (event) => {
+    const control = targetOf(event).closest("a, button, input, label, summary");
+    if (event.detail <= 1 || control === clickedControl) {
+      clickedControl = control;
+      return;
+    }
+    event.preventDefault();
+    event.stopImmediatePropagation();
+  },
+  { capture: true },
+);
+
 document.addEventListener("click", async (event) => {
   const [, act] = Object.entries(clickHandlers).find(([selector]) => targetOf(event).matches(selector)) ?? [];
   if (!act) return;

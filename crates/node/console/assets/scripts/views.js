@@ -5,8 +5,9 @@
 const views = [one("main")];
 const titles = [document.title];
 let viewIndex = 0;
-// A reload discards the other views, and keeps the state of its history entry.
-if (history.state?.view) history.replaceState(null, "");
+// A reload discards the other views, and keeps the state of its history entry. Replacing the entry of a form's response
+// also turns it into a GET, so that neither a reload nor Back submits the form again.
+if (history.state?.view || views[0]?.hasAttribute("data-posted")) history.replaceState(null, "");
 const editedForms = new WeakSet();
 let isLeaving = false;
 

@@ -17,11 +17,12 @@ use service::Service;
 use types::{ApiError, ErrorCode, SecretName};
 
 use super::home;
-use crate::cookies::ORIGINAL_SESSION;
-use crate::fetch;
+use crate::cookies::{ORIGINAL_SESSION, SESSION};
+use crate::flash::ROLE_ENDED;
 use crate::form::{Fields, query};
 use crate::layout::{PlainPage, render_page, status_of};
-use crate::request::{Visit, cookie, is_signed_out, read_form};
+use crate::request::{Visit, cookie, is_signed_out, read_form, redirect_to};
+use crate::{Settings, fetch};
 
 /// Maximum size of a form that is read without a valid session, only to be returned to its sender.
 const MAX_SALVAGED_BYTES: usize = 128 << 10;
@@ -73,6 +74,32 @@ pub(super) async fn salvage(service: &Service, head: &Parts, body: Body) -> Fiel
         return Fields::default();
     }
     read_form(service, head, body, MAX_SALVAGED_BYTES).await.unwrap_or_default()
+}
+
+/// Like [`without_session`], but returns a user whose role session has ended to the session that they switched from.
+pub(super) async fn unidentified(
+    settings: &Settings,
+    service: &Service,
+    head: &Parts,
+    form: &Fields,
+    error: &ApiError,
+) -> Response {
+    let original = match is_signed_out(error) {
+        true => home::role_switch::original_cookie(settings, service, head).await,
+        false => None,
+    };
+    let Some(original) = original else { return without_session(head, form, error) };
+    let response = if fetch::is_scripted(&head.headers) {
+        // The script keeps the user's input, or reloads the page if there is none.
+        return StatusCode::UNAUTHORIZED.into_response();
+    } else if is_resendable(head, form) {
+        let first = Some(("Switch to the role again", "/me".to_owned()));
+        let page = Resend { title: "Role session ended", message: ROLE_ENDED, outcome: NOT_SAVED, first, form };
+        render_page(StatusCode::UNAUTHORIZED, &page)
+    } else {
+        redirect_to("/me", "role-ended")
+    };
+    ORIGINAL_SESSION.write(SESSION.write(response, Some(&original)), None)
 }
 
 /// Returns the response for a request whose session is invalid, or could not be verified.

@@ -28,6 +28,7 @@ use crate::cookies::{ORIGINAL_SESSION, SESSION};
 use crate::form::Fields;
 use crate::layout::{PlainPage, render_page};
 use crate::request::{Visit, caller, is_signed_out, read_form, unknown_action};
+use crate::shown::Shown;
 use crate::{Console, Settings, assets, validation};
 
 /// Maximum form size. Large enough for a secret value and a policy, even if percent-encoding triples every byte.
@@ -96,7 +97,10 @@ async fn handle_page(settings: &Settings, service: &Service, head: &Parts, body:
 async fn handle_signed_in(settings: &Settings, service: &Service, head: &Parts, body: Body) -> Response {
     let mut visit = match identify(settings, service, head).await {
         Ok(visit) => visit,
-        Err(error) => return failure::without_session(head, &failure::salvage(service, head, body).await, &error),
+        Err(error) => {
+            let form = failure::salvage(service, head, body).await;
+            return Box::pin(failure::unidentified(settings, service, head, &form, &error)).await;
+        }
     };
     if head.method == Method::POST {
         match read_form(service, head, body, MAX_FORM_BYTES).await {
@@ -106,7 +110,9 @@ async fn handle_signed_in(settings: &Settings, service: &Service, head: &Parts, 
     }
     let response = match dispatch(&mut visit).await {
         Ok(response) => response,
-        Err(error) if is_signed_out(&error) => return failure::without_session(head, &visit.form, &error),
+        Err(error) if is_signed_out(&error) => {
+            return Box::pin(failure::unidentified(settings, service, head, &visit.form, &error)).await;
+        }
         Err(error) => failure::error_page(&visit, &validation::reword(error)),
     };
     home::role_switch::renew_cookies(&visit, response)
@@ -137,7 +143,7 @@ async fn identify<'a>(settings: &'a Settings, service: &'a Service, head: &'a Pa
         lacks_mfa: AtomicBool::new(false),
         query,
         form: Fields::default(),
-        shown: String::new(),
+        shown: Shown::default(),
         failure: None,
     };
     visit.original = home::role_switch::original_session(&visit).await;
@@ -152,9 +158,9 @@ async fn dispatch(visit: &mut Visit<'_>) -> Result<Response, ApiError> {
     };
     let [show, submit] = [Method::GET, Method::POST].map(|method| find_handler(&method, path.as_deref()?));
     if visit.is_post() && !visit.is_returning_to_form() {
-        let result = match submit {
-            Some(submit) => submit(visit).await,
-            None => Err(unknown_action()),
+        let result = match visit.check_shown().and_then(|()| submit.ok_or_else(unknown_action)) {
+            Ok(submit) => submit(visit).await,
+            Err(error) => Err(error),
         };
         match result {
             Err(error) if !is_signed_out(&error) => visit.failure = Some(validation::reword(error)),
@@ -162,6 +168,7 @@ async fn dispatch(visit: &mut Visit<'_>) -> Result<Response, ApiError> {
         }
     }
     let show = show.ok_or_else(|| ApiError::new(ErrorCode::NotFound, "This page does not exist."))?;
+    visit.record_shown();
     show(visit).await
 }
 

@@ -7,6 +7,8 @@ use std::time::{Duration, Instant};
 
 use types::{AccessKeyId, ApiError, Plaintext, Region, TlsDetails};
 
+use super::revision::Unchanged;
+
 /// A request signature that can be verified once the secret access key is known.
 pub trait SignatureCheck: Send + Sync {
     /// Returns the access key ID in the request.
@@ -117,6 +119,8 @@ pub struct Caller {
     pub arrived: Instant,
     /// The client's timeout, if the request specifies one.
     pub response_timeout: Option<Duration>,
+    /// A condition on every write that the request makes. A write fails with PreconditionNotMet unless it holds.
+    pub condition: Option<Arc<Unchanged>>,
 }
 
 impl Caller {
@@ -131,6 +135,7 @@ impl Caller {
             host: self.host.clone(),
             arrived: Instant::now(),
             response_timeout: None,
+            condition: self.condition.clone(),
             ..*self
         }
     }
@@ -149,6 +154,7 @@ impl Caller {
             host: None,
             arrived: Instant::now(),
             response_timeout: None,
+            condition: None,
         }
     }
 }

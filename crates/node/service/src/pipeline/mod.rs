@@ -22,6 +22,7 @@ pub(crate) mod precondition;
 pub(crate) mod replicated;
 pub(crate) mod request_id;
 pub(crate) mod resource_id;
+pub(crate) mod revision;
 pub(crate) mod secret_keys;
 mod simple_write;
 pub(crate) mod throttle;
@@ -359,12 +360,17 @@ impl<R: Replicated> Pipeline<R> {
         consistency(caller)?;
         call.parse(&ctx.namespace, record)?;
 
+        let check_condition = caller.condition.as_deref().map(revision::Unchanged::begin_write);
         let mut backoff = Backoff::default();
         for _ in 0..limits::DECISIONS_PER_REQUEST {
             let started = Instant::now();
             let cross_account = ctx.cross_account(call.action(), call.target()?);
             let here = cross_account.as_ref().unwrap_or(&ctx);
-            let rejection = match call.plan(here, &mut record.decision) {
+            let plan = call.plan(here, &mut record.decision).and_then(|plan| match (&plan, &check_condition) {
+                (Plan::Propose(_), Some(check)) => check(&ctx).map(|()| plan),
+                _ => Ok(plan),
+            });
+            let rejection = match plan {
                 Ok(Plan::Propose(command)) => match self.propose(here, command).await? {
                     (Ok(applied), applied_index) => {
                         let newer = match call.responds_from_state() {

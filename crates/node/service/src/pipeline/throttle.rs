@@ -451,6 +451,7 @@ mod tests {
             host: None,
             arrived,
             response_timeout: None,
+            condition: None,
         }
     }
 

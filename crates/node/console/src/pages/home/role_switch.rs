@@ -6,13 +6,14 @@
 use api::sessions::AssumeRoleInput;
 use axum::response::{IntoResponse, Redirect, Response};
 use http::request::Parts;
-use service::{Caller, Credential, Service, SignIn, UseCases, Visitor};
+use service::{Action, Caller, Credential, Permission, Resource, Service, SignIn, UseCases, Visitor};
 use types::{ApiError, ErrorCode, Plaintext, Principal};
 
-use crate::Settings;
 use crate::cookies::{ORIGINAL_SESSION, SESSION};
 use crate::layout::{PlainPage, render_page, status_of};
 use crate::request::{Visit, call, caller, form_error, is_signed_out};
+use crate::response_tree::last_segment;
+use crate::{Settings, fetch};
 
 fn original_caller(visit: &Visit<'_>) -> Option<Caller> {
     ORIGINAL_SESSION.read(visit.head).map(|cookie| Caller { credential: Credential::Console(cookie), ..visit.caller() })
@@ -36,8 +37,11 @@ pub(in crate::pages) async fn original_session(visit: &Visit<'_>) -> Option<Visi
     (session_name(&original.principal) == session_name(&visit.visitor.principal)).then_some(original)
 }
 
-/// Extends the idle timeout of both sessions. Cookies that the response already sets are left alone.
+/// Extends the idle timeout of both sessions, unless a page has refreshed itself. Cookies that the response already sets are left alone.
 pub(in crate::pages) fn renew_cookies(visit: &Visit<'_>, mut response: Response) -> Response {
+    if fetch::is_refresh(&visit.head.headers) {
+        return response;
+    }
     if let Some(renewed) = &visit.visitor.renewed {
         response = SESSION.write(response, Some(renewed));
     }
@@ -51,10 +55,33 @@ pub(in crate::pages) fn renew_cookies(visit: &Visit<'_>, mut response: Response)
     }
 }
 
+/// Returns the cookie of the session that the user switched from, if it is still valid.
+pub(in crate::pages) async fn original_cookie(
+    settings: &Settings,
+    service: &Service,
+    head: &Parts,
+) -> Option<Plaintext> {
+    let region = service.regions().first()?.clone();
+    let caller = Caller { credential: Credential::Console(ORIGINAL_SESSION.read(head)?), ..caller(head, region) };
+    let original = service.visitor(&caller, settings.times).await.ok()?;
+    original.renewed.or_else(|| ORIGINAL_SESSION.read(head))
+}
+
+/// Resolves a role's name, which may follow its path and `role/`. Names are unique within an account.
+fn role_arn(visit: &Visit<'_>, given: &str) -> String {
+    let account = visit.visitor.account;
+    let path_and_name = given.strip_prefix("role/").unwrap_or(given).trim_start_matches('/');
+    let found = visit.service.role_arn(account, last_segment(path_and_name));
+    // A denial must not reveal the path of a role that the user may not assume.
+    let is_offered =
+        |arn: &String| visit.permissions.check(Action::AssumeRole, Resource::Arn(arn)) != Permission::Denied;
+    let found = found.filter(|arn| arn.ends_with(&format!("/{path_and_name}"))).filter(is_offered);
+    found.unwrap_or_else(|| format!("arn:aws:iam::{account}:role/{path_and_name}"))
+}
+
 pub(super) async fn switch_role(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let role = visit.form.non_empty("role").ok_or_else(|| form_error("Enter the name or ARN of a role."))?;
-    let arn =
-        if role.starts_with("arn:") { role } else { format!("arn:aws:iam::{}:role/{role}", visit.visitor.account) };
+    let arn = if role.starts_with("arn:") { role } else { role_arn(visit, &role) };
     let name = session_name(&visit.visitor.principal);
     let assumed = call!(visit, AssumeRoleInput { role_arn: arn, role_session_name: name })?;
     let part = |name: &str| Plaintext::copy_from(assumed["Credentials"][name].text().as_bytes());

@@ -557,6 +557,7 @@ pub(crate) fn caller(credential: Credential, region_text: &str) -> Caller {
         host: None,
         arrived: Instant::now(),
         response_timeout: None,
+        condition: None,
     }
 }
 
