@@ -475,7 +475,7 @@ pub struct SinkFacts {
     pub failure: Option<String>,
     /// The number of undelivered records that are more than a minute old.
     pub overdue: u64,
-    /// The number of records that the sink has skipped since the node started.
+    /// The number of records that the sink has skipped since the node started, or 0 if it skipped none in the last day.
     pub skipped: u64,
 }
 

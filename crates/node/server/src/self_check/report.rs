@@ -179,7 +179,7 @@ fn sample(sources: &MetricSources, history: &mut History) -> NodeReport {
         name: sink.sink.to_owned(),
         failure: sink.failure(),
         overdue: recent.map_or(0, |recent| lag.saturating_sub(recent)),
-        skipped: sink.skipped(),
+        skipped: sink.skipped_recently(Instant::now()),
     });
     let (expiring_root, expiring_clients) = expiring_clients(sources);
     let renewals = |seen| client_renewals::for_peers(seen, replica, SystemTime::now());

@@ -24,6 +24,8 @@ const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 /// Starting a new hash chain advances the sequence number by at least this much, so a larger jump does not indicate how
 /// many records are missing.
 const CHAIN_DISTANCE: u64 = 1 << 20;
+/// How long the health check warns about a skipped record.
+const SKIP_WARNING_PERIOD: Duration = Duration::from_hours(24);
 
 /// The counters of one sink.
 #[derive(Debug, Default)]
@@ -36,6 +38,8 @@ pub(crate) struct Progress {
     /// The removed nodes whose records the sink must deliver, and the cursor to start from.
     pub(super) inherited: Mutex<BTreeMap<NodeId, u64>>,
     skipped: AtomicU64,
+    /// When the sink last skipped a record.
+    skipped_at: Mutex<Option<Instant>>,
     shortened: AtomicU64,
     /// The last delivery error, until the receiver confirms another record.
     failure: Mutex<Option<String>>,
@@ -73,6 +77,18 @@ impl Progress {
     /// Returns the number of records that the sink has skipped since the process started.
     pub(crate) fn skipped(&self) -> u64 {
         self.skipped.load(Ordering::Relaxed)
+    }
+
+    /// Like [`Self::skipped`], but returns 0 once the sink has skipped nothing for a day.
+    pub(crate) fn skipped_recently(&self, now: Instant) -> u64 {
+        let is_recent =
+            self.skipped_at.lock().is_some_and(|at| now.saturating_duration_since(at) < SKIP_WARNING_PERIOD);
+        if is_recent { self.skipped() } else { 0 }
+    }
+
+    fn count_skipped(&self, records: u64) {
+        self.skipped.fetch_add(records, Ordering::Relaxed);
+        *self.skipped_at.lock() = Some(Instant::now());
     }
 
     /// Returns the number of records sent with fields omitted since the process started.
@@ -233,7 +249,7 @@ impl Feed {
         let sink = self.progress.sink;
         let event_id = event.id.as_str();
         tracing::error!(sink, event_id, reason, "audit sink skipped a rejected record; it remains in the trail");
-        self.progress.skipped.fetch_add(1, Ordering::Relaxed);
+        self.progress.count_skipped(1);
         self.confirm(event.sequence);
     }
 
@@ -299,7 +315,7 @@ impl Feed {
             let after = self.checked;
             let before = sequence;
             tracing::error!(sink, node, after, before, "audit sink skipped records that are no longer in the trail");
-            self.progress.skipped.fetch_add(if missing < CHAIN_DISTANCE { missing } else { 1 }, Ordering::Relaxed);
+            self.progress.count_skipped(if missing < CHAIN_DISTANCE { missing } else { 1 });
         }
         self.checked = self.checked.max(sequence);
     }
@@ -355,5 +371,7 @@ mod tests {
             feed.rewind();
         }
         assert_eq!(feed.progress().skipped(), 5);
+        assert_eq!(feed.progress().skipped_recently(Instant::now()), 5);
+        assert_eq!(feed.progress().skipped_recently(Instant::now() + SKIP_WARNING_PERIOD), 0);
     }
 }
