@@ -8,15 +8,16 @@ use prost::Message;
 use types::{NodeId, Timestamp};
 
 use super::GapCause;
+use crate::SystemEvent;
 use crate::record::decode::decode_record;
 use crate::record::schema as pb;
 use crate::record::{Kind, Record, Value};
 
-pub(crate) const GAP_ACTION: &str = "conclave:AuditGap";
-const END_ACTION: &str = "conclave:AuditChainEnd";
-pub(crate) const RECOVERY_ACTION: &str = "conclave:RecoverCluster";
+pub(crate) const GAP_ACTION: &str = SystemEvent::AuditGap.action();
+const END_ACTION: &str = SystemEvent::AuditChainEnd.action();
+pub(crate) const RECOVERY_ACTION: &str = SystemEvent::RecoverCluster.action();
 /// The action of the first record in a restored node's chain.
-pub const RESTORE_ACTION: &str = "conclave:RestoreCluster";
+pub const RESTORE_ACTION: &str = SystemEvent::RestoreCluster.action();
 pub(crate) const ACTIONS: [&str; 4] = [GAP_ACTION, END_ACTION, RECOVERY_ACTION, RESTORE_ACTION];
 pub(crate) const ACTION_PREFIX: &str = "conclave:";
 const RANGES: &str = "missingRecords";

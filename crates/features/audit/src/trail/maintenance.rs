@@ -9,6 +9,7 @@ use parking_lot::{Condvar, Mutex, RwLock};
 use storage::log::LogStore;
 use types::{AccountId, Timestamp};
 
+use crate::SystemEvent;
 use crate::record::{Record, Value};
 use crate::retention::enforce::{Files, Report, Round};
 use crate::store::catalog::Index;
@@ -254,7 +255,7 @@ impl TrailCore {
         let result = round.run(&mut report);
 
         if report.needs_record && report.evicted.is_empty() && self.committer.unavailable().is_none() {
-            drop(self.committer.add(&self.event("conclave:AuditTrailFull")));
+            drop(self.committer.add(&self.event(SystemEvent::AuditTrailFull.action())));
         }
         self.maintenance.unrecorded.lock().add(&report.evicted);
         self.record_evictions();
@@ -275,7 +276,7 @@ impl TrailCore {
 
     /// Returns the record of an eviction, which the affected account can see.
     fn eviction(&self, owner: Owner, records: u64) -> Record {
-        let mut record = self.event("conclave:AuditEviction");
+        let mut record = self.event(SystemEvent::AuditEviction.action());
         let caused_by = match owner {
             Owner::Unauthenticated => "unauthenticated".to_owned(),
             Owner::Cluster => "cluster".to_owned(),

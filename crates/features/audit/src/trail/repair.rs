@@ -10,6 +10,7 @@ use storage::repairs::{self, Component};
 use types::{NodeId, TrailCopy};
 
 use crate::Anchor;
+use crate::SystemEvent;
 use crate::replication::copies::Parcel;
 use crate::store::eviction_log::{Evicted, EvictionList};
 use crate::store::files::{Reader, Store};
@@ -116,7 +117,7 @@ impl NodeTrail {
         if adopted == EvictionList::default() {
             return Ok(());
         }
-        drop(inner.committer.add(&inner.event("conclave:AuditEviction")));
+        drop(inner.committer.add(&inner.event(SystemEvent::AuditEviction.action())));
         let _alone = store.retention.lock();
         store.evictions.add(&store.terms.barrier, &adopted)
     }

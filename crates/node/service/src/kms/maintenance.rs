@@ -11,6 +11,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use audit::SystemEvent;
 use consensus::{Proposal, Published, Replica};
 use key_service::Barrier;
 use state::{
@@ -146,7 +147,7 @@ impl KeyMaintenance {
                     self.note(key, &pipeline.replicated.local_state().state);
                 }
                 for key in rotated.iter() {
-                    pipeline.recording.key("RotateKey", key);
+                    pipeline.recording.key(SystemEvent::RotateKey.name(), key);
                 }
                 Turn::Step
             }

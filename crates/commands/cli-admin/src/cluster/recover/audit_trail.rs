@@ -11,7 +11,7 @@ use server::{StoppedNode, anchors};
 use state::{LastRestore, State};
 use types::NodeId;
 
-const ACTION: &str = "conclave:RecoverCluster";
+const ACTION: &str = audit::SystemEvent::RecoverCluster.action();
 /// How many of the newest records are searched for the record of an interrupted run.
 const SEARCHED_RECORDS: u64 = 100;
 

@@ -30,7 +30,7 @@ use crate::data_dir::scratch;
 use crate::install::directories::Owner;
 use crate::operator::{Credentials, RebuildArgs, RebuiltFiles, StagedDir};
 
-const ACTION: &str = "conclave:RebuildOperatorDirectory";
+const ACTION: &str = audit::SystemEvent::RebuildOperatorDirectory.action();
 
 pub(crate) fn run(args: &RebuildArgs, output: Output) -> anyhow::Result<()> {
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(Box::pin(rebuild(args, output)))

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::Operation;
-use audit::{Actor, ActorKind, Failure, Kind, Record, Resource, Ticket, Trail, Value};
+use audit::{Actor, ActorKind, Failure, Kind, Record, Resource, SystemEvent, Ticket, Trail, Value};
 use consensus::{Clock, MembershipEvent, Published, Purged, Replica};
 use net::ClientIdentity;
 use state::{EncryptionKey, Secret};
@@ -35,9 +35,9 @@ const GLOBAL_REGION: &str = "us-east-1";
 /// Event name for a request that does not specify a known operation.
 const UNKNOWN: (&str, &str) = ("conclave", "UnknownOperation");
 /// The event that marks a lost revocation as being in effect again.
-pub(crate) const REVOCATION_REPEATED: &str = "RepeatRevocation";
+pub(crate) const REVOCATION_REPEATED: &str = SystemEvent::RepeatRevocation.name();
 /// The event that marks an instance as no longer following a secret.
-pub(crate) const WATCH_CLOSED: &str = "WatchClosed";
+pub(crate) const WATCH_CLOSED: &str = SystemEvent::WatchClosed.name();
 
 /// The audit sinks, and the node information needed to build records.
 pub(crate) struct Recording {
@@ -66,9 +66,9 @@ impl DeletionEvent {
     /// Name of the event in AWS CloudTrail.
     const fn name(self) -> &'static str {
         match self {
-            Self::Start => "StartSecretVersionDelete",
-            Self::Cancel => "CancelSecretVersionDelete",
-            Self::End => "EndSecretVersionDelete",
+            Self::Start => SystemEvent::StartSecretVersionDelete.name(),
+            Self::Cancel => SystemEvent::CancelSecretVersionDelete.name(),
+            Self::End => SystemEvent::EndSecretVersionDelete.name(),
         }
     }
 }
@@ -205,7 +205,7 @@ impl Recording {
     }
 
     pub(crate) fn credential_retired(&self, event: &RetirementEvent<'_>) {
-        let mut record = self.secret_event("CredentialRetired", event.secret);
+        let mut record = self.secret_event(SystemEvent::CredentialRetired.name(), event.secret);
         let count =
             |(state, count): (&str, usize)| (state.to_owned(), Value::Integer(count.try_into().unwrap_or(i64::MAX)));
         record.version_id = Some(event.version.to_string());
@@ -247,7 +247,7 @@ impl Recording {
     pub(crate) fn purged(&self, purged: Purged<'_>) {
         match purged {
             Purged::Secret(secret) => self.versions(DeletionEvent::End, secret),
-            Purged::Key(key) => self.key("DeleteKey", key),
+            Purged::Key(key) => self.key(SystemEvent::DeleteKey.name(), key),
         }
     }
 
@@ -273,20 +273,24 @@ impl Recording {
 
     /// Records that this node has been unsealed. The source address is that of the last caller.
     pub(crate) fn unsealed(&self, callers: &[(ClientIdentity, IpAddr)]) {
-        let Some((_, address)) = callers.last() else { return self.node("Unseal", None, Vec::new()) };
+        let Some((_, address)) = callers.last() else { return self.node(SystemEvent::Unseal.name(), None, Vec::new()) };
         let uris = callers.iter().map(|(client, _)| Value::Text(shortened(client.uri())));
-        self.node("Unseal", Some(address.to_canonical()), vec![("unsealedBy".to_owned(), Value::List(uris.collect()))]);
+        self.node(
+            SystemEvent::Unseal.name(),
+            Some(address.to_canonical()),
+            vec![("unsealedBy".to_owned(), Value::List(uris.collect()))],
+        );
     }
 
     pub(crate) fn unfenced(&self, details: BTreeMap<String, String>) -> Ticket {
         let details = details.into_iter().map(|(name, text)| (name, Value::Text(text))).collect();
-        self.trail.add(Record { details, ..self.node_event("UnfenceNode") })
+        self.trail.add(Record { details, ..self.node_event(SystemEvent::UnfenceNode.name()) })
     }
 
     /// Records that a CA was added to this node's file, or deleted from it.
     pub(crate) fn client_ca_file_changed(&self, ca: &str, is_added: bool) -> Ticket {
         let (fingerprint, subject) = net::pki::fingerprints_and_subjects(ca).pop().unwrap_or_default();
-        let mut record = self.node_event("ChangeClientCaFile");
+        let mut record = self.node_event(SystemEvent::ChangeClientCaFile.name());
         record.resources.push(super::resources::of_cluster("client-ca", Some(fingerprint.clone())));
         record.details = vec![
             ("clientCaFingerprint".to_owned(), Value::Text(fingerprint)),
@@ -298,13 +302,13 @@ impl Recording {
 
     /// Records that this node is sealing itself.
     pub(crate) fn sealed(&self) {
-        self.node("Seal", None, Vec::new());
+        self.node(SystemEvent::Seal.name(), None, Vec::new());
     }
 
     /// Records that this node sent its barrier key terms to a sealed member.
     pub(crate) fn peer_unsealed(&self, member: NodeId, address: SocketAddr) {
         let details = vec![("member".to_owned(), Value::Text(member.to_string()))];
-        self.node("PeerUnseal", Some(address.ip().to_canonical()), details);
+        self.node(SystemEvent::PeerUnseal.name(), Some(address.ip().to_canonical()), details);
     }
 
     /// Records a committed change to a member.
@@ -315,17 +319,25 @@ impl Recording {
             ("peerAddress", member.peer_address),
             ("clientAddress", member.client_address),
         ];
-        self.node("ChangeMembership", None, details.map(|(name, text)| (name.to_owned(), Value::Text(text))).into());
+        self.node(
+            SystemEvent::ChangeMembership.name(),
+            None,
+            details.map(|(name, text)| (name.to_owned(), Value::Text(text))).into(),
+        );
     }
 
     /// Records that this node has moved log time back without an operator.
     pub(crate) fn time_repaired(&self, moved_back_ms: u64) {
-        self.node("RepairTime", None, vec![("movedBackMs".to_owned(), Value::Text(moved_back_ms.to_string()))]);
+        self.node(
+            SystemEvent::RepairTime.name(),
+            None,
+            vec![("movedBackMs".to_owned(), Value::Text(moved_back_ms.to_string()))],
+        );
     }
 
     /// Records that a lost revocation is in effect at the log index `index`. A later fork can abandon this record too.
     pub(crate) fn revocation_repeated(&self, details: Members, account: AccountId, index: u64) {
-        let event = self.service_event(["conclave:", REVOCATION_REPEATED].concat(), Some(account));
+        let event = self.service_event(SystemEvent::RepeatRevocation.action().to_owned(), Some(account));
         drop(self.trail.add(Record { details, applied_index: Some(index), ..event }));
     }
 
@@ -333,7 +345,7 @@ impl Recording {
     pub(crate) fn retention_reduced(&self, key: &str, from: u64, to: u64) {
         let details = [("key", key.to_owned()), ("from", from.to_string()), ("to", to.to_string())];
         let details = details.map(|(name, text)| (name.to_owned(), Value::Text(text)));
-        self.node("ReduceAuditRetention", None, details.into());
+        self.node(SystemEvent::ReduceAuditRetention.name(), None, details.into());
     }
 
     fn node(&self, name: &str, address: Option<IpAddr>, details: Members) {
