@@ -251,23 +251,18 @@ def check_sidecar(release: Release) -> None:
 
 def check_keyfile_replacement(release: Release) -> None:
     def operator(command: str) -> str:
-        return release.as_root(f"yes 'a temporary passphrase' | conclave operator {command} || test $? = 141")
+        return release.as_root(f"conclave operator {command}")
 
     def only_provider() -> str:
         (provider,) = json.loads(operator("provider list --output json"))["providers"]
         return str(provider["id"])
 
     before, old = release.voters(), only_provider()
-    operator("provider add passphrase --passphrase-memory-mib 64")
-    operator(f"provider remove {old} --with-passphrase")
-    passphrase = only_provider()
-    release.shell(release.commands("Replace the keyfile"))
+    release.as_root(release.commands("Replace the keyfile"))
     for pod in PODS:
         release.delete(pod)
-        until(f"{pod} to be unsealed", lambda: operator("unseal --with-passphrase"))
         release.voters()
-    operator("provider add keyfile --with-passphrase")
-    operator(f"provider remove {passphrase}")
+    operator(f"provider remove {old}")
     assert only_provider() != old and release.voters() == before
     report("replaced the keyfile")
 

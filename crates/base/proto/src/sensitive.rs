@@ -21,8 +21,10 @@ impl Drop for pb::Credential {
 
 impl Drop for pb::AddProvider {
     fn drop(&mut self) {
-        if let Some(pb::add_provider::Provider::Passphrase(passphrase)) = &mut self.provider {
-            passphrase.zeroize();
+        use pb::add_provider::Provider::{KeyfileKey, Passphrase};
+
+        if let Some(Passphrase(secret) | KeyfileKey(secret)) = &mut self.provider {
+            secret.zeroize();
         }
     }
 }

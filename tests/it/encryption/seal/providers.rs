@@ -341,6 +341,36 @@ async fn live_cluster_migrates_between_providers() {
     }
 }
 
+#[ignore = "cluster"]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn keyfile_is_replaced_without_another_provider() {
+    const NEW_KEY: &str = "6b1d0c7e5a49f3828d90e4b7a1c35f66027d8e9ab4c1f0357e2a69d8b3c4e5f1";
+    let cluster = Cluster::start_with(1, &[("CONCLAVE_KEYS_PEER_UNSEAL", "false")]).unwrap();
+    cluster.conclave(["secret", "create", NAME]).stdin(VALUE).run().unwrap().success().unwrap();
+    let provider = |arguments: &[&str]| {
+        cluster.conclave([&["operator", "provider"], arguments, &["--output", "json"]].concat()).run().unwrap()
+    };
+    let old = provider_ids(&provider(&["list"]).json().unwrap(), "keyfile").remove(0);
+    let new_keyfile = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&new_keyfile, NEW_KEY).unwrap();
+
+    let added = provider(&["add", "keyfile", "--keyfile", new_keyfile.path().to_str().unwrap()]).json().unwrap();
+    assert_eq!(provider_ids(&added, "keyfile").len(), 2);
+    restart(&cluster, &[1]);
+    assert_readable(&cluster, 1).await;
+    assert_fails_with(&provider(&["remove", &old]), "could not verify that any remaining provider");
+
+    let installed = cluster.dir().join("nodes/1/root.keyfile");
+    fs::write(&installed, NEW_KEY).unwrap();
+    provider(&["remove", &old]).success().unwrap();
+    restart(&cluster, &[1]);
+    assert_readable(&cluster, 1).await;
+
+    fs::remove_file(installed).unwrap();
+    let canary = testkit::Canary::new([("key", NEW_KEY)]).unwrap();
+    assert_eq!(canary.scan([cluster.dir().to_owned()]).unwrap().findings.len(), 0);
+}
+
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "cluster"]
 async fn keyring_change_waits_for_reachable_members_and_names_the_others() {

@@ -117,6 +117,9 @@ pub enum ProviderCommand {
         /// request; configure them on the other nodes too.
         #[arg(value_enum)]
         kind: NewProviderKind,
+        /// Add this keyfile instead of the node's own, in order to replace that (`keyfile` only).
+        #[arg(long, value_name = "FILE")]
+        keyfile: Option<PathBuf>,
         /// Generate the key on the token before using it (`pkcs11` only).
         #[arg(long)]
         create_key: bool,

@@ -97,11 +97,20 @@ async fn provider(command: ProviderCommand, output: Output) -> anyhow::Result<()
             );
             Ok(())
         }
-        ProviderCommand::Add { kind, create_key, passphrase, shares, threshold, attended, connection } => {
+        ProviderCommand::Add { kind, keyfile, create_key, passphrase, shares, threshold, attended, connection } => {
+            if keyfile.is_some() && !matches!(kind, NewProviderKind::Keyfile) {
+                return Err(Usage("--keyfile applies only to `provider add keyfile`".to_owned()).into());
+            }
             let nodes = Nodes::of(&connection)?;
             let credentials = credentials(&nodes, attended, ShareSets::OneSet).await?;
             let provider = match kind {
-                NewProviderKind::Keyfile => pb::add_provider::Provider::Keyfile(pb::Keyfile {}),
+                NewProviderKind::Keyfile => match keyfile {
+                    Some(path) => {
+                        let key = key_service::Keyfile::open(path)?.key()?;
+                        pb::add_provider::Provider::KeyfileKey(key.expose_secret().to_vec())
+                    }
+                    None => pb::add_provider::Provider::Keyfile(pb::Keyfile {}),
+                },
                 NewProviderKind::Passphrase => {
                     pb::add_provider::Provider::Passphrase(std::mem::take(&mut *unseal_input::new_passphrase()?))
                 }

@@ -206,6 +206,10 @@ impl Custody {
                 )?;
                 Box::new(keyfile.map_err(|error| format!("{error:#}"))?)
             }
+            NewProvider::KeyfileKey(key) => {
+                let key = key_service::KeyfileKey::from_bytes(key.expose_secret());
+                Box::new(key.ok_or("the key of a keyfile must be 32 bytes")?)
+            }
             NewProvider::Passphrase { passphrase, memory_mib } => {
                 let bytes = Zeroizing::new(passphrase.expose_secret().to_vec());
                 let cost = passphrase_cost(*memory_mib)?;

@@ -74,6 +74,8 @@ pub enum UnsealCredential {
 pub enum NewProvider {
     /// The keyfile in this node's configuration.
     Keyfile,
+    /// The key of a keyfile that is to replace the nodes' own.
+    KeyfileKey(Plaintext),
     Passphrase {
         passphrase: Plaintext,
         /// Memory cost of key derivation in MiB. `None` uses the default.
@@ -123,7 +125,7 @@ impl KeyringChange {
             Self::RotateBarrier { revoke_sessions: false } => "new barrier term".to_owned(),
             Self::RotateBarrier { revoke_sessions: true } => "new barrier term, all sessions revoked".to_owned(),
             Self::RotateRoot => "new root key".to_owned(),
-            Self::AddProvider(NewProvider::Keyfile) => added(ProviderKind::Keyfile),
+            Self::AddProvider(NewProvider::Keyfile | NewProvider::KeyfileKey(_)) => added(ProviderKind::Keyfile),
             Self::AddProvider(NewProvider::Passphrase { .. }) => added(ProviderKind::Passphrase),
             Self::AddProvider(NewProvider::Shares { .. }) => added(ProviderKind::Shamir),
             Self::AddProvider(NewProvider::Pkcs11 { .. }) => added(ProviderKind::Pkcs11),
@@ -616,8 +618,9 @@ fn change(input: ChangeKeyringInput) -> Result<KeyringChange, ApiError> {
 }
 
 fn new_provider(input: AddProviderInput) -> Result<NewProvider, ApiError> {
-    Ok(match (input.keyfile, input.passphrase, input.shares, input.pkcs11) {
-        (Some(_), None, None, None) => NewProvider::Keyfile,
+    let keyfile = input.keyfile_key.map(NewProvider::KeyfileKey).or(input.keyfile.map(|_| NewProvider::Keyfile));
+    Ok(match (keyfile, input.passphrase, input.shares, input.pkcs11) {
+        (Some(keyfile), None, None, None) => keyfile,
         (None, Some(passphrase), None, None) => {
             let memory_mib = input.passphrase_memory_mib.filter(|memory_mib| *memory_mib != 0);
             // A number that does not fit in `u32` is out of range anyway.
