@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::SystemTime;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Result, bail};
 use proto::audit::v1::audit_client::AuditClient;
 use proto::audit::v1::{LookupAttribute, SearchEventsRequest};
 use serde_json::{Value, json};
@@ -314,11 +314,8 @@ fn verify_offline(cluster: &Cluster, node: &Node, other: &Node) -> Result<()> {
     let verified = verify("copy", "runs")?;
     assert!(verified.starts_with(&format!("node {}: the records of ", node.id)), "{verified}");
 
-    let manual =
-        fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/docs/reference/audit-format.md"))?;
-    let (_, program) = manual.split_once("```python\n").context("the manual has no example")?;
-    let program = program.split("```").next().unwrap_or_default();
-    assert!(program.lines().count() <= 30, "the manual promises a short program");
+    let program =
+        &fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/examples/verify_audit_trail.py"))?;
     let seen = cluster.python(&["-c", program, &path("runs"), &path("anchors")])?.run()?.success()?;
     assert!(seen.contains(&format!("node {}: verified up to record", node.id)), "{seen}");
     let mut runs = fs::read(path("runs"))?;

@@ -10,7 +10,7 @@ use super::example;
 use crate::support::languages::Languages;
 
 const GUIDE: &str = "deploy/docs/guides/grpc.md";
-const REFERENCE: &str = "deploy/docs/reference/grpc.md";
+const NODE_CLIENT: &str = include_str!("../../clients/javascript/get_secret.js");
 const SECRET: &str = "prod/db";
 
 #[ignore = "cluster, python, node, go, jq, contract"]
@@ -26,7 +26,7 @@ fn programs_fail_over_to_another_node() {
         fs::write(dir.path().join(file), text).unwrap();
         languages.program(&cluster, &dir.path().join(file)).unwrap()
     };
-    let reader = program("get_secret.js", example(REFERENCE, "Example client", "javascript"));
+    let reader = program("get_secret.js", NODE_CLIENT.to_owned());
     let followers =
         [program("follow.py", example(GUIDE, "Python", "python")), program("follow.go", example(GUIDE, "Go", "go"))];
 

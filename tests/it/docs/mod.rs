@@ -2,6 +2,7 @@
 //!
 //! Some steps need another machine, root or a phone. These are skipped, and `overrides.rs` lists them with reasons.
 
+mod generated;
 mod grpc;
 mod install;
 mod markdown;

@@ -140,30 +140,8 @@ pub(super) const README: &[Page] = &[
     },
 ];
 
-/// Pages that run, in this order, against the practice cluster of `reference/nodes.md`. The offline setup only writes
-/// files, so it comes first.
+/// Pages that run, in this order, against the practice cluster of `reference/nodes.md`.
 pub(super) const GUIDE: &[Page] = &[
-    Page {
-        left: &[
-            Skipped {
-                heading: "Create a cluster offline",
-                why: "they need root and systemd; `operations/package/mod.rs` covers most of them",
-                commands: &[
-                    "cp -rT node1 /etc/conclave && mv /etc/conclave/data /var/lib/conclave/data && rm -r node1",
-                    "chown -R conclave:conclave /etc/conclave /var/lib/conclave",
-                    "systemctl enable --now conclave",
-                ],
-            },
-            Skipped {
-                heading: "Reissue a node's certificates",
-                why: "it needs root",
-                commands: &[
-                    "cp -r renewed2/tls /etc/conclave/ && rm -r renewed2 && chown -R conclave:conclave /etc/conclave/tls",
-                ],
-            },
-        ],
-        ..Page::new("deploy/docs/reference/offline-setup.md")
-    },
     Page {
         left: &[Skipped {
             heading: "Practice on one machine",
@@ -199,11 +177,31 @@ pub(super) const GUIDE: &[Page] = &[
         ..Page::new("deploy/docs/changelog.md")
     },
     Page {
-        left: &[Skipped {
-            heading: "Add a node",
-            why: "it runs on another machine; `operations/join/` covers it",
-            commands: &["conclave join - --keyfile root.keyfile"],
-        }],
+        left: &[
+            Skipped {
+                heading: "Add a node",
+                why: "it runs on another machine; `operations/join/` covers it",
+                commands: &["conclave join - --keyfile root.keyfile"],
+            },
+            Skipped {
+                heading: "Create a cluster offline",
+                why: "they need root and systemd; `operations/package/mod.rs` covers most of them",
+                commands: &[
+                    "cp -rT node1 /etc/conclave && mv /etc/conclave/data /var/lib/conclave/data && rm -r node1",
+                    "chown -R conclave:conclave /etc/conclave /var/lib/conclave",
+                    "systemctl enable --now conclave",
+                ],
+            },
+            Skipped {
+                heading: "Reissue a node's certificates",
+                why: "it needs root",
+                commands: &[
+                    "cp -r renewed2/tls /etc/conclave/ && rm -r renewed2 && chown -R conclave:conclave /etc/conclave/tls",
+                ],
+            },
+        ],
+        // The offline setup creates another cluster's files.
+        before: &[("conclave operator init --dir operator --account-id 123456789012 --region eu-central-1", "cd ..")],
         ..Page::new("deploy/docs/operations/membership.md")
     },
     Page {
@@ -216,7 +214,7 @@ pub(super) const GUIDE: &[Page] = &[
             // The nodes report their certificates within seconds.
             (
                 "conclave cluster certificates",
-                "until [ $(conclave cluster certificates | grep -c 'renews automatically') = 6 ]; do sleep 0.2; done",
+                "cd one-machine; until [ $(conclave cluster certificates | grep -c 'renews automatically') = 6 ]; do sleep 0.2; done",
             ),
         ],
         ..Page::new("deploy/docs/operations/certificates.md")
@@ -249,13 +247,8 @@ pub(super) const GUIDE: &[Page] = &[
             },
             Skipped {
                 heading: "Replace the keyfile",
-                why: "they need interactive input or a PKCS#11 module; the `encryption` tests cover them",
-                commands: &[
-                    "conclave operator provider add passphrase",
-                    "conclave operator provider remove OLD --with-passphrase",
-                    "conclave operator provider add keyfile --with-passphrase",
-                    "conclave operator provider remove PASSPHRASE",
-                ],
+                why: "the nodes keep their files; `encryption/seal/providers.rs` replaces them",
+                commands: &["conclave operator provider remove OLD"],
             },
             Skipped {
                 heading: "Replace the shares",
@@ -328,7 +321,7 @@ pub(super) const EXCLUDED: &[(&str, &str)] = &[
         "it needs a release build; `operations/package/mod.rs` verifies a bundle",
     ),
     ("deploy/docs/guides/alarms.md", "`aws/cloudwatch.rs` runs the alarms, and the usage report is an illustration"),
-    ("deploy/docs/reference/grpc.md", "it installs code generators; `grpc.rs` runs its example client"),
+    ("deploy/docs/reference/grpc.md", "it installs code generators; `grpc.rs` runs the example client"),
     ("deploy/docs/guides/kubernetes.md", "`clients/kubernetes/mod.rs` runs it against Kubernetes"),
     ("deploy/docs/guides/sso.md", "it needs an identity provider and a browser; `sso.cjs` runs the same commands"),
     ("deploy/docs/operations/drills.md", "it needs a spare machine; `operations/drill.rs` runs the same commands"),

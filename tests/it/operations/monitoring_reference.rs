@@ -7,7 +7,7 @@ use testkit::provision::source_root;
 use testkit::{Cluster, WAIT_TIMEOUT, until_async};
 
 const ALERTS: &str = "deploy/docs/reference/alerts.md";
-const METRICS: &str = "deploy/docs/reference/metrics.md";
+const METRICS: &str = "deploy/docs/reference/generated/metrics.md";
 const SEVERITIES: [&str; 3] = ["critical", "warning", "info"];
 /// The end of a table's header. The generated rows follow it, up to the end of the page.
 const HEADER_END: &str = "---|\n";

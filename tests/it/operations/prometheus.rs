@@ -115,8 +115,8 @@ async fn check_metrics_and_their_docs(cluster: &Cluster, home: &Path) {
     let text = text.await.unwrap();
     program("promtool", home).args(["check", "metrics"]).stdin(text.clone()).run().unwrap().success().unwrap();
     assert!(!text.contains(CANARY) && !text.contains("arn:"), "{text}");
-    let manual = fs::read_to_string(source_root().join("deploy/docs/reference/metrics.md")).unwrap();
-    let (_, metrics) = manual.split_once("\n## All metrics\n").unwrap();
+    let manual = fs::read_to_string(source_root().join("deploy/docs/reference/generated/metrics.md")).unwrap();
+    let (_, metrics) = manual.split_once("-->\n").unwrap();
     let first_cells = found(r"(?m)^\| (`[^|]*)\|", metrics).into_iter().collect::<String>();
     // This cluster has no standby. `standby_site.rs` covers the metric.
     let first_cells = first_cells.replace("`standby_lag_seconds`", "");

@@ -1,13 +1,14 @@
 //! Limits, timeouts and defaults. Each is a count, a size in bytes or a [`Duration`].
 //!
-//! A constant is an upper bound unless its name or comment says otherwise. `_CHARS` counts Unicode characters.
+//! A constant is an upper bound unless its name or comment says otherwise. `_CHARS` counts Unicode characters. The
+//! manual's list of limits shows the first sentence of some of these comments.
 
 use std::time::Duration;
 
-/// Measured in UTF-8, or after base64 decoding. Source: AWS Secrets Manager quotas.
+/// Size of a secret's value. Measured in UTF-8, or after base64 decoding. Source: AWS Secrets Manager quotas.
 pub const SECRET_VALUE_BYTES: usize = 65_536;
-/// Unless noted otherwise, the limits from here through the NextToken length come from the AWS API reference and the
-/// botocore model.
+/// Length of a secret's name. Unless noted otherwise, the limits from here through the NextToken length come from the
+/// AWS API reference and the botocore model.
 pub const SECRET_NAME_CHARS: usize = 512;
 /// Length of a `SecretId` parameter, which is a name or an ARN.
 pub const SECRET_ID_CHARS: usize = 2_048;
@@ -43,7 +44,7 @@ pub const PASSWORD_CHARS: std::ops::RangeInclusive<i64> = 1..=4_096;
 pub const DEFAULT_PASSWORD_CHARS: i64 = 32;
 /// Length of the `ExcludeCharacters` parameter of GetRandomPassword.
 pub const EXCLUDED_CHARS: usize = 4_096;
-/// Source: AWS Secrets Manager quotas.
+/// Length of a secret's resource policy. Source: AWS Secrets Manager quotas.
 pub const RESOURCE_POLICY_CHARS: usize = 20_480;
 /// Length of a resource policy's name.
 pub const POLICY_NAME_CHARS: usize = 64;
@@ -191,6 +192,7 @@ pub const OPEN_FILES: usize = CLIENT_CONNECTIONS + PEER_CONNECTIONS + RESERVED_F
 pub const RESERVED_FILES: usize = 512;
 /// Concurrent requests per HTTP/2 connection.
 pub const STREAMS_PER_CONNECTION: u32 = 256;
+/// Timeout for a TLS handshake.
 pub const TLS_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for a trusted proxy's PROXY protocol header. It allows for a TCP retransmission.
 pub const PROXY_HEADER_TIMEOUT: Duration = Duration::from_secs(3);
@@ -207,17 +209,18 @@ pub const UNSENT_BYTES: usize = 256 << 20;
 pub const SEND_TIMEOUT: Duration = Duration::from_secs(30);
 /// Total size of the requests that a node buffers on the client port, across all connections.
 pub const INTAKE_BYTES: usize = 128 << 20;
-/// The part of [`INTAKE_BYTES`] that is reserved for small requests.
+/// The part of that buffer that is reserved for small requests, so that writes cannot starve reads. See
+/// [`INTAKE_BYTES`].
 pub const INTAKE_RESERVE_BYTES: usize = 32 << 20;
-/// A body up to this size is decoded immediately. A larger body is decoded only after its sender has been
-/// authenticated. Most requests are therefore authenticated only once, and unauthenticated clients cannot make the node
-/// decode large bodies.
+/// Body size of a small request. A body up to this size is decoded immediately. A larger body is decoded only after its
+/// sender has been authenticated. Most requests are therefore authenticated only once, and unauthenticated clients
+/// cannot make the node decode large bodies.
 pub const SMALL_BODY_BYTES: usize = 4 << 10;
 /// Memory charged to each request in addition to its body, for its headers, stream and task.
 pub const REQUEST_OVERHEAD_BYTES: usize = 4 << 10;
 /// Requests in the request pipeline of one node.
 pub const REQUESTS_IN_FLIGHT: usize = 8_192;
-/// The part of [`REQUESTS_IN_FLIGHT`] that is reserved for revocations and cluster operations.
+/// The requests in flight that are reserved for revocations and cluster operations. See [`REQUESTS_IN_FLIGHT`].
 pub const RESERVED_REQUESTS: usize = 256;
 /// Number of requests in flight above which each principal is limited to its fair share.
 pub const CONTENDED_REQUESTS: usize = 512;
@@ -401,12 +404,15 @@ pub const REGION_CHARS: usize = 128;
 /// Allowed length of an ARN that refers to a secret other than the request's target.
 pub const SECRET_ARN_CHARS: std::ops::RangeInclusive<usize> = 20..=2_048;
 
+/// Users per account.
 pub const USERS_PER_ACCOUNT: usize = 5_000;
+/// Groups per account.
 pub const GROUPS_PER_ACCOUNT: usize = 300;
+/// Roles per account.
 pub const ROLES_PER_ACCOUNT: usize = 1_000;
 /// Managed policies per account, excluding built-in ones.
 pub const POLICIES_PER_ACCOUNT: usize = 1_500;
-/// Also applies to an account's root user.
+/// Access keys per user. Also applies to an account's root user.
 pub const ACCESS_KEYS_PER_USER: usize = 2;
 pub const GROUPS_PER_USER: usize = 10;
 /// Managed policies attached to one user, group or role.
@@ -438,7 +444,7 @@ pub const CERTIFICATE_NAME_BYTES: usize = 2_048;
 pub const WRAPS_PER_COMMAND: usize = 1_700;
 /// Last-used dates of access keys that one command updates.
 pub const KEY_USES_PER_COMMAND: usize = 512;
-/// Includes purged accounts, whose IDs are never reused.
+/// Tenant accounts, including closed and purged ones, whose IDs are never reused.
 pub const TENANT_ACCOUNTS: usize = 10_000;
 pub const ACCOUNT_NAME_CHARS: std::ops::RangeInclusive<usize> = 1..=50;
 /// Allowed length of the window during which a closed account can be reopened.
@@ -565,17 +571,21 @@ pub const AUDIT_REDUCTION_DELAY: Duration = Duration::from_hours(7 * 24);
 
 /// Total list entries in a request, enough for 1,000 metric values or 500 queries.
 pub const METRIC_REQUEST_ENTRIES: usize = 16_384;
+/// Alarms per account and region.
 pub const ALARMS_PER_REGION: usize = 1_000;
-/// Alarm history entries per region. The oldest are evicted first.
+/// Alarm history entries per account and region. The oldest are evicted first.
 pub const ALARM_EVENTS_PER_REGION: u64 = 5_000;
 /// Retention period of the alarm history.
 pub const ALARM_EVENT_DAYS: u32 = 14;
+/// Topics per account and region.
 pub const TOPICS_PER_REGION: usize = 100;
+/// Subscriptions per topic.
 pub const SUBSCRIPTIONS_PER_TOPIC: usize = 20;
-/// Undelivered notifications per region.
+/// Undelivered notifications per account and region.
 pub const NOTIFICATIONS_PER_REGION: usize = 1_000;
-/// Total size of the undelivered notifications per region.
+/// Total size of the undelivered notifications per account and region.
 pub const NOTIFICATION_BYTES_PER_REGION: usize = 8 << 20;
+/// Metric filters per account and region.
 pub const METRIC_FILTERS_PER_REGION: usize = 100;
 /// Custom metrics per account, whether created by PutMetricData or by metric filters.
 pub const CUSTOM_SERIES_PER_ACCOUNT: usize = 1_000;
@@ -625,7 +635,7 @@ pub const SSO_SCOPES: usize = 20;
 pub const SSO_CLIENT_SECRET_CHARS: std::ops::RangeInclusive<usize> = 1..=1_024;
 /// Size of a token endpoint's response. With hundreds of groups, each token in it takes tens of kilobytes.
 pub const SSO_TOKEN_RESPONSE_BYTES: usize = 512 << 10;
-/// Command-line sign-ins per account that can be approved within [`SSO_STEP_LIFETIME`].
+/// Command-line sign-ins per account that can be approved within the time for one step. See [`SSO_STEP_LIFETIME`].
 pub const DEVICE_APPROVALS_PER_ACCOUNT: usize = 1_000;
 /// Past rotations that are retained per secret in addition to the latest one.
 pub const PAST_ROTATIONS: usize = 19;

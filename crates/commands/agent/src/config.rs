@@ -24,52 +24,80 @@ const DEFAULT_PORT: u16 = 2773;
 const MAX_ENTRIES: u32 = 50_000;
 const POLL_INTERVALS: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_hours(1);
 
-/// The agent's settings. The connection settings are optional, because they can also come from the environment.
+/// Every key is optional, and unknown keys are errors. Relative paths are relative to the configuration file. The file
+/// overrides the environment.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Config {
-    /// The client addresses of the nodes.
+    /// The nodes, such as `["node1:7400", "node2:7400"]`. Default: as in [other
+    /// commands](reference/generated/cli.md#connection-options).
     pub endpoints: Vec<String>,
+    /// The CA file that verifies the nodes. Default: as in [other commands](reference/generated/cli.md#connection-options).
     pub ca: Option<PathBuf>,
+    /// A client certificate, as one of the [usual credentials](reference/clients.md#credential-renewal).
     pub certificate: Option<PathBuf>,
+    /// The certificate's private key.
     pub key: Option<PathBuf>,
+    /// The region. Default: as in [other commands](reference/generated/cli.md#connection-options).
     pub region: Option<String>,
-    /// The role to assume, with the web identity token if there is one.
+    /// A role to assume, with the web identity token, the certificate or an access key. Its session is renewed
+    /// automatically.
     pub role_arn: Option<String>,
+    /// The name of the role's sessions. Default: `AWS_ROLE_SESSION_NAME`, or `conclave-agent`.
     pub role_session_name: Option<String>,
+    /// The file with the token for `role_arn`.
     pub web_identity_token_file: Option<PathBuf>,
+    /// The local address. Default: `"127.0.0.1:2773"`.
     pub listen: SocketAddr,
-    /// The file with the token that local programs must present.
+    /// The token that local programs must present. To change the token, delete the file and restart the agent. Default:
+    /// `"/run/conclave-agent/token"`.
     pub token_file: PathBuf,
+    /// Networks that may connect besides loopback, such as a container bridge's. Required to listen on another address.
     #[serde(deserialize_with = "networks")]
     pub(crate) allowed_networks: Vec<IpNet>,
+    /// The token file's mode. An existing file that allows more is an error. Default: `"0640"`.
     #[serde(deserialize_with = "mode")]
     token_mode: Option<u32>,
+    /// The token file's group. Default: the agent's.
     #[serde(deserialize_with = "group")]
     token_group: Option<u32>,
+    /// Secrets to load at startup. An entry that ends in `/` is a prefix, and is listed again every five minutes.
     pub(crate) prefetch: Vec<String>,
+    /// The greatest age at which a value is served, including time that the machine was suspended. Default: `"24h"`.
     #[serde(deserialize_with = "duration")]
     max_stale: Duration,
+    /// The interval, give or take 20%, between fetches of a value that the watch does not cover. From 1 second to 1
+    /// hour. Default: `"60s"`.
     #[serde(deserialize_with = "duration")]
     poll_interval: Duration,
+    /// Beyond this many cached entries, the least recently used are evicted. So is any entry that has not been read for
+    /// a day. Default: 10000.
     max_entries: NonZeroU32,
+    /// The same limit on their size. Default: 64.
     max_cache_mib: NonZeroU16,
     #[serde(rename = "file")]
     pub(crate) files: Vec<FileConfig>,
 }
 
-/// A `[[file]]` table.
+/// A file that the agent renders and keeps current.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct FileConfig {
+    /// The template, which is read at startup and on SIGHUP.
     pub(crate) template: PathBuf,
+    /// The file to write.
     pub(crate) path: PathBuf,
+    /// A string such as `"0640"`. Default: `"0600"`.
     #[serde(default, deserialize_with = "mode")]
     pub(crate) mode: Option<u32>,
+    /// A name or an ID, such as `"billing"` or `"1001"`. Default: that of an existing file.
     #[serde(default, deserialize_with = "user")]
     pub(crate) owner: Option<u32>,
+    /// A name or an ID. Default: that of an existing file.
     #[serde(default, deserialize_with = "group")]
     pub(crate) group: Option<u32>,
+    /// A shell command to run after each update, such as `"systemctl reload app"`, or a list such as `["/app/reload",
+    /// "--all"]`. The container image has no shell, so it needs the list.
     #[serde(default, deserialize_with = "reload")]
     pub(crate) on_change: Option<Reload>,
 }

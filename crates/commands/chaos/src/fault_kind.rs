@@ -7,54 +7,58 @@ use serde::{Serialize, Serializer};
 
 use crate::machine::DiskFault;
 
-/// A kind of fault. The names are stable.
+/// A kind of fault. The names are stable, and the manual shows these descriptions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum FaultKind {
-    /// SIGKILL to a minority of the nodes.
+    /// SIGKILL to a minority of the nodes, followed by a restart.
     Kill,
-    /// SIGKILL to all nodes at once.
+    /// SIGKILL to all nodes at once, followed by a restart.
     KillAll,
-    /// SIGTERM. A leader transfers leadership before it exits.
+    /// SIGTERM to one node, followed by a restart.
     Stop,
-    /// SIGSTOP.
+    /// SIGSTOP to one node, followed by SIGCONT.
     Pause,
-    /// Separates a minority from the majority.
+    /// A minority cannot exchange messages with the majority.
     Partition,
-    /// Blocks traffic in one direction only.
+    /// Messages from or to one node are blocked, while the opposite direction works.
     OneWay,
-    /// Separates two groups that can both still reach one node.
+    /// Two groups cannot reach each other, but both can reach one node.
     Bridge,
-    /// Delays all peer traffic of one node.
+    /// All messages from and to one node are delayed by 30 to 500 ms.
     Delay,
-    /// Transfers leadership.
+    /// The leader transfers leadership to a follower.
     Transfer,
-    /// Forces a lagging node to catch up from a snapshot.
+    /// A node is killed, and the others purge their logs so that it must catch up from a snapshot.
     Snapshot,
-    /// Replaces a node with one that has a new ID and no state.
+    /// A node is killed and [replaced](operations/membership.md#replace-a-node) by one with a new ID, which takes over
+    /// its addresses and rejoins with an empty log.
     Replace,
-    /// Cuts the power of a minority of the nodes, which lose unsynced data.
+    /// A minority of the nodes is killed, ideally during a sync, and loses unsynced data.
     Power,
-    /// Cuts the power of all nodes at once.
+    /// Every node is killed, ideally during a sync, and loses unsynced data.
     PowerAll,
-    /// Slows down the disk of one node.
+    /// Calls to one node's disk take two to three seconds.
     DiskSlow,
-    /// Blocks the disk of one node.
+    /// Calls to one node's disk block.
     DiskHang,
-    /// Makes the disk of one node return errors.
+    /// Calls to one node's disk fail with `EIO`.
     DiskError,
-    /// Keeps the files of one node from growing.
+    /// Writes that extend a file on one node fail with `ENOSPC`, and a checkpoint is requested. The reported free space
+    /// does not change.
     DiskFull,
-    /// Steps the wall clock of one node.
+    /// One node's wall clock steps by ten minutes or two hours in either direction, 30 days back, or ten years ahead.
     Clock,
-    /// Damages one file of one node.
+    /// One node is stopped. One of its files gets a flipped bit or a zeroed block, or is truncated or deleted.
     Corrupt,
-    /// Pauses a minority of the nodes or all of them, and stops their monotonic clocks.
+    /// A minority of the nodes, or all of them, sleeps for six to nine seconds. Their monotonic clocks stand still, and
+    /// their wall clocks are correct when they wake.
     Suspend,
-    /// Delays the syncs of all nodes, and forces an election.
+    /// Every sync on every node takes 350 to 500 ms. Meanwhile the leader transfers leadership or is killed.
     DiskSlowAll,
-    /// Makes the standbys the voters. The switch is usually interrupted, and then repeated.
+    /// The standbys become voters in place of the leader and other voters. Two in three switches are interrupted by a
+    /// site cut or by killing the leader, and are repeated afterwards.
     Switch,
-    /// Separates the standbys from the voters.
+    /// The standbys cannot exchange messages with the voters.
     SiteCut,
 }
 

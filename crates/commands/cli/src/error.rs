@@ -21,15 +21,10 @@ use serde_json::{Value, json};
 use types::report::Usage;
 
 use self::grant::Need;
+use crate::exit_code::{DIFFERENT, INCONCLUSIVE, NOT_FOUND, REFUSED, SEALED, USAGE};
 use crate::output::redact::redacted;
 use crate::output::{Output, full_binary, note, stdio};
 use crate::tls_failure::TlsFailure;
-
-const REFUSED: u8 = 1;
-const USAGE: u8 = 2;
-const NOT_FOUND: u8 = 4;
-const SEALED: u8 = 5;
-const INCONCLUSIVE: u8 = 6;
 
 const DENIAL_HINT: &str = "forward this error to an administrator, who can find the cause with `conclave policy \
                            explain`. If a policy requires MFA, log in with a code: `conclave login --mfa-serial ARN`, \
@@ -351,7 +346,7 @@ pub fn report(error: &anyhow::Error, output: Output) -> ExitCode {
         return ExitCode::SUCCESS;
     }
     if error.is::<Different>() {
-        return ExitCode::from(3);
+        return ExitCode::from(DIFFERENT);
     }
     if error.is::<Unhealthy>() {
         return ExitCode::from(REFUSED);

@@ -6,6 +6,7 @@
 pub mod commands;
 pub mod connection;
 pub mod error;
+mod exit_code;
 pub mod input;
 #[cfg(unix)]
 pub mod interrupt;

@@ -1,4 +1,4 @@
-//! Reads the table of contents: a heading for each part, and a table row that starts with a link for each page.
+//! Reads the table of contents: a heading for each part, and a list item with a link for each page.
 
 use pulldown_cmark::{Event, HeadingLevel, Tag};
 
@@ -25,10 +25,10 @@ pub(crate) fn parse(index: &str) -> Vec<Part> {
             rest @ [Event::Start(Tag::Heading { level: HeadingLevel::H2, .. }), ..] => {
                 parts.push(Part { title: escape(&text(rest)), entries: Vec::new() });
             }
-            rest @ [Event::Start(Tag::TableRow), _cell, Event::Start(Tag::Link { dest_url, .. }), ..] => {
+            rest @ [Event::Start(Tag::Item), Event::Start(Tag::Link { dest_url, .. }), ..] => {
                 if let Some(part) = parts.last_mut() {
                     part.entries
-                        .push(Entry { title: escape(&text(&rest[2..])), path: links::resolve(INDEX, dest_url) });
+                        .push(Entry { title: escape(&text(&rest[1..])), path: links::resolve(INDEX, dest_url) });
                 }
             }
             _ => {}

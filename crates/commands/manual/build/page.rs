@@ -9,7 +9,8 @@ use crate::{DIRECTORY, Result, links, read};
 
 /// The first column headings of the tables whose rows get anchors, such as `check-disk`, and their pages. Alerts and
 /// health findings link to these anchors, which stay the same when pages are reorganized.
-const ANCHORED_TABLES: [(&str, &str); 2] = [("Check", "operations/health.md"), ("Alert", "reference/alerts.md")];
+const ANCHORED_TABLES: [(&str, &str); 2] =
+    [("Check", "reference/generated/health-checks.md"), ("Alert", "reference/alerts.md")];
 
 pub(crate) fn render(path: &str, markdown: &str) -> Result<String> {
     let events = events(markdown);

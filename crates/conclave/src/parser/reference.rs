@@ -10,12 +10,12 @@ use super::help::is_connection_option;
 use super::positionals::SUFFIX;
 use super::{groups, tree};
 
-const PAGE: &str = "deploy/docs/reference/cli.md";
+const PAGE: &str = "deploy/docs/reference/generated/cli.md";
 const UPDATE: &str = "UPDATE_GOLDEN=1 cargo xtask test -p conclave reference";
 const INTRODUCTION: &str = "\
 This page lists every `conclave` command with its options. For longer descriptions and examples, run
 `conclave help COMMAND`, or read the command's man page, such as `man conclave-secret-get`. See also
-[Exit codes](exit-codes.md).";
+[Exit codes](../exit-codes.md).";
 
 #[test]
 fn reference_page_is_current() {
@@ -109,6 +109,8 @@ fn entry(names: &str, argument: &Arg) -> String {
         let defaults = argument.get_default_values().iter().map(|value| value.to_string_lossy().into_owned());
         parts.extend([labelled("Values", values), labelled("Default", defaults)]);
     }
+    let aliases = argument.get_visible_aliases().unwrap_or_default();
+    parts.push(labelled("Aliases", aliases.into_iter().map(|alias| format!("--{alias}"))));
     parts.push(labelled("Environment", argument.get_env().map(|name| name.to_string_lossy().into_owned())));
     parts.retain(|part| !part.is_empty());
     parts.join(" ").trim_end_matches(':').to_owned()

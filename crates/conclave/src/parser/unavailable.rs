@@ -94,7 +94,7 @@ mod tests {
     fn documented_commands_exist_or_are_refused() {
         let root = tree();
         let headings =
-            include_str!("../../../../deploy/docs/reference/cli.md").lines().filter(|it| it.starts_with('#'));
+            include_str!("../../../../deploy/docs/reference/generated/cli.md").lines().filter(|it| it.starts_with('#'));
         let commands: Vec<&str> =
             headings.filter_map(|line| Some(line.split_once("conclave ")?.1.trim_end_matches('`'))).collect();
         assert!(commands.contains(&"server"), "{commands:?}");

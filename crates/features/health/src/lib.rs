@@ -7,8 +7,8 @@
 //! # Adding a check
 //! 1. Add the fact to [`NodeReport`] if it is local to a node, or to [`ClusterFacts`] otherwise. Nodes of different
 //!    releases exchange reports, so a new field must be an `Option`, where `None` means unknown.
-//! 2. Name the check in `finding.rs`, and list its function in `checks/mod.rs`.
-//! 3. Add a row to `deploy/docs/operations/health.md`. A test compares that table with [`Check::ALL`].
+//! 2. Name and describe the check in `finding.rs`, and list its function in `checks/mod.rs`.
+//! 3. Generate the manual's table of checks: `UPDATE_GOLDEN=1 cargo xtask test -p tests docs::generated`.
 //! 4. If a finding prints a command, add a cluster test that causes the problem, runs the command and sees the finding
 //!    clear. `tests/it/operations/health_fixes/coverage.rs` fails until there is one. If an operator cannot run the
 //!    command, list it in `privilege.rs`.

@@ -17,7 +17,7 @@ use self::planted::FormerRoot;
 use self::production::Production;
 
 static MANUAL: LazyLock<String> =
-    LazyLock::new(|| fs::read_to_string(source_root().join("deploy/docs/reference/exposure.md")).unwrap());
+    LazyLock::new(|| fs::read_to_string(source_root().join("deploy/docs/operations/incidents.md")).unwrap());
 const SHARED: &str = "**Shared**";
 const SHARED_BY_DEFAULT: &str = "**Shared** by default";
 

@@ -28,20 +28,41 @@ const MIN_OPERATIONS: usize = 100;
 /// The number of observations that a verdict lists.
 const MAX_EVIDENCE: usize = 10;
 
-/// A guarantee that a run checks.
+/// A guarantee that a run checks. The manual shows these descriptions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Check {
+    /// At the end, every node lists every version whose write was acknowledged, and none whose write was rejected. One
+    /// version of each secret is also read back. Label moves and deletions are left to `linearizability`.
     Durability,
+    /// All reads, writes, conditional writes and deletions of each secret fit one sequential order that agrees with
+    /// real time.
     Linearizability,
+    /// A policy is granted and revoked in rounds. No node allows a request that was sent after the revocation was
+    /// acknowledged. A denial counts only if the same node allowed the same request just before.
     Revocation,
+    /// The same, for a KMS key that is enabled and disabled.
     DisabledKey,
+    /// Every value that a client received has an audit record with the same request ID, even if the node was killed. If
+    /// `corrupt` damages a node's `audit/`, its records of the last five seconds may have had no copy. They are exempt
+    /// only if a search reports them as a [gap](reference/audit.md#incomplete-results).
     Audit,
+    /// A watcher on each node resumes after interruptions, and ends up with the current version of every secret.
     Watch,
+    /// All nodes report the same state digest for the same log index.
     Digest,
+    /// After the last fault, every node serves a write and a read within 60 seconds. In `chaos run`, no node may have
+    /// panicked or exited without a cause in its disk.
     Progress,
+    /// Every node returns with no more help than a restart. After damage outside `log/`, `state/` and `audit/`, a node
+    /// may refuse instead; it is then replaced, and the verdict says so.
     Recovery,
+    /// The creation date of every acknowledged version is within two minutes of the time of its write, even if a clock
+    /// was wrong.
     Dates,
+    /// Within 30 seconds, `cluster health` on another node names a node whose disk is slow, hung or failing, or whose
+    /// clock is wrong, and blames no healthy node.
     Health,
+    /// While a tolerated fault is in place, every healthy node acknowledges a write and serves a read.
     Availability,
 }
 

@@ -8,23 +8,29 @@ use anyhow::ensure;
 use serde::Deserialize;
 use service::SessionTimeouts;
 
-/// Web console settings. The console is disabled if the section is absent.
+/// The [web console](guides/console.md) and `conclave login --user` are disabled on a node without this section.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Console {
+    /// Address to bind, usually on port 7402.
     pub(crate) listen: SocketAddr,
-    /// Accepted host names, in addition to those in the certificate. Generated links use the first.
+    /// Accepted host names, in addition to those in the certificate and in `cluster.hosts`. Links use the first name in
+    /// the list.
     #[serde(default)]
     pub(crate) hosts: Vec<String>,
-    /// Must be set together with `key`. Defaults to the client port's certificate.
+    /// A separate certificate for the console. Changes are picked up within 10 seconds, but new host names require a
+    /// restart. Default: that of `[client]`.
     pub(crate) certificate: Option<PathBuf>,
+    /// The private key of `certificate`, which is set together with it.
     pub(crate) key: Option<PathBuf>,
+    /// Session lifetime (1 to 36). Also applies to `conclave login --user`, up to 12 hours. Default: 8.
     session_hours: Option<u64>,
+    /// Idle timeout (10 to 2160). A session may expire up to 5 minutes early. Default: 30.
     idle_minutes: Option<u64>,
-    /// Whether to send the HSTS header, which makes browsers use HTTPS for every port on the host.
+    /// Send an HSTS header, which makes browsers require HTTPS on every port of the host. Default: `false`.
     #[serde(default)]
     pub(crate) hsts: bool,
-    /// Whether to serve without TLS. Allowed only on loopback.
+    /// Disable TLS. Requires a loopback address, and cannot be combined with `certificate` or `hsts`. Default: `false`.
     #[serde(default)]
     pub(crate) plain_http: bool,
 }

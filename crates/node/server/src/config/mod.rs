@@ -74,7 +74,7 @@ const REFUSED_PIN_NOTE: &str = "refused-pin";
 /// The environment variable in which systemd passes the unit's credentials directory.
 const CREDENTIALS_VARIABLE: &str = "CREDENTIALS_DIRECTORY";
 
-/// The configuration of one node.
+/// The configuration of one node. The manual's list of keys is generated from the comments of its sections.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Config {
@@ -119,50 +119,58 @@ pub struct Config {
     pub dir: PathBuf,
 }
 
-/// The `[node]` section.
+/// The node itself.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Node {
-    /// Must never be reused within a cluster.
+    /// Node ID, starting at 1. [Never reused](reference/nodes.md#node-ids-are-never-reused).
     #[serde(deserialize_with = "node_id")]
     pub id: NodeId,
-    /// Holds the log, the state and the keyring. Must be private to the server's user.
+    /// The [data directory](reference/files.md#data-directory). The node must run as its owner. If the directory is
+    /// outside `/var/lib/conclave`, add it to the systemd unit's `ReadWritePaths=`.
     pub data_dir: PathBuf,
-    /// The maximum number of threads that serve requests.
+    /// Maximum number of [threads](reference/limits.md#threads) that serve client connections. Values above the number
+    /// of cores have no further effect. Default: one per core.
     #[serde(default = "one_per_core")]
     pub(crate) worker_threads: usize,
 }
 
-/// The `[cluster]` section.
+/// The cluster that the node belongs to.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Cluster {
+    /// The cluster's UUID.
     #[serde(deserialize_with = "cluster_id")]
     pub id: ClusterId,
-    /// The regions to serve unless they are set in the cluster. The first is the default.
+    /// [Regions](reference/configuration.md#regions) to serve, unless they are set in the cluster. The first is the
+    /// default.
     #[serde(deserialize_with = "regions")]
     pub(crate) regions: Vec<Region>,
-    /// The bootstrap file that `operator init` wrote for the first node. If the file exists, the node bootstraps the
-    /// cluster and then deletes the file.
+    /// First node only. The node initializes the cluster from this file and then deletes it.
     #[serde(default)]
     pub(crate) bootstrap_file: Option<PathBuf>,
 }
 
-/// The client port.
+/// The port for gRPC, the AWS API and health checks.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Client {
+    /// IP address and port to bind.
     pub(crate) listen: SocketAddr,
-    /// The `host:port` that clients connect to.
+    /// The `host:port` that clients connect to. See [Change node
+    /// addresses](operations/membership.md#change-node-addresses).
     pub(crate) advertise: String,
-    /// This node's aliases in a server certificate that the cluster issues. If unset, the current names are kept.
+    /// Up to 15 aliases for this node's server certificate, if the cluster issues it, in addition to `cluster.hosts`.
+    /// Default: the certificate keeps its names.
     pub(crate) hosts: Option<Vec<String>>,
+    /// The port's certificate.
     pub(crate) certificate: PathBuf,
+    /// The certificate's private key.
     pub(crate) key: PathBuf,
-    /// The CA that verifies client certificates.
+    /// CAs used to verify client certificates.
     pub(crate) client_ca: PathBuf,
-    /// The load balancers that send a PROXY protocol header, to this port and to the console's. The listeners share this
-    /// list, and the cluster's setting replaces it unless the file has the key.
+    /// Up to 64 addresses or CIDR networks of load balancers that [pass on the client's
+    /// address](reference/network.md#client-addresses). Also applies to the console port.
     #[serde(default, deserialize_with = "trusted_proxies")]
     pub(crate) trusted_proxies: TrustedProxies,
 }
@@ -181,52 +189,59 @@ impl Client {
     }
 }
 
-/// The peer port.
+/// The port for connections from other nodes.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Peer {
+    /// IP address and port to bind.
     pub(crate) listen: SocketAddr,
-    /// The `host:port` that peers connect to.
+    /// The `host:port` that other nodes connect to. See [Change node
+    /// addresses](operations/membership.md#change-node-addresses).
     pub(crate) advertise: String,
+    /// The port's certificate.
     pub(crate) certificate: PathBuf,
+    /// The certificate's private key.
     pub(crate) key: PathBuf,
-    /// The CA that verifies node certificates.
+    /// CAs used to verify node certificates.
     pub(crate) node_ca: PathBuf,
-    /// Overrides the addresses in the cluster membership when this node dials a peer.
+    /// A table that overrides the address at which this node reaches a peer, for example behind NAT. Under
+    /// `[peer.dial]`, write `2 = "10.0.0.2:7401"`.
     #[serde(default, deserialize_with = "dial")]
     pub(crate) dial: BTreeMap<NodeId, String>,
 }
 
-/// The node's keyring and the providers that unseal it.
+/// The keyring and the providers that unseal it. See [Sealing](operations/sealing.md) and [Change the
+/// keyring](operations/keyring.md).
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Keys {
-    /// The file with the encrypted barrier key terms.
+    /// Path of the keyring.
     pub(crate) keyring: PathBuf,
-    /// The keyfile that unwraps the root key.
+    /// Path of the keyfile.
     #[serde(default)]
     pub(crate) keyfile: Option<PathBuf>,
-    /// The name of the systemd credential that contains the keyfile.
+    /// Name of a systemd credential to use instead of `keyfile`.
     #[serde(default)]
     pub(crate) keyfile_credential: Option<String>,
     /// The PKCS#11 token that unwraps the root key.
     #[serde(default)]
     pub(crate) pkcs11: Option<Token>,
-    /// Whether the node requests the barrier key terms from its peers if no local provider can unseal it. Also enables
-    /// serving such requests from peers.
+    /// Enable [peer unseal](operations/sealing.md#peer-unseal), which weakens protection against disk theft. Default:
+    /// `false`.
     #[serde(default)]
     pub(crate) peer_unseal: bool,
-    /// Rotates the barrier key after this many days.
+    /// Start a new barrier term after this many days (1 to 3650). Default: 90.
     #[serde(default = "barrier_term_days", deserialize_with = "term_days")]
     pub(crate) barrier_term_days: u32,
-    /// Rotates the barrier key after it has encrypted this many records.
+    /// Start a new barrier term after this many encrypted records (2^28 to 2^48). Default: 2^32.
     #[serde(default = "barrier_term_records", deserialize_with = "term_records")]
     pub(crate) barrier_term_records: u64,
-    /// Whether to remove old barrier key terms from the keyring once every member reports that it no longer needs them.
+    /// Remove old barrier terms once no node needs them. This affects the [offline
+    /// setup](operations/membership.md#add-a-node-offline). Default: `false`.
     #[serde(default)]
     pub(crate) retire_barrier_terms: bool,
-    /// How many hours the newest barrier key term must have been active before older terms are retired. Sessions
-    /// created before the newest term become invalid at that point.
+    /// Minimum age of the current term before older ones are retired. Retiring a term invalidates the sessions created
+    /// under it; no session lasts longer than 36 hours. Default: 36.
     #[serde(default = "barrier_term_grace_hours")]
     pub(crate) barrier_term_grace_hours: u16,
     /// The systemd credentials directory, taken from the environment.
@@ -292,11 +307,12 @@ fn term_records<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Er
     }
 }
 
-/// Settings for automatic certificate renewal.
+/// Automatic certificate renewal.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Tls {
-    /// The lifetime of a renewed certificate, in seconds.
+    /// Lifetime of automatically renewed certificates (10 seconds to 825 days). Values under a day are for tests only.
+    /// Default: 7776000 (90 days).
     certificate_lifetime_s: u64,
 }
 
@@ -329,12 +345,16 @@ impl Tls {
     }
 }
 
-/// The Raft heartbeat interval and election timeouts.
+/// Nodes [adapt these intervals](reference/failures.md#slow-networks) to the network, so you rarely need to set them.
+/// If you raise only `heartbeat_ms`, the election timeouts scale with it.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Raft {
+    /// Heartbeat interval. Default: 150.
     heartbeat_ms: Option<u64>,
+    /// Minimum election timeout. Must exceed `heartbeat_ms`. Default: 400.
     election_min_ms: Option<u64>,
+    /// Maximum election timeout. Must exceed `election_min_ms`; at most 300 seconds. Default: 800.
     election_max_ms: Option<u64>,
 }
 
@@ -358,21 +378,27 @@ impl Raft {
     }
 }
 
-/// Raft log retention and checkpoint frequency.
+/// The Raft log and checkpoints.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Storage {
-    /// The size of a log segment. There are always at least two: the active one and the next.
+    /// Size of a log segment (1 MiB to 1 GiB, a multiple of 1 KiB). At least two segments always exist, and each holds
+    /// a file descriptor. If you retain more than 576 MiB of log, the default grows, up to 64 MiB. Default: 8 MiB.
     #[serde(deserialize_with = "size::bytes")]
     log_segment_bytes: Option<u64>,
-    /// Takes a checkpoint after at most this many bytes of log.
+    /// Take a checkpoint after the log has grown by this much. From 32 MiB of growth, a node takes one as soon as the
+    /// growth exceeds twice the uncompressed size of the last checkpoint. Each checkpoint writes the whole state.
+    /// Default: 512 MiB.
     #[serde(deserialize_with = "size::bytes")]
     checkpoint_log_bytes: u64,
-    /// Takes a checkpoint after this many seconds, if anything has changed. The default grows with the state.
+    /// Take a checkpoint after this many seconds if the state has changed. The default is 256 seconds for each
+    /// uncompressed MiB of the last checkpoint, or 300 once an eighth of the stored bytes has been deleted. By default,
+    /// a cluster that only serves reads waits at least a day. Default: 300 to 86400.
     checkpoint_age_s: Option<u64>,
-    /// The number of log entries kept from before a checkpoint, so that briefly disconnected nodes can catch up.
+    /// How many log entries to keep from before a checkpoint, so that lagging nodes can catch up. Nodes that are
+    /// further behind receive a snapshot. Default: 10000.
     kept_log_entries: u64,
-    /// The size limit for the entries kept from before a checkpoint.
+    /// The size limit for those entries. Default: 64 MiB.
     #[serde(deserialize_with = "size::bytes")]
     kept_log_bytes: u64,
 }
@@ -427,16 +453,18 @@ impl Storage {
     }
 }
 
-/// The node's audit trail, which cannot be disabled.
+/// The [audit trail](operations/audit.md), which cannot be disabled.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Audit {
-    /// The retention period.
+    /// Retention period (1 to 3650). Default: 90.
     days: u32,
-    /// The archive size above which the oldest records are deleted early.
+    /// Archive size above which records are evicted (at least 64 MiB). The [disk](reference/sizing.md#the-reserve)
+    /// limits it too. Default: no limit (2^63 - 1).
     #[serde(deserialize_with = "size::bytes")]
     max_bytes: u64,
-    /// Where a read's intent record must be stored before the value is returned.
+    /// Where the audit record of a read must be stored before the response is sent: `"disk"` or `"two-machines"`.
+    /// Default: `"disk"`.
     pub(crate) durable: Durable,
     /// Additional sinks for this node's audit records.
     pub(crate) file: Option<AuditFile>,
@@ -444,29 +472,31 @@ pub(crate) struct Audit {
     pub(crate) https: Option<HttpsCollector>,
 }
 
-/// An audit sink that appends to a file.
+/// A [sink](operations/audit-sinks.md#file) that appends to a file.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct AuditFile {
+    /// File or pipe to append to.
     pub(crate) path: PathBuf,
 }
 
-/// An audit sink that sends to a syslog server over TLS.
+/// A [sink](operations/audit-sinks.md#syslog) that sends to a syslog server over TLS.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct SyslogServer {
-    /// `host:port`
+    /// `host:port`. The server's certificate must match the host.
     address: String,
-    /// The CA bundle that verifies the server, or `None` for the system trust store.
+    /// CAs used to verify the server's certificate. Default: the system's CAs.
     #[serde(default)]
     pub(crate) ca: Option<Material>,
-    /// The client certificate and its private key, in PEM.
+    /// Client certificate.
     pub(crate) certificate: Option<Material>,
+    /// The certificate's private key, in a file with mode 0600.
     pub(crate) key: Option<Material>,
-    /// The longest message that the server accepts. Larger records are shortened.
+    /// Larger records are truncated (2048 bytes to 16 MiB). Default: 8096, as in rsyslog.
     #[serde(default = "syslog_message_bytes", deserialize_with = "size::bytes")]
     pub(crate) max_message_bytes: usize,
-    /// Set to `false` for a server or proxy that does not shut down its side of the connection cleanly.
+    /// Consider records delivered only after the server closes the connection cleanly. Default: `true`.
     #[serde(default = "enabled")]
     pub(crate) confirm_by_close: bool,
 }
@@ -505,15 +535,16 @@ pub(crate) fn host_and_port(address: &str) -> Option<(String, u16)> {
     (!host.is_empty()).then(|| host.to_owned()).zip(port.parse().ok())
 }
 
-/// An audit sink that sends to an HTTPS collector.
+/// A [sink](operations/audit-sinks.md#https) that sends to an HTTPS collector.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct HttpsCollector {
+    /// The collector's `https://` URL.
     pub(crate) url: String,
-    /// The CA bundle that verifies the collector, or `None` for the system trust store.
+    /// CAs used to verify the collector's certificate. Default: the system's CAs.
     #[serde(default)]
     pub(crate) ca: Option<Material>,
-    /// A private file that contains the value of the `Authorization` header.
+    /// File with mode 0600 that holds the `Authorization` header value on one line.
     #[serde(default)]
     pub(crate) authorization_file: Option<Material>,
 }
@@ -570,17 +601,18 @@ impl Audit {
     }
 }
 
-/// Per-client rate limits on this node. Under contention, principals get equal shares regardless of these settings.
+/// These [rate limits](reference/limits.md#request-rate) apply to each node separately.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Limits {
-    /// Per principal. 0 means unlimited.
+    /// Maximum request rate per principal. Default: 0 (unlimited).
     requests_per_second: u32,
-    /// The burst allowed above `requests_per_second`.
+    /// Burst size allowed above `requests_per_second`. Default: 1000.
     request_burst: NonZeroU32,
-    /// Failed authentications per credential and source address. 0 means unlimited.
+    /// Maximum rate of failed authentication attempts for one credential from one address. 0 disables the limit.
+    /// Default: 10.
     failures_per_second: u32,
-    /// The burst allowed above `failures_per_second`.
+    /// Burst size allowed above `failures_per_second`. Default: 100.
     failure_burst: NonZeroU32,
 }
 
@@ -601,13 +633,13 @@ impl Limits {
     }
 }
 
-/// Enables stale reads and lease reads of secrets on this node. Both are off by default.
+/// These settings let callers request [weaker read consistency](concepts/guarantees.md#stale-and-lease-reads).
 #[derive(Debug, Default, Deserialize, Serialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Reads {
-    /// Whether clients may request `lease` consistency.
+    /// Accept `lease` reads. They are currently served as linearizable reads. Default: `false`.
     lease: bool,
-    /// The maximum staleness that a `stale` read may request. 0 disables stale reads.
+    /// Maximum staleness that a caller may request from a lagging node. Default: 0 (disabled).
     stale_max_age_ms: u64,
 }
 
@@ -618,22 +650,26 @@ impl Reads {
     }
 }
 
-/// Secret rotation settings, used while this node is the leader.
+/// The leader's [rotations](guides/rotation.md). At the default rate, 10,000 take about half an hour.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Rotation {
-    /// The delay before each retry of a failed step, in seconds.
+    /// Delays between retries of a failed step. You can list up to 10 delays of at most a day each. After the last
+    /// retry, the rotation waits for its next window. Default: `[60, 300, 1500]`.
     retry_after_s: Vec<u64>,
-    /// The maximum number of concurrent rotations.
+    /// Maximum number of concurrent rotations (1 to 1024). Default: 64.
     at_once: usize,
-    /// The maximum number of rotations started per second.
+    /// Rotations started per second (1 to 100). The leader raises the rate if a backlog persists for half an hour.
+    /// Default: 5.
     per_second: u32,
-    /// Whether a built-in rotator without a host allowlist may connect to this machine. Also allows a rotator without a
-    /// user allowlist to change any user's password.
+    /// For development. If true, a built-in rotator registered without `--allow-host` may connect to this machine, and
+    /// one registered without `--allow-user` may change any database user's password. Default: `false`.
     pub(crate) allow_loopback: bool,
-    /// Allowlists for calls to functions and services. Without them, only the cluster itself, link-local addresses and
-    /// cloud metadata endpoints are blocked.
+    /// [Egress allow list](reference/configuration.md#egress-allow-lists) of networks, such as `10.1.0.0/16`, for
+    /// rotation functions and services.
     allow_networks: Option<Vec<String>>,
+    /// [Egress allow list](reference/configuration.md#egress-allow-lists) of host names, such as `*.corp.example.com`,
+    /// for rotation functions and services.
     allow_hosts: Option<Vec<String>>,
 }
 
@@ -678,11 +714,16 @@ impl Rotation {
     }
 }
 
-/// Allowlists for fetching the keys of identity providers. Without them, only this machine and the cluster are blocked.
+/// Where nodes may fetch identity provider keys, review tokens and complete single sign-on. Any account, including a
+/// tenant, can register a provider URL, so set these lists if you do not trust every account.
 #[derive(Debug, Default, Deserialize, Serialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Oidc {
+    /// [Egress allow list](reference/configuration.md#egress-allow-lists) of networks, such as `10.1.0.0/16`, for
+    /// identity providers.
     allow_networks: Option<Vec<String>>,
+    /// [Egress allow list](reference/configuration.md#egress-allow-lists) of host names, such as `*.corp.example.com`,
+    /// for identity providers.
     allow_hosts: Option<Vec<String>>,
 }
 
@@ -693,11 +734,11 @@ impl Oidc {
     }
 }
 
-/// The Prometheus metrics endpoint.
+/// The Prometheus endpoint.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Metrics {
-    /// A dedicated metrics address, or `None` to serve metrics on the client port.
+    /// Serve `/metrics` on this address instead of the client port, using the client port's certificate.
     pub(crate) listen: Option<SocketAddr>,
 }
 
@@ -705,8 +746,10 @@ pub(crate) struct Metrics {
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Log {
-    /// Directives such as `info,consensus=debug`.
+    /// Comma-separated log levels and `target=level` pairs. `trace` is equivalent to `debug`. Targets are module paths
+    /// and [can change between releases](operations/upgrades.md#stability). Default: `"info,openraft=error"`.
     pub(crate) filter: String,
+    /// `"text"` or `"json"`. Default: `"text"`.
     pub(crate) format: LogFormat,
 }
 

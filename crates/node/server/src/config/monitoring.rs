@@ -10,38 +10,49 @@ use super::{Material, host_and_port};
 /// The minimum length of the webhook signing key.
 const MIN_SIGNING_KEY_BYTES: usize = 16;
 
-/// The destinations that topic notifications may be sent to. None are allowed by default.
+/// The destinations to which [alarms and topics](guides/alarms.md) may deliver messages. Without this section, nothing
+/// is delivered.
 #[derive(Debug, Default, Deserialize, Serialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Notify {
+    /// [Egress allow list](reference/configuration.md#egress-allow-lists) of networks, such as `10.1.0.0/16`, for
+    /// webhooks.
     allow_networks: Option<Vec<String>>,
+    /// [Egress allow list](reference/configuration.md#egress-allow-lists) of host names, such as `*.corp.example.com`,
+    /// for webhooks.
     allow_hosts: Option<Vec<String>>,
-    /// Whether an allowed webhook may be on this machine.
+    /// Allow webhooks on this machine, provided that they are in the allow lists. Default: `false`.
     allow_loopback: bool,
-    /// The CA bundle that verifies webhooks, or `None` for the system trust store.
+    /// CAs used to verify the certificates of webhook servers. Default: the system's CAs.
     pub(super) ca: Option<Material>,
-    /// A private file that contains the webhook signing key.
+    /// File with mode 0600 that holds a key of at least 16 bytes for signing webhook messages.
     pub(super) signing_key_file: Option<Material>,
     pub(super) smtp: Option<Smtp>,
 }
 
-/// The SMTP server for email notifications.
+/// The mail server for notifications.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Smtp {
-    /// `host:port`
+    /// The mail server's `host:port`.
     address: String,
+    /// Sender address.
     from: String,
+    /// Recipient domains, without wildcards.
     allow_domains: Vec<String>,
+    /// `"starttls"`, `"tls"` or `"none"`. Default: `"starttls"`.
     #[serde(default)]
     tls: MailTls,
+    /// CAs used to verify the server's certificate. Default: the system's CAs.
     #[serde(default)]
     pub(super) ca: Option<Material>,
+    /// The user to authenticate as, which requires TLS.
     #[serde(default)]
     username: Option<String>,
+    /// File with mode 0600 that holds the user's password.
     #[serde(default)]
     pub(super) password_file: Option<Material>,
-    /// The host name to send in the `EHLO` command.
+    /// Name in the EHLO greeting. Default: the host name if fully qualified, otherwise the domain of `from`.
     #[serde(default)]
     ehlo_name: Option<String>,
 }
@@ -116,15 +127,20 @@ fn read_private_file(file: &Material) -> anyhow::Result<Plaintext> {
     Ok(Plaintext::copy_from(file.read_private()?.trim().as_bytes()))
 }
 
-/// The prices used in usage reports.
+/// The prices in [usage reports](reference/alarms.md#usage-reports).
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Usage {
+    /// Three-letter currency code for `conclave usage report`. Default: `"USD"`.
     currency: String,
+    /// Monthly price of a secret. Default: 0.40.
     price_per_secret_month: f64,
+    /// Price of 10,000 API calls. Default: 0.05.
     price_per_10000_calls: f64,
+    /// Free 30-day trial: `"per-secret"`, `"per-account"` or `"none"`. Default: `"per-secret"`.
     trial: Trial,
-    /// Set to `false` to pause request counting on this node.
+    /// If false, this node's requests are not counted for usage, CloudWatch metrics or alarms. The skipped requests are
+    /// counted when you set it to true again. Default: `true`.
     pub(crate) count_requests: bool,
 }
 

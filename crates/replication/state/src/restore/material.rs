@@ -2,7 +2,7 @@
 //!
 //! A new [`SealedKey`], key kind or CA does not compile until it is classified here, and a new row does not compile until
 //! `tests/it/security/stolen_copy/` tries it on a running cluster. That test also compares the table with
-//! `deploy/docs/reference/exposure.md`.
+//! "Exposure" in `deploy/docs/operations/incidents.md`.
 
 use crate::cluster::certificate_authority::AuthorityRole;
 use crate::cluster::keyring::SealedKey;

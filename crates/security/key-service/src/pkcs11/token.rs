@@ -17,22 +17,22 @@ const MAX_TOKEN_VARIABLES: usize = 64;
 /// Hidden subcommand that loads a PKCS#11 library in a child process.
 pub const PKCS11_HELPER: &str = "pkcs11-helper";
 
-/// Settings for a token that unwraps the root key, accessed through the vendor's PKCS#11 library.
+/// An HSM token that unwraps the root key, through the vendor's PKCS#11 library.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Token {
-    /// The path of the PKCS#11 library.
+    /// Absolute path of the PKCS#11 library.
     pub module: PathBuf,
-    /// The token label.
+    /// The token's label.
     pub token: String,
-    /// The key label.
+    /// The key's label.
     pub key: String,
-    /// The file that contains the user PIN.
+    /// Absolute path of the PIN file, owned by the node's user with mode 0600.
     pub pin_file: PathBuf,
-    /// The library's complete environment. Nothing is inherited.
+    /// Environment variables for the library (up to 64). No other variables are passed to it.
     #[serde(default)]
     pub environment: BTreeMap<String, String>,
-    /// The timeout for each token response, in seconds.
+    /// Timeout for a token operation (1 to 600). Default: 30.
     #[serde(default = "token_timeout_s")]
     pub timeout_s: u64,
     /// The marker file that records a rejected PIN.

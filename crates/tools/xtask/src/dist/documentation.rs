@@ -66,7 +66,7 @@ mod tests {
     #[test]
     fn manual_includes_linked_files() {
         let files = manual_files().unwrap();
-        for file in ["deploy/docs/reference/cli.md", "deploy/observability/rules.yml", "deploy/console.png"] {
+        for file in ["deploy/docs/reference/generated/cli.md", "deploy/observability/rules.yml", "deploy/console.png"] {
             assert!(files.contains(Path::new(file)), "{file}");
         }
     }
