@@ -1,5 +1,6 @@
 //! Rotator configuration, as supplied by an administrator.
 
+use std::net::Ipv6Addr;
 use std::time::Duration;
 
 use http::Uri;
@@ -88,6 +89,8 @@ pub struct RotatorAllowlist {
 pub enum InvalidConfig {
     #[error("{0:?} is neither a host name nor a wildcard such as *.db.internal")]
     Host(String),
+    #[error("{0:?} has a port, so no host name matches it; allow the host alone, which covers all of its ports")]
+    HostWithPort(String),
     #[error("{0:?} is not a network in CIDR notation, such as 10.1.0.0/16")]
     Cidr(String),
     /// An empty or overlong user pattern.
@@ -174,6 +177,24 @@ impl Config {
             Kind::Worker { .. } => Ok(()),
         }
     }
+
+    /// Rejects a `HOST:PORT` entry, unless the `current` settings have it. [`Self::check`] accepts such an entry,
+    /// because stored rotators may have one.
+    ///
+    /// # Errors
+    /// [`InvalidConfig::HostWithPort`].
+    pub fn check_new_hosts(&self, current: Option<&Self>) -> Result<(), InvalidConfig> {
+        let stored = current.map(Self::hosts).unwrap_or_default();
+        let has_port = |host: &&String| host.contains(':') && host.parse::<Ipv6Addr>().is_err();
+        match self.hosts().iter().filter(has_port).find(|host| !stored.contains(host)) {
+            Some(host) => Err(InvalidConfig::HostWithPort(host.clone())),
+            None => Ok(()),
+        }
+    }
+
+    fn hosts(&self) -> &[String] {
+        if let Kind::BuiltIn { reach, .. } = &self.kind { &reach.hosts } else { &[] }
+    }
 }
 
 fn check_generator(format: GeneratedFormat, length: Option<u32>, key: Option<&str>) -> Result<(), InvalidConfig> {
@@ -205,4 +226,31 @@ pub(crate) fn parse_url(url: &str) -> Result<Uri, InvalidConfig> {
         return Err(InvalidConfig::Url("it must not contain user info or a query"));
     }
     Ok(uri)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn allowing(host: &str) -> Config {
+        let reach =
+            RotatorAllowlist { hosts: vec![host.to_owned()], users: vec!["app".to_owned()], ..Default::default() };
+        let kind = Kind::BuiltIn { database: Database::Postgres, reach, tls_mode: None };
+        Config { kind, ca: None, timeout: Duration::from_secs(30), at_once: 1 }
+    }
+
+    #[test]
+    fn only_a_stored_host_may_have_a_port() {
+        for host in ["db", "::1", "::ffff:10.0.0.1"] {
+            assert_eq!(allowing(host).check_new_hosts(None), Ok(()));
+        }
+        for host in ["db:5432", "10.0.0.1:5432", "*.internal:5432"] {
+            let config = allowing(host);
+            let refused = Err(InvalidConfig::HostWithPort(host.to_owned()));
+            assert_eq!(config.check_new_hosts(None), refused);
+            assert_eq!(config.check_new_hosts(Some(&allowing("db"))), refused);
+            assert_eq!(config.check_new_hosts(Some(&config)), Ok(()));
+            assert_eq!(config.check(), Ok(()));
+        }
+    }
 }

@@ -113,6 +113,7 @@ impl Write for CreateRotator {
         let namespace = namespace_of(request.account, ctx)?;
         let invalid = |error: InvalidConfig| ApiError::new(ErrorCode::InvalidParameter, sentence(&error.to_string()));
         let mut config = request.config.clone();
+        config.check_new_hosts(request.replaces.as_ref()).map_err(invalid)?;
         if let Kind::Worker { identity } = &mut config.kind {
             *identity = workers::resolve_identity(identity, namespace.account, ctx.state())?;
             config.check().map_err(invalid)?;
