@@ -110,7 +110,7 @@ pub(crate) fn array(raw: &str) -> Option<Vec<&RawValue>> {
 }
 
 /// Numbers are compared as text, because parsing could lose digits.
-fn are_equal(a: &str, b: &str, depth: usize) -> bool {
+pub(crate) fn are_equal(a: &str, b: &str, depth: usize) -> bool {
     if a == b || depth == 0 {
         return a == b;
     }

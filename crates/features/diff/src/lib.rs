@@ -1,7 +1,7 @@
 //! Human-readable diffs of secret values: field by field for JSON objects, otherwise line by line.
 //!
 //! [`KeyChanges`], [`Outline`] and [`folder`] name what differs without holding any value. [`follow_changes`] and
-//! [`lost_type`] check a change to some of a value's keys.
+//! [`lost_type`] check a change to some of a value's keys, and [`merge()`] combines two concurrent ones.
 //!
 //! Fields keep their order. Numbers and nested values keep their original formatting.
 //!
@@ -11,8 +11,10 @@
 pub mod folder;
 mod fragments;
 mod keys;
+mod merge;
 mod outline;
 mod stale;
+mod transfer;
 
 use std::fmt;
 use std::ops::Range;
@@ -28,8 +30,10 @@ use zeroize::Zeroizing;
 
 pub use crate::fragments::Fragments;
 pub use crate::keys::{KeyChanges, LostType, lost_type};
+pub use crate::merge::{Dispute, Merged, Side, merge};
 pub use crate::outline::Outline;
 pub use crate::stale::{Followed, StaleCopy, follow_changes};
+pub use crate::transfer::{blank_object, with_fields_of};
 
 /// Time after which the line diff stops searching for the minimal edit script and accepts a longer one.
 const TIMEOUT: Duration = Duration::from_millis(50);
