@@ -122,7 +122,11 @@ const EXAMPLES: &[(&str, &[&str])] = &[
     ("secret edit", &["conclave secret edit prod/db"]),
     (
         "secret copy",
-        &["conclave secret copy stage/db prod/db", "conclave secret copy prod/db --to-cluster dr --overwrite"],
+        &[
+            "conclave secret copy stage/db prod/db",
+            "conclave secret copy stage/ test/",
+            "conclave secret copy prod/db --to-cluster dr --overwrite",
+        ],
     ),
     (
         "run",

@@ -19,6 +19,7 @@ pub(super) fn check(cluster: &Cluster) {
     folders_are_compared(&developer);
     keys_are_compared_without_reads(&developer);
     hidden_keys_are_inconclusive(&developer);
+    folders_are_copied(&developer);
 }
 
 fn import_names_changed_variables(developer: &Developer<'_>) {
@@ -139,6 +140,31 @@ fn hidden_keys_are_inconclusive(developer: &Developer<'_>) {
         developer.expect(folders, "", 6, &[r#""Change": "not-compared""#, r#""Complete": false"#]);
         developer.expect(secrets, "", 6, &[r#""Complete": false"#]);
     }
+}
+
+fn folders_are_copied(developer: &Developer<'_>) {
+    let copy = "secret copy dev/from/ staging/to/";
+    developer.expect("secret create dev/from/a", r#"{"pw":"canary-7f3a","port":1}"#, 0, &[]);
+    developer.expect("secret create dev/from/deep/b", CANARY, 0, &[]);
+    developer.expect("secret create staging/to/a", r#"{"pw":"own","old":true}"#, 0, &[]);
+
+    developer.expect(copy, "", 1, &["no secret was copied", "staging/to/a already exists", "--only-missing"]);
+    developer.expect("secret get staging/to/deep/b", "", 4, &[]);
+    developer.expect("secret copy dev/from/ staging/to", "", 2, &["pass staging/to/"]);
+    developer.expect("secret copy dev/from/ other/", "", 1, &["no secret was copied"]);
+    developer.expect("secret copy prod/ staging/", "", 1, &["only a part of prod/"]);
+
+    let added = ["staging/to/a: added 1 key: port staging/to/deep/b: created"];
+    developer.expect(&format!("{copy} --only-missing"), "", 0, &added);
+    assert_eq!(get(developer.0, "staging/to/a"), r#"{"pw":"own","old":true,"port":1}"#);
+    developer.expect(&format!("{copy} --only-missing -o json"), "", 0, &[r#""Action": "unchanged""#]);
+    developer.expect(&format!("{copy} --overwrite"), "", 0, &["staging/to/a: replaced, which removed 1 key: old"]);
+    developer.expect("secret diff dev/from/ staging/to/ --exit-code", "", 0, &[]);
+
+    // A grant does not cover tags, so the secret without one must not be copied either.
+    write(developer.0, "secret tag dev/from/deep/b team=red", "");
+    developer.expect("secret copy dev/from/ staging/new/", "", 1, &["no secret was copied"]);
+    developer.expect("secret get staging/new/a", "", 4, &[]);
 }
 
 struct Developer<'c>(&'c Cluster);

@@ -93,10 +93,10 @@ pub enum SecretCommand {
     ///
     /// Runs VISUAL, EDITOR or vi on a private file in memory. Nothing is saved if the secret changes in the meantime.
     Edit(EditArgs),
-    /// Copy a secret to another name, region or cluster.
+    /// Copy a secret or a folder to another name, region or cluster.
     ///
     /// A new copy gets the source's KMS key, Deny statements, tags and description. An existing one must already have that
-    /// key and those statements.
+    /// key and those statements. All secrets of a folder are checked before the first one is copied.
     Copy(CopyArgs),
     /// Show a secret's metadata.
     Describe {

@@ -15,7 +15,6 @@ mod json;
 mod keys;
 mod list;
 pub(crate) mod policy;
-mod protection;
 mod recover;
 mod removed_keys;
 mod replication;
