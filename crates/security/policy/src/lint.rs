@@ -251,7 +251,10 @@ fn check_resource(findings: &mut Findings, text: &str) {
     }
     let Some(name) = rest.strip_prefix("secret:").filter(|_| service == "secretsmanager") else { return };
     let wildcard = name.find(['*', '?', '$']);
-    if wildcard.is_none() && !has_suffix(name) {
+    if wildcard.is_none() && name.ends_with('/') {
+        let message = format!("{text:?} matches no secret. Add * to match every secret in the folder.");
+        findings.add(Error, "SECRET_WITHOUT_SUFFIX", message);
+    } else if wildcard.is_none() && !has_suffix(name) {
         let message = format!(
             "A secret's ARN ends with a hyphen and six characters, so {text:?} matches no secret. End it with {SUFFIX}."
         );
