@@ -20,6 +20,7 @@ pub mod identity;
 pub mod ids;
 pub mod key_spec;
 pub mod limits;
+pub mod mfa_code;
 pub mod month;
 pub mod names;
 pub mod pem;

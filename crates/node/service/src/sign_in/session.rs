@@ -8,6 +8,7 @@ use api::console::CreateConsoleLinkInput;
 use api::{Value, responses};
 use consensus::Published;
 use state::{Applied, Command, EndSession, Parent, State};
+use types::mfa_code::TypedMfaCode;
 use types::{AccessKeyId, AccountId, ApiError, ErrorCode, Namespace, Plaintext, Principal, Timestamp, UserName};
 
 use crate::pipeline::audit::OpenRecord;
@@ -376,9 +377,10 @@ impl<R: Replicated> Pipeline<R> {
         if typed.is_empty() {
             return Err(ApiError::new(ErrorCode::MissingParameter, NEEDS_CODE));
         }
-        let digits = str::from_utf8(typed.expose_secret()).ok().filter(|digits| digits.len() == 6);
-        let code = digits
-            .and_then(|digits| digits.parse().ok())
+        let code = str::from_utf8(typed.expose_secret())
+            .ok()
+            .and_then(TypedMfaCode::parse)
+            .map(TypedMfaCode::number)
             .ok_or_else(|| ApiError::new(ErrorCode::InvalidAuthenticationCode, NEEDS_CODE))?;
         let Principal::User(user) = &ctx.principal else {
             return Err(unauthenticated_error("Only IAM users have MFA devices."));

@@ -20,6 +20,7 @@ use client::sessions::{
 use qrcodegen::{QrCode, QrCodeEcc};
 use serde_json::{Value, json};
 use types::ErrorCode;
+use types::mfa_code::TypedMfaCode;
 
 use self::args::{KeyArgs, MfaCommand, OidcProviderCommand, RevokeArgs, StsCommand};
 use super::json::Json;
@@ -223,7 +224,8 @@ async fn enable_or_delete(
 /// Prompts for an MFA code.
 pub(crate) fn prompt_mfa_code(prompt: &str) -> anyhow::Result<String> {
     let typed = prompt::line(prompt)?.context("no MFA code on stdin")?;
-    Ok(typed.trim().to_owned())
+    // The node rejects anything else with its own error.
+    Ok(TypedMfaCode::parse(&typed).map_or_else(|| typed.trim().to_owned(), TypedMfaCode::digits))
 }
 
 fn prompt_two_codes() -> anyhow::Result<(String, String)> {
