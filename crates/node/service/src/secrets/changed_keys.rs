@@ -6,7 +6,7 @@
 use api::console::ListSecretFieldsInput;
 use api::{Operation, Output, responses};
 use diff::KeyChanges;
-use state::{Secret, Version};
+use state::{Current, CurrentPeriod, Secret, Version};
 use types::{ApiError, VersionId};
 
 use super::validate::GetSecretValueRequest;
@@ -21,13 +21,14 @@ use crate::pipeline::resource_id::SecretTarget;
 use crate::pipeline::{Call, Read, RequestContext};
 use crate::service::Service;
 
-/// The number of versions that are compared with their predecessors.
+/// The number of versions that are compared with those that they replaced.
 const MAX_VERSIONS: usize = 10;
 /// The number of added, of changed and of removed keys that are named for one version.
 const MAX_KEYS: usize = 8;
 
 impl Service {
-    /// Returns what the newest `Versions` changed. Omits a version unless the caller can read it and its predecessor.
+    /// Returns what the newest `Versions` changed. Omits a version unless the caller can read it and the one that it
+    /// replaced.
     ///
     /// # Errors
     /// The errors of ListSecretFields.
@@ -66,20 +67,39 @@ use_case! {
 impl Read for ListChangedKeys {
     async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<ChangedKeys, ApiError> {
         let secret = ctx.live_secret(&request.secret)?;
-        let versions = secret.versions.iter().rev().map(|entry| &entry.version);
+        let versions = secret.versions.iter().rev().map(|entry| &*entry.version);
+        let versions: Vec<_> = versions.filter(|version| version.value.is_some()).collect();
+        let timeline = secret.timeline();
         let mut changes = Vec::new();
-        let mut newer = None;
-        for version in versions.filter(|version| version.value.is_some()).take(MAX_VERSIONS + 1) {
-            let value = readable_value(&request.secret, secret, version, ctx);
-            if let (Some(before), Some((id, after))) = (&value, newer) {
-                changes.push(VersionChange::new(id, before, &after));
+        for (position, &version) in versions.iter().enumerate().take(MAX_VERSIONS) {
+            let replaced = match replaced_part(&timeline, version) {
+                Some(part) => versions.iter().find(|other| other.part == part),
+                None => versions.get(position + 1),
+            };
+            let read = |version| readable_value(&request.secret, secret, version, ctx);
+            if let Some(before) = replaced.copied().and_then(read)
+                && let Some(after) = read(version)
+            {
+                changes.push(VersionChange::new(version.id.clone(), &before, &after));
             }
-            newer = value.map(|value| (version.id.clone(), value));
             ctx.work.yield_if_needed().await?;
             // The budget counts policy evaluation, but not the comparison.
             tokio::task::yield_now().await;
         }
         Ok(ChangedKeys(changes))
+    }
+}
+
+/// Returns the version that was current until `version` first was or, if it never has been, when it was created. Returns
+/// `None` if the timeline does not say.
+fn replaced_part(timeline: &[CurrentPeriod], version: &Version) -> Option<u64> {
+    let at_creation = timeline.iter().rposition(|period| period.start <= version.created)?;
+    let own = timeline.iter().position(|period| period.current == Current::Version(version.part));
+    let last = own.map_or(Some(at_creation), |own| own.checked_sub(1))?;
+    let periods = timeline.get(at_creation.min(last)..=last)?;
+    match periods.last()?.current {
+        Current::Version(part) if periods.iter().all(|period| period.current != Current::Unknown) => Some(part),
+        _ => None,
     }
 }
 
