@@ -5,7 +5,7 @@
 use std::sync::atomic::Ordering;
 
 use api::{Operation, Slot};
-use service::{Action, Permission, Request, Resource};
+use service::{Action, Parameter, Permission, Request, Resource};
 
 use crate::request::Visit;
 
@@ -31,6 +31,12 @@ impl Visit<'_> {
     /// Like [`Self::can`], for an IAM identity, a policy, an MFA device, an alarm or a topic.
     pub(crate) fn can_on_arn(&self, action: Action, arn: &str) -> bool {
         self.is_allowed(self.permissions.check(action, Resource::Arn(arn)))
+    }
+
+    /// Returns why a request for `action` on `resource` that has `parameter` would be denied, if it would be.
+    pub(crate) fn denial(&self, action: Action, resource: Resource<'_>, parameter: Parameter<'_>) -> Option<String> {
+        let is_allowed = self.is_allowed(self.permissions.check_with(action, resource, parameter));
+        (!is_allowed).then(|| self.permissions.denial(action, resource, parameter).message.into_owned())
     }
 
     /// Returns whether the page of the secret with this name or ARN offers the user anything.

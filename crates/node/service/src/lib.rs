@@ -78,6 +78,7 @@ pub use audit::{Outcome as AuditOutcome, READ_SEARCHES, caller_attribute_key, ca
 pub use cloudtrail::verify::{NodeTrail, TrailAnchorsOutput, VerifyTrailOutput};
 pub use cloudwatch::{MailServer, MailTls, Monitoring, MonitoringSettings, NotifySettings, REPLACE_PASSWORD};
 pub use consensus::Role;
+pub use iam::access::AccessChange;
 pub use iam::policy_lint::{FindingKind, PolicyFinding, PolicyKind, policy_findings};
 pub use iam::user_search::UserSearch;
 pub use key_service::ProviderKind;
@@ -85,7 +86,7 @@ pub use kms::shredding::{KeyLifecycle, KeyRemains, ShredStatus};
 pub use operations::{Admission, Request, UseCases, action_of, admission_of};
 pub use pipeline::audit::rotation_event::{RotationEvent, RotationEventKind};
 pub use pipeline::audit::{Record, Recorder, Rejected, RequestMetrics, RequestOutcome, Totals, TracingRecorder};
-pub use pipeline::authorize::capability::Resource;
+pub use pipeline::authorize::capability::{Parameter, Resource};
 pub use pipeline::authorize::discovery::AllowedNames;
 pub use pipeline::authorize::{Action, Decision, Effect};
 pub use pipeline::caller::{CallSignature, Caller, Credential, ServiceResponse, SignatureCheck};

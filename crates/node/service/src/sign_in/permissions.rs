@@ -8,12 +8,12 @@ use std::sync::{Arc, OnceLock};
 
 use consensus::Published;
 use state::{BuiltInPolicy, Owner};
-use types::{ApiError, ErrorCode, Namespace, Principal, SecretArn, Steps, limits};
+use types::{ApiError, ErrorCode, KeyId, Namespace, Principal, SecretArn, StagingLabel, Steps, UniqueId, limits};
 
 use crate::pipeline::authenticate::Authenticated;
 use crate::pipeline::authenticate::session::{Claims, Purpose, Session};
 use crate::pipeline::authorize::Action;
-use crate::pipeline::authorize::capability::{Resource, is_capable};
+use crate::pipeline::authorize::capability::{self, Parameter, Resource, is_capable};
 use crate::pipeline::authorize::discovery::{AllowedNames, allowed_names, may_search};
 use crate::pipeline::budget::RequestBudget;
 use crate::pipeline::caller::Caller;
@@ -77,7 +77,17 @@ impl Service {
 impl Permissions {
     /// Predicts whether the session could perform `action` on `resource`.
     pub fn check(&self, action: Action, resource: Resource<'_>) -> Permission {
-        self.predict(|ctx| is_capable(ctx, action, resource))
+        self.check_with(action, resource, Parameter::Any)
+    }
+
+    /// Like [`Self::check`], for a request that has `parameter`.
+    pub fn check_with(&self, action: Action, resource: Resource<'_>, parameter: Parameter<'_>) -> Permission {
+        self.predict(|ctx| is_capable(ctx, action, resource, parameter))
+    }
+
+    /// Returns the reason for a request that [`Self::check_with`] does not allow.
+    pub fn denial(&self, action: Action, resource: Resource<'_>, parameter: Parameter<'_>) -> ApiError {
+        capability::denial(&self.context(&self.session), action, resource, parameter)
     }
 
     /// Predicts whether the session could search the secrets that it may describe.
@@ -126,6 +136,20 @@ impl Permissions {
             ("cloudwatch", Some(("alarm", name))) => state.monitoring().alarm(&home, name).is_some(),
             _ => false,
         }
+    }
+
+    /// Returns whether `id` is the unique ID of no user or role.
+    pub fn is_deleted_principal(&self, id: &UniqueId) -> bool {
+        self.published.state.user(id).is_none() && self.published.state.role(id).is_none()
+    }
+
+    /// Returns the KMS key that encrypts a version of the secret `arn`, by default the current one. Use it only for a
+    /// user who may describe the secret.
+    pub fn key_of_version(&self, arn: &str, version: Option<&str>) -> Option<KeyId> {
+        let secret = self.published.state.secret_by_arn(&SecretArn::from_stored(arn))?;
+        let id = version.or_else(|| Some(secret.version_with_label(&StagingLabel::Current)?.as_str()))?;
+        let entry = secret.versions.iter().find(|entry| entry.version.id.as_str() == id)?;
+        Some(entry.version.value.as_ref()?.key)
     }
 
     /// Describes the version in effect of the built-in policy `arn`, which is public. ListPolicies omits it, as in AWS.

@@ -290,6 +290,18 @@ impl Procedure for RevokeSelected {
     }
 }
 
+/// Parses the identity and paths of a grant, and authorizes the caller as if it changed nothing.
+pub(super) fn authorize_review(
+    name: String,
+    paths: Vec<String>,
+    ctx: &RequestContext<'_>,
+) -> Result<(Identity, BTreeSet<SecretPath>), ApiError> {
+    let mut edit = Edit::start(Some(name), Some(paths), ctx)?;
+    let drafts = Draft::load_all(&edit.identity, ctx)?;
+    edit.plan_saving(drafts, ctx)?;
+    Ok((edit.identity, edit.paths))
+}
+
 /// The progress of a grant or revocation.
 struct Edit {
     identity: Identity,

@@ -11,6 +11,7 @@ mod listing;
 mod path;
 mod principals;
 mod reach;
+mod recheck;
 mod remedies;
 mod removal;
 pub(crate) mod repetition;
@@ -20,3 +21,4 @@ mod survey;
 
 pub(crate) use listing::{ListAccessGrants, ListPathAccess};
 pub(crate) use principals::ListAllowedPrincipals;
+pub use recheck::AccessChange;

@@ -1,16 +1,16 @@
 //! Predicts whether the caller could perform an action, so that a user interface can omit what would be denied.
 //!
-//! A prediction grants nothing. It is optimistic: a condition on a request parameter counts as satisfied, and so does
-//! a decision that exceeds the step budget.
+//! A prediction grants nothing. It is optimistic: a condition on a request parameter counts as satisfied unless the
+//! query names that [`Parameter`], and so does a decision that exceeds the step budget.
 
 use policy::{Effect, Keys, Layers, Resources};
-use types::{AccountId, ErrorCode, Principal};
+use types::{AccountId, ApiError, ErrorCode, Principal, StagingLabel};
 
 use super::explain::required_key_uses;
 use super::questions::optional;
 use super::{
-    Action, KeyObject, Object, RoleObject, SecretObject, Target, condition_keys, cross_account, decide, layers,
-    may_use_key, named, resource_layer, sessions, subject,
+    Action, Conditions, KeyObject, Object, RoleObject, SecretObject, Target, access_denied_error, condition_keys,
+    cross_account, decide, layers, may_use_key, named, resource_layer, sessions, subject,
 };
 use crate::pipeline::RequestContext;
 use crate::pipeline::resource_id::{KeyTarget, SecretTarget, secret_target};
@@ -19,6 +19,9 @@ use crate::pipeline::resource_id::{KeyTarget, SecretTarget, secret_target};
 const MAX_PATTERNS: usize = 64;
 /// Cost of deriving an example ARN from a resource pattern.
 const STEPS_PER_PATTERN: u64 = 256;
+/// Maximum number of values that are tried for a parameter of the user's choice.
+const MAX_EXAMPLES: usize = 16;
+const VERSION_STAGE: &str = "secretsmanager:VersionStage";
 /// Prefixes of the condition keys that depend on a request's parameters, in lowercase.
 const REQUEST_KEYS: [&str; 8] =
     ["aws:requesttag/", "aws:tagkeys", "secretsmanager:", "kms:", "iam:", "sts:", "sns:", "conclave:"];
@@ -36,31 +39,115 @@ pub enum Resource<'a> {
     Arn(&'a str),
 }
 
-/// Returns whether some request for `action` on `resource` would be authorized.
-pub(crate) fn is_capable(ctx: &RequestContext<'_>, action: Action, resource: Resource<'_>) -> bool {
-    let probe = match resource {
-        Resource::Any => return is_capable_anywhere(ctx, action),
-        Resource::Secret(id) => secret_target(Some(id.to_owned()), &ctx.namespace).map(Probe::Secret),
-        Resource::Key(id) => KeyTarget::parse(id.to_owned(), &ctx.namespace).map(Probe::Key),
-        Resource::Arn(arn) if action == Action::AssumeRole => Ok(Probe::Role(arn)),
-        Resource::Arn(arn) => Ok(Probe::Named(arn)),
-    };
-    let Ok(probe) = probe else { return false };
+/// What is known about the parameters of a request on a secret.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Parameter<'a> {
+    /// Nothing.
+    Any,
+    /// It has a tag of the user's choice, other than the expiry tag.
+    AnyTag,
+    /// It has a tag with this key.
+    Tag(&'a str),
+    /// It names a KMS key of the user's choice.
+    AnyKey,
+    /// It names the label AWSCURRENT.
+    CurrentLabel,
+    /// It names a version by this ID, and no label.
+    Version(&'a str),
+}
+
+impl Parameter<'_> {
+    const fn condition_key(self) -> Option<&'static str> {
+        match self {
+            Self::Any => None,
+            Self::AnyTag | Self::Tag(_) => Some("aws:TagKeys"),
+            Self::AnyKey => Some("secretsmanager:KmsKeyId"),
+            Self::CurrentLabel => Some(VERSION_STAGE),
+            Self::Version(_) => Some("secretsmanager:VersionId"),
+        }
+    }
+}
+
+/// Returns whether some request for `action` on `resource` that has `parameter` would be authorized.
+pub(crate) fn is_capable(
+    ctx: &RequestContext<'_>,
+    action: Action,
+    resource: Resource<'_>,
+    parameter: Parameter<'_>,
+) -> bool {
+    if resource == Resource::Any {
+        return is_capable_anywhere(ctx, action, parameter);
+    }
+    let Ok(probe) = Probe::parse(ctx, action, resource) else { return false };
     let owners = ctx.cross_account(action, &probe);
     let ctx = owners.as_ref().unwrap_or(ctx);
     let object = probe.object(ctx);
-    is_possible(ctx, action, &object, is_request_key)
-        && required_key_uses(ctx, action, &object).into_iter().all(|used| {
-            ctx.work.steps.is_exhausted()
-                || optional(ctx, || may_use_key(ctx, used.action, used.key, || used.context)).is_ok()
-        })
+    is_possible(ctx, action, &object, is_request_key, parameter) && denied_key_use(ctx, action, &object).is_none()
+}
+
+/// Returns the reason for a request that [`is_capable`] rejects. It reveals no more than the request's own error would.
+pub(crate) fn denial(
+    ctx: &RequestContext<'_>,
+    action: Action,
+    resource: Resource<'_>,
+    parameter: Parameter<'_>,
+) -> ApiError {
+    let given = match resource {
+        Resource::Any => None,
+        Resource::Secret(id) | Resource::Key(id) | Resource::Arn(id) => Some(id),
+    };
+    if let Some(key) = parameter.condition_key()
+        && is_capable(ctx, action, resource, Parameter::Any)
+    {
+        return access_denied_error(ctx, action, given, &format!("because of a policy's condition on {key}"));
+    }
+    let probe = match Probe::parse(ctx, action, resource) {
+        Ok(probe) => probe,
+        Err(error) => return error,
+    };
+    let owners = ctx.cross_account(action, &probe);
+    let ctx = owners.as_ref().unwrap_or(ctx);
+    let object = probe.object(ctx);
+    if is_possible(ctx, action, &object, is_request_key, Parameter::Any)
+        && let Some(needed) = denied_key_use(ctx, action, &object)
+    {
+        let reason = format!("because it needs {} on the secret's KMS key", needed.name());
+        return access_denied_error(ctx, action, given, &reason);
+    }
+    match decide(ctx, action, &object, given, &|_| ()) {
+        Err(denied) if denied.error.code == ErrorCode::AccessDenied => denied.error,
+        _ => access_denied_error(ctx, action, given, ""),
+    }
+}
+
+/// Returns a KMS action that the request needs, and that the caller may not perform.
+fn denied_key_use(ctx: &RequestContext<'_>, action: Action, object: &Object<'_>) -> Option<Action> {
+    required_key_uses(ctx, action, object).into_iter().find_map(|used| {
+        let needed = used.action;
+        let is_denied = !ctx.work.steps.is_exhausted()
+            && optional(ctx, || may_use_key(ctx, needed, used.key, || used.context)).is_err();
+        is_denied.then_some(needed)
+    })
 }
 
 enum Probe<'a> {
+    Any,
     Secret(SecretTarget),
     Key(KeyTarget),
     Role(&'a str),
     Named(&'a str),
+}
+
+impl<'a> Probe<'a> {
+    fn parse(ctx: &RequestContext<'_>, action: Action, resource: Resource<'a>) -> Result<Self, ApiError> {
+        match resource {
+            Resource::Any => Ok(Self::Any),
+            Resource::Secret(id) => secret_target(Some(id.to_owned()), &ctx.namespace).map(Self::Secret),
+            Resource::Key(id) => KeyTarget::parse(id.to_owned(), &ctx.namespace).map(Self::Key),
+            Resource::Arn(arn) if action == Action::AssumeRole => Ok(Self::Role(arn)),
+            Resource::Arn(arn) => Ok(Self::Named(arn)),
+        }
+    }
 }
 
 impl Target for Probe<'_> {
@@ -70,6 +157,7 @@ impl Target for Probe<'_> {
 
     fn object<'v>(&'v self, ctx: &'v RequestContext<'_>) -> Object<'v> {
         match self {
+            Self::Any => Object::Any,
             Self::Secret(target) => Object::Secret(SecretObject::of(target, ctx)),
             Self::Key(target) => Object::Key(KeyObject::of(target, ctx)),
             Self::Role(arn) => Object::Role(RoleObject::of(arn, ctx)),
@@ -89,28 +177,33 @@ impl Target for Probe<'_> {
         match self {
             Self::Secret(target) => target.owner(),
             Self::Key(target) => Some(target.account),
-            Self::Role(_) | Self::Named(_) => None,
+            Self::Any | Self::Role(_) | Self::Named(_) => None,
         }
     }
 }
 
-fn is_capable_anywhere(ctx: &RequestContext<'_>, action: Action) -> bool {
+fn is_capable_anywhere(ctx: &RequestContext<'_>, action: Action, parameter: Parameter<'_>) -> bool {
     if action == Action::DescribeAlarms {
         // The pages list alarms, for which a permission on some of them is not enough.
         let all = Object::Named { arn: state::Alarm::arn_of(&ctx.namespace, "*").into(), tags: &[] };
-        return is_possible(ctx, action, &all, is_request_key);
+        return is_possible(ctx, action, &all, is_request_key, parameter);
     }
     if !has_resource(action) {
-        return is_possible(ctx, action, &Object::Any, is_request_key);
+        return is_possible(ctx, action, &Object::Any, is_request_key, parameter);
     }
-    is_possible(ctx, action, &Object::Any, is_request_or_tag_key)
+    is_possible(ctx, action, &Object::Any, is_request_or_tag_key, parameter)
         || !ctx.work.steps.is_exhausted()
-            && example_arns(ctx, action).into_iter().any(|arn| is_capable_on_example(ctx, action, arn))
+            && example_arns(ctx, action).into_iter().any(|arn| is_capable_on_example(ctx, action, arn, parameter))
 }
 
 /// Returns whether the action could be allowed on a hypothetical resource, which may have any tags.
-pub(super) fn is_capable_on_example(ctx: &RequestContext<'_>, action: Action, arn: String) -> bool {
-    is_possible(ctx, action, &Object::Named { arn: arn.into(), tags: &[] }, is_request_or_tag_key)
+pub(super) fn is_capable_on_example(
+    ctx: &RequestContext<'_>,
+    action: Action,
+    arn: String,
+    parameter: Parameter<'_>,
+) -> bool {
+    is_possible(ctx, action, &Object::Named { arn: arn.into(), tags: &[] }, is_request_or_tag_key, parameter)
 }
 
 /// Returns whether a statement on a specific ARN can allow the action.
@@ -175,13 +268,62 @@ fn is_request_or_tag_key(key: &str) -> bool {
     is_request_key(key) || key.to_ascii_lowercase().contains(":resourcetag/")
 }
 
-/// Returns whether the action is allowed for some values of the absent condition keys that `is_open` accepts.
-fn is_possible(ctx: &RequestContext<'_>, action: Action, object: &Object<'_>, is_open: fn(&str) -> bool) -> bool {
+/// Returns whether the action is allowed with `parameter`, for some values of the other keys that `is_open` accepts.
+fn is_possible(
+    ctx: &RequestContext<'_>,
+    action: Action,
+    object: &Object<'_>,
+    is_open: fn(&str) -> bool,
+    parameter: Parameter<'_>,
+) -> bool {
+    let Some(key) = parameter.condition_key() else { return is_possible_with(ctx, action, object, &is_open, None) };
+    let lacks_label = matches!(parameter, Parameter::Version(_));
+    let is_open = |key: &str| is_open(key) && !(lacks_label && key.eq_ignore_ascii_case(VERSION_STAGE));
+    let is_allowed = |value: &str| is_possible_with(ctx, action, object, &is_open, Some((key, value)));
+    match parameter {
+        Parameter::Tag(value) | Parameter::Version(value) => is_allowed(value),
+        Parameter::CurrentLabel => is_allowed(StagingLabel::Current.as_str()),
+        Parameter::Any | Parameter::AnyTag | Parameter::AnyKey => {
+            is_allowed("example") || named_values(ctx, object, key).iter().any(|value| is_allowed(value))
+        }
+    }
+}
+
+/// Returns the values, other than the expiry tag, with which the applicable policies compare the condition key `key`.
+fn named_values(ctx: &RequestContext<'_>, object: &Object<'_>, key: &str) -> Vec<String> {
+    let policies = ctx.state().principal_policies(&ctx.principal).unwrap_or_default();
+    let of_session = ctx.session.as_ref().and_then(|session| session.policies(ctx.state())).unwrap_or_default();
+    let resource = resource_layer(ctx, object);
+    let identity = named(&policies.identity);
+    let session = named(&of_session);
+    let layers = layers(&identity, &policies, resource.as_ref());
+    let others = layers.boundary.into_iter().chain(layers.resource.and_then(|resource| resource.policy));
+    let applicable = identity.iter().chain(&session).copied().chain(others);
+    let conditions = applicable.flat_map(|named| named.policy.statements()).flat_map(|statement| &statement.conditions);
+    let conditions = conditions.inspect(|_| ctx.work.steps.take(1));
+    let values = conditions.filter(|condition| condition.key.eq_ignore_ascii_case(key)).flat_map(|it| &it.values);
+    values.filter(|value| value.as_str() != expiry::TAG).take(MAX_EXAMPLES).cloned().collect()
+}
+
+/// Returns whether the action is allowed with the `given` condition key, for some values of the absent ones that
+/// `is_open` accepts.
+fn is_possible_with(
+    ctx: &RequestContext<'_>,
+    action: Action,
+    object: &Object<'_>,
+    is_open: &dyn Fn(&str) -> bool,
+    given: Option<(&'static str, &str)>,
+) -> bool {
+    let set_given = |keys: &mut Conditions<'_, '_>| {
+        if let Some((key, value)) = given {
+            keys.set(key, value.to_owned());
+        }
+    };
     if ctx.work.steps.is_exhausted() {
         return cross_account::denied(ctx, action, object, None).is_none()
             && sessions::check_session_restrictions(ctx, action).is_ok();
     }
-    let Err(denied) = decide(ctx, action, object, None, &|_| ()) else { return true };
+    let Err(denied) = decide(ctx, action, object, None, &set_given) else { return true };
     if denied.decision.layer == policy::Layer::Guardrail || sessions::check_session_restrictions(ctx, action).is_err() {
         return false;
     }
@@ -199,8 +341,9 @@ fn is_possible(ctx: &RequestContext<'_>, action: Action, object: &Object<'_>, is
     if !layers.uses_context() {
         return false;
     }
-    let context = condition_keys::of(ctx, object);
-    let keys = Keys { context: &context, is_open: &is_open };
+    let mut context = condition_keys::of(ctx, object);
+    condition_keys::add(&mut context, set_given);
+    let keys = Keys { context: &context, is_open };
     policy::access(&ctx.work.steps, &subject, (action.name(), object.arn()), keys, &layers) != Ok(None)
 }
 

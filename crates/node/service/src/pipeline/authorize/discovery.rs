@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use policy::Policy;
 use types::{ApiError, Principal};
 
-use super::capability::is_capable_on_example;
+use super::capability::{Parameter, is_capable_on_example};
 use super::name_ranges::{NameRange, NameSet};
 use super::shared_secrets::shared_names;
 use super::{Action, Object, condition_keys, decide};
@@ -95,7 +95,12 @@ pub(crate) fn allowed_names(ctx: &RequestContext<'_>) -> Vec<AllowedNames> {
         let patterns = policies.map_while(|loaded| allowed_resources(ctx, &loaded.policy, action).ok()).flatten();
         for resource in patterns.take(MAX_PATTERNS) {
             let Some(pattern) = name_pattern(&resource) else { continue };
-            if is_capable_on_example(ctx, action, format!("{parent}{}", resource.replace(['*', '?'], "x"))) {
+            if is_capable_on_example(
+                ctx,
+                action,
+                format!("{parent}{}", resource.replace(['*', '?'], "x")),
+                Parameter::Any,
+            ) {
                 found.insert(pattern.to_owned(), action == Action::DescribeSecret);
             }
         }
