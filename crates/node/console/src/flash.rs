@@ -18,9 +18,11 @@ const FLASH_MESSAGES: &[(&str, &str)] = &[
     // Lists of secrets and keys
     ("scheduled", "Deletion scheduled. You can cancel it during the waiting period."),
     ("restored", "Deletion cancelled."),
+    ("copied", "Copied."),
     ("key-kept", "Deletion cancelled. The key is still disabled: enable it to use it again."),
     // A single secret
     ("version", "New version saved. It is now current."),
+    ("unchanged", "Someone else has changed the secret, and their version is still current. Nothing was saved."),
     ("rolled-back", "Rolled back."),
     // Setup
     ("stored", "Secret stored."),
@@ -32,6 +34,10 @@ const FLASH_MESSAGES: &[(&str, &str)] = &[
     ("rotator-deleted", "Rotator deleted."),
     // Access
     ("granted", "Access granted."),
+    (
+        "granted-with-warnings",
+        "Access granted, with too many warnings to show. Grant fewer paths at a time to see them.",
+    ),
     ("revoked", "Grant revoked."),
     // Operations
     ("leader-changed", "Leadership transferred."),

@@ -47,6 +47,7 @@ async function secondEditorSeesBothTexts(first, second, { name, url, button, fie
   assert.equal(await editorOf(second).inputValue(), policy("mine", fields), name);
   assert.equal(await storedText(first, url), policy("theirs", fields), name);
   if (name === "trust") await shots(second, "policy-conflict");
+  await second.checkbox("Discard their change, and save my version").check();
   await second.send(button);
   assert.equal(await storedText(first, url), policy("mine", fields), name);
 }

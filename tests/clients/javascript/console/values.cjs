@@ -81,10 +81,10 @@ async function editing() {
   await pages[0].send("Save");
   await pages[1].send("Save");
   await pages[1].sees("The secret was changed while you were editing it: version 2 by root.");
-  assert.match(await pages[1].textbox("New value").inputValue(), /of browser 1/);
-  assert.match(await pages[1].textbox("Current value").inputValue(), /of browser 0/);
+  assert.deepEqual(await pages[1].locator("fieldset pre").allTextContents(), ['"of browser 0"', '"of browser 1"']);
   assert.equal(await versionsOf("edited"), 2);
   assert.equal(await valueOf("edited"), '{"z": 1.10,\n"a": "of browser 0"}');
+  await pages[1].radio("Use mine").check();
   await pages[1].send("Review changes");
   await pages[1].send("Save");
   assert.match(await valueOf("edited"), /of browser 1/);

@@ -1,17 +1,21 @@
 //! The policy editor, which every kind of policy shares.
 //!
 //! The form carries the digest of the document that editing started from, and the service saves the draft only if that
-//! document is still the stored one. Lint warnings stop a save until the user has accepted them, and an edit that
-//! can remove access until the user has confirmed it.
+//! document is still the stored one. Otherwise the two edits are merged by statement or, if they overlap, the user must
+//! choose to replace the other. Lint warnings stop a save until the user has accepted them, and an edit that can remove
+//! access until the user has confirmed it.
 
 mod examples;
 pub(crate) mod restrictions;
+mod statements;
+
+use std::borrow::Cow;
 
 use api::RequestInput;
 use askama::Template;
 use askama::filters::HtmlSafe;
 use service::{FindingKind, PolicyDigest, PolicyFinding, PolicyKind, policy_findings};
-use types::{ApiError, ErrorCode};
+use types::{ApiError, ErrorCode, UniqueId};
 
 use crate::confirmation::Confirmation;
 use crate::request::Visit;
@@ -21,22 +25,29 @@ use restrictions::restrictions;
 
 const HAS_WARNINGS: &str =
     "The policy has warnings, and nothing was saved. Fix them, or select “Save despite these warnings”.";
+const MERGED: &str =
+    "Someone else has saved this policy. Your changes were merged with theirs. Check the result, and save again.";
+const PRUNED: &str = "Deleted users and roles are left out of the Allow statements, where they matched nobody.";
 
 /// The state of an editor, rendered by the `editor` macro in `policy_editor.html`.
 pub(crate) struct Draft<'a> {
     /// The type of policy: `trust`, `key`, `resource`, `inline` or `managed`.
     pub(crate) id: &'a str,
-    pub(crate) text: &'a str,
+    pub(crate) text: Cow<'a, str>,
     /// The digest of the document that editing started from.
     pub(crate) base: String,
-    /// The stored document, if the save was rejected and it has changed. Empty if it was deleted.
+    /// That document, as the editor showed it.
+    pub(crate) original: Cow<'a, str>,
+    /// The stored document, if it has changed in a way that cannot be merged. Empty if it was deleted.
     pub(crate) conflict: Option<&'a str>,
+    /// How `text` differs from what the user expects to see.
+    pub(crate) notice: Option<&'static str>,
     visit: &'a Visit<'a>,
 }
 
 impl Draft<'_> {
     pub(crate) fn findings(&self) -> Findings {
-        Findings::new(self.visit, self.id, self.text)
+        Findings::new(self.visit, self.id, &self.text)
     }
 
     pub(crate) fn examples(&self) -> Vec<Example> {
@@ -97,21 +108,56 @@ impl Findings {
 impl Visit<'_> {
     /// Returns the state of editor `id`: the submitted text if its form was posted, otherwise the stored document.
     pub(crate) fn draft<'a>(&'a self, id: &'a str, stored: &'a Doc) -> Draft<'a> {
-        let (stored, base) = (stored.text(), digest(stored.text()));
+        let stored = stored.text();
+        let original = self.editable(id, stored);
+        let notice = (original != stored).then_some(PRUNED);
+        let fresh =
+            Draft { id, text: original.clone(), base: digest(stored), original, conflict: None, notice, visit: self };
         if self.form.get("editor") != id {
-            return Draft { id, text: stored, base, conflict: None, visit: self };
+            return fresh;
         }
+        let text = self.form.get("policy");
+        let base = self.form.get("base");
+        let original = self.form.get("original");
         let is_rejected = self.failure.as_ref().is_some_and(|error| error.code == ErrorCode::PreconditionNotMet);
-        // The base advances only once the user has been shown the other version.
-        let conflict = (is_rejected && base != self.form.get("base")).then_some(stored);
-        let base = if conflict.is_some() { base } else { self.form.get("base").to_owned() };
-        Draft { id, text: self.form.get("policy"), base, conflict, visit: self }
+        if !is_rejected || fresh.base == base {
+            return Draft {
+                text: text.into(),
+                base: base.to_owned(),
+                original: original.into(),
+                notice: None,
+                ..fresh
+            };
+        }
+        match statements::merge(original, text, &fresh.original) {
+            Some(merged) => Draft { text: merged.into(), notice: Some(MERGED), ..fresh },
+            // The form submits the new base only if the user chooses to replace that version.
+            None => Draft { text: text.into(), original: "".into(), conflict: Some(stored), notice: None, ..fresh },
+        }
+    }
+
+    /// Returns a stored policy without the deleted principals that would prevent saving it.
+    fn editable<'s>(&self, id: &str, stored: &'s str) -> Cow<'s, str> {
+        let is_deleted =
+            |text: &str| UniqueId::parse(text).is_some_and(|id| self.permissions.is_deleted_principal(&id));
+        // Only a secret can be without a policy.
+        let pruned =
+            statements::without_deleted(stored, is_deleted).filter(|text| !text.is_empty() || id == "resource");
+        pruned.map_or(Cow::Borrowed(stored), Cow::Owned)
     }
 
     /// Returns the state of an editor for a policy that does not exist yet.
     pub(crate) fn new_draft<'a>(&'a self, id: &'a str, initial: &'a str) -> Draft<'a> {
         let text = if self.is_post() { self.form.get("policy") } else { initial };
-        Draft { id, text, base: digest(""), conflict: None, visit: self }
+        Draft {
+            id,
+            text: text.into(),
+            base: digest(""),
+            original: "".into(),
+            conflict: None,
+            notice: None,
+            visit: self,
+        }
     }
 
     /// Fails if the draft in editor `id` has warnings that the user has not accepted.
@@ -139,9 +185,9 @@ impl Visit<'_> {
         if PolicyDigest::of(stored.text()) != base {
             return Ok(None);
         }
-        let changes = restrictions(stored.text(), draft);
+        let changes = restrictions(&self.editable(self.form.get("editor"), stored.text()), draft);
         Ok((!changes.is_empty()).then(|| {
-            let fields = ["editor", "base", "policy", "policy_name", "accept_warnings"];
+            let fields = ["editor", "base", "original", "policy", "policy_name", "accept_warnings"];
             confirmation.items("Changes that can remove access", changes).keep(self, &fields).return_to_form()
         }))
     }

@@ -11,7 +11,7 @@ use axum::response::{IntoResponse, Redirect, Response};
 use service::Action;
 use types::{ApiError, Principal};
 
-use super::mfa::user_name;
+use super::mfa::{check_device_row, user_name};
 use super::role_switch::{switch_back, switch_role};
 use crate::confirmation::Confirmation;
 use crate::pages::iam::new_key::show_new_key;
@@ -121,9 +121,10 @@ async fn remove_device(visit: &Visit<'_>) -> Result<Response, ApiError> {
         let effect = "Its codes stop working immediately, and console sessions that used it are signed out.";
         return Confirmation::new(format!("Remove MFA device {name}?"), effect, "Remove device")
             .note("Permissions that require MFA are denied until you use another device.")
-            .keep(visit, &["serial"])
+            .keep(visit, &["serial", "enabled"])
             .show(visit);
     }
+    check_device_row(visit, user).await?;
     call!(visit, DeactivateMFADeviceInput { user_name: user, serial_number: serial })?;
     // An unassigned device is harmless, and the next enrolment under its name replaces it.
     if is_still_signed_in(visit) && visit.can_on_arn(Action::DeleteVirtualMFADevice, serial) {

@@ -1,12 +1,15 @@
 //! The MFA prompt, and enrolment of the user's own device. Both upgrade the session and return to the `next` page.
 
-use api::mfa_devices::{CreateVirtualMFADeviceInput, DeleteVirtualMFADeviceInput, EnableMFADeviceInput};
+use api::mfa_devices::{
+    CreateVirtualMFADeviceInput, DeleteVirtualMFADeviceInput, EnableMFADeviceInput, ListMFADevicesInput,
+};
 use askama::Template;
 use axum::response::Response;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use http::StatusCode;
 use service::{Action, Permission};
+use types::mfa_code::TypedMfaCode;
 use types::{ApiError, ErrorCode, Plaintext, Principal};
 
 use crate::layout::{render_page, status_of};
@@ -60,11 +63,11 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let user = user_name(visit)?;
     match visit.action() {
         "verify" => {
-            let cookie = visit.service.step_up(&visit.caller(), &code(visit, "code")).await?;
+            let cookie = visit.service.step_up(&visit.caller(), &visit.form.secret("code")).await?;
             Ok(with_cookie(redirect_to(next(visit), "mfa-verified"), Some(&cookie)))
         }
         "new-mfa" => start_enrolment(visit, user).await,
-        "enable-mfa" => Ok(match visit.service.enrol_mfa_device(&visit.caller(), enable_input(visit, user)).await? {
+        "enable-mfa" => Ok(match visit.service.enrol_mfa_device(&visit.caller(), enable_input(visit, user)?).await? {
             Some(cookie) => with_cookie(redirect_to(next(visit), "mfa-added"), Some(&cookie)),
             None => redirect_to(&mfa_url(next(visit)), "mfa-added"),
         }),
@@ -86,13 +89,25 @@ pub(in crate::pages) fn ask_for_codes(visit: &Visit<'_>) -> Result<Response, Api
 }
 
 /// Builds the request for a submitted enrolment form.
-pub(in crate::pages) fn enable_input(visit: &Visit<'_>, user: &str) -> EnableMFADeviceInput {
-    input!(EnableMFADeviceInput {
+pub(in crate::pages) fn enable_input(visit: &Visit<'_>, user: &str) -> Result<EnableMFADeviceInput, ApiError> {
+    Ok(input!(EnableMFADeviceInput {
         user_name: user,
         serial_number: visit.form.get("serial"),
-        authentication_code1: code(visit, "first"),
-        authentication_code2: code(visit, "second"),
-    })
+        authentication_code1: code(visit, "first")?,
+        authentication_code2: code(visit, "second")?,
+    }))
+}
+
+/// Fails unless the form's device is the one that its row showed. A serial number is only a name, and can be used again.
+pub(in crate::pages) async fn check_device_row(visit: &Visit<'_>, user: &str) -> Result<(), ApiError> {
+    let Some(enabled) = visit.form.non_empty("enabled") else { return Ok(()) };
+    let listed = call!(visit, ListMFADevicesInput { user_name: user })?;
+    let device = listed["MFADevices"].list().iter().find(|it| it["SerialNumber"].text() == visit.form.get("serial"));
+    if device.is_none_or(|device| device["EnableDate"].rfc3339() != enabled) {
+        let message = "The MFA device has been removed or replaced since this page was loaded. Nothing was changed.";
+        return Err(ApiError::new(ErrorCode::PreconditionNotMet, message));
+    }
+    Ok(())
 }
 
 pub(super) fn user_name<'a>(visit: &'a Visit<'_>) -> Result<&'a str, ApiError> {
@@ -102,9 +117,9 @@ pub(super) fn user_name<'a>(visit: &'a Visit<'_>) -> Result<&'a str, ApiError> {
     }
 }
 
-/// Returns a code without the space that authenticator apps show in its middle.
-fn code(visit: &Visit<'_>, field: &str) -> Plaintext {
-    Plaintext::new(visit.form.get(field).bytes().filter(|byte| !byte.is_ascii_whitespace()).collect())
+fn code(visit: &Visit<'_>, field: &str) -> Result<Plaintext, ApiError> {
+    let code = TypedMfaCode::parse(visit.form.get(field)).ok_or_else(|| form_error("Each code has six digits."))?;
+    Ok(Plaintext::new(code.digits().into_bytes()))
 }
 
 fn next<'a>(visit: &'a Visit<'_>) -> &'a str {
@@ -112,7 +127,7 @@ fn next<'a>(visit: &'a Visit<'_>) -> &'a str {
 }
 
 /// Returns whether a redirect to `url` stays on this host.
-fn is_local_path(url: &str) -> bool {
+pub(in crate::pages) fn is_local_path(url: &str) -> bool {
     url.starts_with('/') && !url.starts_with("//") && url.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'\\')
 }
 

@@ -189,13 +189,13 @@ async fn submit_device(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let serial = visit.form.get("serial");
     match visit.action() {
         "new-mfa" => return mfa::start_enrolment(visit, name).await,
-        "enable-mfa" => visit.call(mfa::enable_input(visit, name)).await,
+        "enable-mfa" => visit.call(mfa::enable_input(visit, name)?).await,
         _ if !visit.is_confirmed() => {
             let device = last_segment(serial);
             let effect = "Its codes stop working, and sessions started with it are revoked.";
             return Confirmation::new(format!("Remove the MFA device {device}?"), effect, "Remove device")
                 .note(format!("Without another device, {name} is denied everything that requires MFA."))
-                .keep(visit, &["serial"])
+                .keep(visit, &["serial", "enabled"])
                 .show(visit);
         }
         _ => remove_device(visit, name, serial).await,
@@ -204,6 +204,7 @@ async fn submit_device(visit: &Visit<'_>) -> Result<Response, ApiError> {
 }
 
 pub(super) async fn remove_device(visit: &Visit<'_>, user: &str, serial: &str) -> Result<Doc, ApiError> {
+    mfa::check_device_row(visit, user).await?;
     call!(visit, DeactivateMFADeviceInput { user_name: user, serial_number: serial })?;
     let deleted = call!(visit, DeleteVirtualMFADeviceInput { serial_number: serial });
     deleted.map_err(|error| partial_failure("The device was deactivated, but not deleted", &error))

@@ -22,8 +22,10 @@ pub(super) async fn submit(visit: &Visit<'_>, kind: Kind) -> Result<Response, Ap
         return confirm(visit, kind, name, &preview).await;
     }
     call!(visit, RemoveIdentityInput { identity_name: identity })?;
-    let next = kind.list_or_start_url(visit);
-    if kind == Kind::Group { Ok(redirect_to(&next, "deleted")) } else { exposure::show(visit, &preview, next).await }
+    Ok(match kind {
+        Kind::Group => redirect_to(&kind.list_or_start_url(visit), "deleted"),
+        _ => exposure::redirect(kind, &preview),
+    })
 }
 
 async fn confirm(visit: &Visit<'_>, kind: Kind, name: &str, preview: &Doc) -> Result<Response, ApiError> {

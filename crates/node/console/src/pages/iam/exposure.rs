@@ -1,4 +1,5 @@
-//! The secrets to change after a user or role has been deleted.
+//! The secrets to change after a user or role has been deleted. The URL names it by its unique ID, so the page stays the
+//! same when the name is used again.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,13 +9,15 @@ use access::trail::{Filter, Trail};
 use api::access::{ListExposedSecretsInput, SeenSecretInput};
 use api::audit::{LookupAttributeInput, SearchEventsInput};
 use askama::Template;
-use axum::response::Response;
+use axum::response::{IntoResponse, Redirect, Response};
 use serde_json::Value;
 use service::{Action, UseCases};
-use types::{ApiError, ErrorCode, Timestamp};
+use types::{ApiError, ErrorCode, Timestamp, UniqueId, UserName};
 
+use super::kind::Kind;
+use crate::form::query;
 use crate::request::{Visit, call, form_error, input};
-use crate::response_tree::Doc;
+use crate::response_tree::{Doc, last_segment};
 
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
 const EVENTS_PER_REQUEST: i64 = 200;
@@ -37,14 +40,30 @@ impl Page<'_> {
     }
 }
 
-/// `removed` is the response of RemoveIdentity. The removal has succeeded, so a failed search is only a warning.
-pub(super) async fn show(visit: &Visit<'_>, removed: &Doc, next: String) -> Result<Response, ApiError> {
-    let name = removed["IdentityName"].text();
-    let identity = RemovedIdentity { name, id: removed["Id"].text(), created: removed["CreateDate"].timestamp() };
+/// Redirects to the page of the identity in `removed`, a response of RemoveIdentity.
+pub(super) fn redirect(kind: Kind, removed: &Doc) -> Response {
+    let created = removed["CreateDate"].timestamp().map(|time| time.as_millis().to_string()).unwrap_or_default();
+    let name = last_segment(removed["IdentityName"].text());
+    let parameters = query([("removed", name), ("id", removed["Id"].text()), ("created", created.as_str())]);
+    Redirect::to(&format!("{}&{parameters}", kind.list_url())).into_response()
+}
+
+/// The removal has succeeded, so a failed search is only a warning.
+pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let query = &visit.query;
+    let kind = if query.get("kind") == Kind::Role.name() { Kind::Role } else { Kind::User };
+    let id = UniqueId::parse(query.get("id")).filter(|id| visit.permissions.is_deleted_principal(id));
+    // Users and roles have the same rules for their names.
+    let (Some(id), Ok(name)) = (id, UserName::parse(query.get("removed"))) else {
+        return Err(ApiError::new(ErrorCode::NotFound, "This page names no user or role that has been removed."));
+    };
+    let name = &format!("{}/{name}", kind.name());
+    let created = query.get("created").parse().ok().map(Timestamp::from_millis);
+    let identity = RemovedIdentity { name, id: id.as_str(), created };
     let exposure = find(visit, identity).await;
     let exposure =
         exposure.unwrap_or_else(|error| Exposure { gaps: vec![error.message.into_owned()], ..Exposure::default() });
-    visit.show(&Page { visit, identity: name, exposure, next })
+    visit.show(&Page { visit, identity: name, exposure, next: kind.list_or_start_url(visit) })
 }
 
 async fn find(visit: &Visit<'_>, identity: RemovedIdentity<'_>) -> Result<Exposure, ApiError> {

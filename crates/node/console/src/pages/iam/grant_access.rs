@@ -5,10 +5,10 @@ use api::console::SearchSecretsInput;
 use api::identity::{CreateGroupInput, CreateUserInput};
 use askama::Template;
 use axum::response::Response;
-use service::Action;
+use service::{AccessChange, Action};
 use types::{ApiError, ErrorCode};
 
-use super::grants;
+use super::grant_report;
 use super::kind::{Kind, Link};
 use super::picker::Picker;
 use crate::request::{Visit, call, form_error, partial_failure, unknown_action};
@@ -56,11 +56,10 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     visit.show(&Page { visit, kind, who, suggestions, offers_creation, back: origin_url(visit) })
 }
 
-/// Returns the chosen identity. A name such as `user/anna` overrides the selected kind.
+/// Returns the chosen identity. An ARN, or a name such as `user/anna`, overrides the selected kind.
 fn grantee<'a>(visit: &'a Visit<'_>) -> (Kind, &'a str) {
     let who = if visit.is_post() { visit.form.get("who").trim() } else { visit.query.get("to") };
-    let qualified = who.split_once('/').and_then(|(kind, name)| Some((Kind::parse(kind)?, name)));
-    qualified.unwrap_or((Kind::parse(visit.form.get("kind")).unwrap_or(Kind::Group), who))
+    Kind::split(visit, who).unwrap_or((Kind::parse(visit.form.get("kind")).unwrap_or(Kind::Group), who))
 }
 
 /// Returns the page of the identity or path that the form was opened for.
@@ -94,17 +93,18 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
         }
         granted => granted,
     }?;
-    Ok(grants::report(
-        visit,
-        &granted,
-        (http::StatusCode::OK, "Access granted, with warnings"),
-        &origin_url(visit),
-        "granted",
-    ))
+    let expiration = granted.if_declared("Expiration").timestamp();
+    let write = Some(visit.form.has("write"));
+    let change = AccessChange { identity, paths: paths(visit), is_revocation: false, write, expiration };
+    Ok(grant_report::redirect(visit, &change, &granted, &origin_url(visit)))
+}
+
+fn paths(visit: &Visit<'_>) -> Vec<String> {
+    visit.form.get("secrets").split_whitespace().map(str::to_owned).collect()
 }
 
 async fn send(visit: &Visit<'_>, identity: &str, seconds: Option<i64>) -> Result<Doc, ApiError> {
-    let paths: Vec<_> = visit.form.get("secrets").split_whitespace().map(str::to_owned).collect();
+    let paths = paths(visit);
     let write = visit.form.has("write");
     match seconds {
         Some(seconds) => call!(

@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use access::granted::Granted;
 use api::access::{ListAccessGrantsInput, RevokeAccessGrantInput};
 use axum::response::Response;
-use http::StatusCode;
+use service::AccessChange;
 use types::{ApiError, Timestamp};
 
+use super::grant_report;
 use crate::confirmation::Confirmation;
-use crate::request::{Visit, call, call_optional, form_error, redirect_to};
+use crate::request::{Visit, call_optional, form_error, input};
 use crate::response_tree::{Doc, format_timestamp};
 use crate::validation::check_secret_name;
 
@@ -116,31 +117,16 @@ pub(super) async fn revoke(visit: &Visit<'_>) -> Result<Response, ApiError> {
             "{who}{identity} immediately loses this {duration}{level}grant for {extent}{path}, in all regions."
         );
         let confirmation = Confirmation::new(format!("Revoke {path} from {identity}?"), effect, "Revoke access");
-        return confirmation.keep(visit, &["identity", "path", "write", "temporary"]).show(visit);
+        return confirmation.keep(visit, &["identity", "row", "path", "write", "temporary"]).show(visit);
     }
-    let revoked = call!(
-        visit,
-        RevokeAccessGrantInput {
-            identity_name: identity,
-            secret_paths: vec![path.to_owned()],
-            write: write,
-            temporary: temporary
-        }
-    )?;
-    Ok(report(visit, &revoked, (StatusCode::CONFLICT, "Access has not ended"), &visit.url(), "revoked"))
-}
-
-/// Continues to `next` with the flash message `done`, or first shows the response's warnings under `title`.
-pub(super) fn report(
-    visit: &Visit<'_>,
-    response: &Doc,
-    (status, title): (StatusCode, &str),
-    next: &str,
-    done: &str,
-) -> Response {
-    let warnings: Vec<_> = response["Warnings"].list().iter().map(Doc::text).collect();
-    if warnings.is_empty() {
-        return redirect_to(next, done);
-    }
-    visit.notice(status, title, &warnings.join("\n"), ("Continue", next))
+    let paths = vec![path.to_owned()];
+    let input = input!(RevokeAccessGrantInput {
+        identity_name: identity,
+        secret_paths: paths.clone(),
+        write: write,
+        temporary: temporary
+    });
+    let revoked = visit.call_on_row(identity, input).await?;
+    let change = AccessChange { identity: identity.to_owned(), paths, is_revocation: true, write, expiration: None };
+    Ok(grant_report::redirect(visit, &change, &revoked, &visit.url()))
 }

@@ -168,7 +168,7 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
             Box::pin(permissions::submit(visit, kind)).await
         }
         (Kind::User | Kind::Group, "join") => memberships::join(visit, kind).await,
-        (Kind::User | Kind::Group, "leave") => memberships::leave(visit).await,
+        (Kind::User | Kind::Group, "leave") => memberships::leave(visit, kind).await,
         (Kind::User | Kind::Role, "revoke") => credentials::revoke_sessions(visit, kind).await,
         (Kind::User, _) => Box::pin(credentials::submit(visit)).await,
         _ => Err(unknown_action()),

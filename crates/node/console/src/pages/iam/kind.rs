@@ -21,6 +21,13 @@ impl Kind {
         [Self::User, Self::Group, Self::Role, Self::Policy].into_iter().find(|kind| kind.name() == name)
     }
 
+    /// Parses `user/anna`, which may have a path, or an ARN in the user's account. Returns the kind and the name.
+    pub(super) fn split<'t>(visit: &Visit<'_>, given: &'t str) -> Option<(Self, &'t str)> {
+        let resource = given.strip_prefix(&format!("arn:aws:iam::{}:", visit.visitor.account)).unwrap_or(given);
+        let (kind, path_and_name) = resource.split_once('/')?;
+        Some((Self::parse(kind)?, last_segment(path_and_name)))
+    }
+
     /// Returns the name used in URLs, ARNs and sentences.
     pub(super) const fn name(self) -> &'static str {
         match self {

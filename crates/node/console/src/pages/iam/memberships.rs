@@ -29,6 +29,10 @@ impl Page<'_> {
         self.other.link(self.visit, entry["Arn"].text())
     }
 
+    fn row(&self, entry: &Doc) -> u64 {
+        self.visit.row_of(&format!("{}/{}", self.other.name(), entry["Arn"].last_part()))
+    }
+
     fn can_add(&self) -> bool {
         if self.other == Kind::Group {
             self.visit.can(Action::AddUserToGroup)
@@ -85,7 +89,7 @@ pub(super) async fn join(visit: &Visit<'_>, kind: Kind) -> Result<Response, ApiE
     Ok(saved(visit, kind, tab))
 }
 
-pub(super) async fn leave(visit: &Visit<'_>) -> Result<Response, ApiError> {
+pub(super) async fn leave(visit: &Visit<'_>, kind: Kind) -> Result<Response, ApiError> {
     let user = visit.form.get("user");
     let group = visit.form.get("group");
     if !visit.is_confirmed() {
@@ -93,8 +97,9 @@ pub(super) async fn leave(visit: &Visit<'_>) -> Result<Response, ApiError> {
             "{user} immediately loses the access that only this group grants. Its Deny statements also stop applying."
         );
         let confirmation = Confirmation::new(format!("Remove {user} from {group}?"), effect, "Remove from group");
-        return confirmation.keep(visit, &["user", "group"]).show(visit);
+        return confirmation.keep(visit, &["user", "group", "row"]).show(visit);
     }
-    call!(visit, RemoveUserFromGroupInput { user_name: user, group_name: group })?;
+    let row = if kind == Kind::User { format!("group/{group}") } else { format!("user/{user}") };
+    visit.call_on_row(&row, input!(RemoveUserFromGroupInput { user_name: user, group_name: group })).await?;
     Ok(visit.redirect_back("saved"))
 }

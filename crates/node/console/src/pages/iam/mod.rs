@@ -7,6 +7,7 @@ mod deletion;
 mod exposure;
 mod folder_access;
 mod grant_access;
+mod grant_report;
 mod grants;
 mod identities;
 mod identity;
@@ -17,6 +18,7 @@ pub(crate) mod new_key;
 mod onboarding;
 mod permissions;
 mod picker;
+mod row;
 pub(super) mod secret_access;
 mod trust;
 
@@ -34,11 +36,15 @@ use crate::response_tree::Doc;
 
 pub(super) const ROUTES: &[Route] = &[
     (Method::GET, "/{region}/grant", |visit| Box::pin(grant_access::show(visit))),
-    (Method::GET, "/{region}/access", |visit| Box::pin(folder_access::show(visit))),
+    (Method::GET, "/{region}/access", |visit| match visit.query.has("report") {
+        true => Box::pin(grant_report::show(visit)),
+        false => Box::pin(folder_access::show(visit)),
+    }),
     (Method::GET, "/add-person", |visit| Box::pin(onboarding::show(visit))),
     (Method::GET, "/add-service", |visit| Box::pin(onboarding::show(visit))),
     (Method::GET, "/people", |visit| match visit.query.has("create") || visit.is_post() {
         true => Box::pin(create::show(visit)),
+        false if visit.query.has("removed") => Box::pin(exposure::show(visit)),
         false => Box::pin(identities::show(visit)),
     }),
     (Method::GET, "/person", |visit| Box::pin(identity::show(visit))),

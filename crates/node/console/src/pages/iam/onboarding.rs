@@ -8,15 +8,17 @@ use api::identity::{
 use api::login_profiles::CreateLoginProfileInput;
 use askama::Template;
 use axum::response::Response;
-use types::{ApiError, ErrorCode, Plaintext};
+use types::{ApiError, ErrorCode, GroupName, Plaintext};
 use zeroize::Zeroizing;
 
 use super::kind::{Kind, Link};
 use super::picker::{Picker, picked};
-use crate::request::{Visit, call, partial_failure};
+use crate::request::{Visit, call, form_error, partial_failure};
 
 /// Where a service's settings expect the CA certificate.
 const INSTALLED_CA: &str = "/etc/conclave/conclave-ca.pem";
+const GROUP_NAME_RULE: &str =
+    "Nothing was created: a group name has up to 128 letters, digits or any of + = , . @ _ -, and no spaces.";
 
 #[derive(Template)]
 #[template(path = "onboarding.html")]
@@ -36,7 +38,8 @@ struct NewUser<'a> {
     credential: Zeroizing<String>,
     /// `None` for a service.
     login_command: Option<String>,
-    new_groups: Vec<&'a str>,
+    /// The group that was created for the person.
+    new_group: Option<GroupName>,
 }
 
 pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
@@ -46,11 +49,14 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
 
 pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let name = visit.form.get("name").trim();
+    let typed_group = visit.form.non_empty("new_group").map(|group| GroupName::parse(&group)).transpose();
+    let typed_group = typed_group.map_err(|_| form_error(GROUP_NAME_RULE))?;
     call!(visit, CreateUserInput { user_name: name })?;
     let link = Link::to_identity(visit, &format!("user/{name}"));
     let credential = Zeroizing::default();
-    let mut user = NewUser { visit, name, link, credential, login_command: None, new_groups: Vec::new() };
-    let result = if visit.page() == "add-person" { user.set_up_person().await } else { user.set_up_service().await };
+    let mut user = NewUser { visit, name, link, credential, login_command: None, new_group: None };
+    let result =
+        if visit.page() == "add-person" { user.set_up_person(typed_group).await } else { user.set_up_service().await };
     let Err(error) = result else { return visit.show(&user) };
     Err(match user.undo().await {
         Ok(()) => partial_failure("Nothing was created", &error),
@@ -64,14 +70,18 @@ impl NewUser<'_> {
         self.visit.head.headers.get(http::header::ORIGIN).and_then(|origin| origin.to_str().ok()).unwrap_or_default()
     }
 
-    async fn set_up_person(&mut self) -> Result<(), ApiError> {
+    async fn set_up_person(&mut self, typed_group: Option<GroupName>) -> Result<(), ApiError> {
         let Self { visit, name, .. } = *self;
-        for group in picked(visit, "group")?.into_iter().chain(picked(visit, "new_group")?) {
-            match call!(visit, AddUserToGroupInput { user_name: name, group_name: group }) {
+        // A selected group that has been deleted since is not created again, because it would lack its policies.
+        for group in picked(visit, "group")? {
+            call!(visit, AddUserToGroupInput { user_name: name, group_name: group })?;
+        }
+        if let Some(group) = typed_group {
+            match call!(visit, AddUserToGroupInput { user_name: name, group_name: group.as_str() }) {
                 Err(error) if error.code == ErrorCode::NoSuchEntity => {
-                    call!(visit, CreateGroupInput { group_name: group })?;
-                    self.new_groups.push(group);
-                    call!(visit, AddUserToGroupInput { user_name: name, group_name: group })
+                    call!(visit, CreateGroupInput { group_name: group.as_str() })?;
+                    self.new_group = Some(group.clone());
+                    call!(visit, AddUserToGroupInput { user_name: name, group_name: group.as_str() })
                 }
                 joined => joined,
             }?;
@@ -100,8 +110,8 @@ impl NewUser<'_> {
     /// Deletes what was created, so that the form can be submitted again.
     async fn undo(&self) -> Result<(), ApiError> {
         call!(self.visit, RemoveIdentityInput { identity_name: format!("user/{}", self.name) })?;
-        for &group in &self.new_groups {
-            call!(self.visit, DeleteGroupInput { group_name: group })?;
+        if let Some(group) = &self.new_group {
+            call!(self.visit, DeleteGroupInput { group_name: group.as_str() })?;
         }
         Ok(())
     }

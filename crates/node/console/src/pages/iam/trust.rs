@@ -17,7 +17,7 @@ pub(super) fn from_form(visit: &Visit<'_>) -> Result<String, ApiError> {
     let statement = match visit.form.get("trust") {
         "principals" => principals(visit)?,
         "account" => {
-            let account = visit.form.get("account").trim().parse::<AccountId>();
+            let account = visit.form.get("account").trim().replace([' ', '-'], "").parse::<AccountId>();
             let account = account.map_err(|_| form_error("Enter the account's ID, which has 12 digits."))?;
             assume_role(visit, &json!(format!("arn:aws:iam::{account}:root")))
         }
@@ -28,12 +28,20 @@ pub(super) fn from_form(visit: &Visit<'_>) -> Result<String, ApiError> {
 }
 
 fn principals(visit: &Visit<'_>) -> Result<Value, ApiError> {
-    let arn = |given: &str| if given.starts_with("arn:") { given.to_owned() } else { Kind::User.arn(visit, given) };
-    let arns: Vec<_> = picked(visit, "principal")?.into_iter().map(arn).collect();
+    let arns: Vec<_> = picked(visit, "principal")?.into_iter().map(|given| principal_arn(visit, given)).collect();
     if arns.is_empty() {
         return Err(form_error("Select at least one user or role to trust."));
     }
     Ok(assume_role(visit, &json!(arns)))
+}
+
+/// Accepts an ARN, `user/NAME`, `role/NAME` or the name of a user.
+fn principal_arn(visit: &Visit<'_>, given: &str) -> String {
+    match Kind::split(visit, given) {
+        _ if given.starts_with("arn:") => given.to_owned(),
+        Some(_) => format!("arn:aws:iam::{}:{given}", visit.visitor.account),
+        None => Kind::User.arn(visit, given),
+    }
 }
 
 fn assume_role(visit: &Visit<'_>, principals: &Value) -> Value {

@@ -1,37 +1,34 @@
 //! Edits a secret's value as text or as key/value rows, with a review before it is saved.
 //!
-//! An edit records the version that it started from, and is saved only if that version is still current. A user who may
-//! write but not read starts from an empty editor.
+//! An edit records the version that it started from, and is saved only if that version is still current. Otherwise it
+//! is [merged](super::conflict) with the current one. A user who may write but not read starts from an empty editor.
 
-use api::console::DescribeSecretHistoryInput;
 use api::secrets::{CreateSecretInput, PutSecretValueInput};
 use askama::Template;
 use axum::response::Response;
 use diff::{Change, EditedField, Followed, Part, StaleCopy};
 use http::StatusCode;
-use service::Action;
 use types::{ApiError, ErrorCode, Plaintext, limits};
 
+use super::conflict;
 use super::tabs::Head;
 use super::value::Value;
-use super::versions;
 use crate::form::Fields;
 use crate::key_value_editor;
 use crate::layout::render_page;
-use crate::request::{Visit, call, call_optional, form_error, new_token, redirect_to};
-use crate::response_tree::Doc;
+use crate::request::{Visit, call, form_error, new_token, redirect_to};
 
 /// Stands for the current version if the user may neither read nor describe the secret. It is too short to be an ID.
 const UNKNOWN_VERSION: &str = "unknown";
 
 /// The state that the editor's forms carry from one request to the next.
-struct Draft {
+pub(super) struct Draft {
     /// The version that the edit started from. Empty if the secret has no value.
-    base: String,
-    text: Part,
+    pub(super) base: String,
+    pub(super) text: Part,
     /// Whether lines end with CRLF. Browsers submit every line ending as CRLF, so the text cannot tell.
-    uses_crlf: bool,
-    token: String,
+    pub(super) uses_crlf: bool,
+    pub(super) token: String,
 }
 
 impl Draft {
@@ -72,7 +69,7 @@ fn has_bare_line_feed(text: &str) -> bool {
 }
 
 /// Returns why `text` would not survive a round trip through an HTML form.
-fn unsupported(text: &str) -> Option<&'static str> {
+pub(super) fn unsupported(text: &str) -> Option<&'static str> {
     let pairs = text.matches("\r\n").count();
     if text.contains('\0') {
         Some("contains a NUL character")
@@ -87,7 +84,7 @@ fn unsupported(text: &str) -> Option<&'static str> {
 
 /// The value that an edit replaces.
 pub(super) struct Current {
-    version: String,
+    pub(super) version: String,
     /// `None` if the user may not read the value, or it is binary.
     pub(super) text: Option<Part>,
     is_binary: bool,
@@ -132,20 +129,12 @@ struct Editor<'a> {
     /// The key/value rows, when editing in that mode.
     rows: Option<Vec<EditedField>>,
     notice: Option<String>,
-    conflict: Option<Conflict>,
-}
-
-/// A version that someone else stored during the edit.
-struct Conflict {
-    text: Option<Part>,
-    /// Its entry in the secret's history, if the user may list versions.
-    version: Doc,
 }
 
 impl<'a> Editor<'a> {
     fn new(visit: &'a Visit<'a>, head: Head, draft: Draft, in_rows: bool) -> Self {
         let rows = key_value_editor::from_json(&draft.text).filter(|_| in_rows);
-        Self { visit, head, draft, rows, notice: None, conflict: None }
+        Self { visit, head, draft, rows, notice: None }
     }
 
     /// Returns the equivalent command. `secret put` replaces every key, so it is not offered for changing one.
@@ -181,6 +170,8 @@ pub(super) struct Review<'a> {
     warnings: Vec<String>,
     /// The keys that still contain a changed value, which the user must confirm.
     copies: Vec<StaleCopy>,
+    /// Describes the concurrent change that the draft has been merged with.
+    merged_with: Option<String>,
 }
 
 impl<'a> Review<'a> {
@@ -199,7 +190,29 @@ impl<'a> Review<'a> {
             is_verbatim: false,
             warnings,
             copies: Vec::new(),
+            merged_with: None,
         }
+    }
+
+    /// Returns the review of an edit, in which URLs follow a changed password.
+    fn of_edit(visit: &'a Visit<'a>, head: Head, current: &Current, draft: Draft) -> Self {
+        let Followed { text, copies } =
+            diff::follow_changes(current.text.as_ref().map_or("", |old| old), &draft.text, "");
+        Self { copies, ..Self::new(visit, head, current, Draft { text, ..draft }) }
+    }
+
+    /// Shows the review of a draft that has been merged with `current`, which `change` describes.
+    pub(super) fn show_merged(
+        visit: &'a Visit<'a>,
+        head: Head,
+        current: &Current,
+        text: Part,
+        change: String,
+    ) -> Result<Response, ApiError> {
+        check_size(text.len())?;
+        let draft = Draft { base: current.version.clone(), uses_crlf: text.contains("\r\n"), text, token: new_token() };
+        let review = Self { merged_with: Some(change), ..Self::of_edit(visit, head, current, draft) };
+        Ok(render_page(StatusCode::CONFLICT, &review))
     }
 
     /// Shows the review of a value that came from a file. `text` is `None` if it is binary.
@@ -239,13 +252,25 @@ pub(super) async fn open(visit: &Visit<'_>) -> Result<Response, ApiError> {
         )
     });
     let text = text.filter(|_| reason.is_none()).unwrap_or_default();
+    // The comparison of environments asks for a missing key, which gets its JSON type from another environment.
+    let added = visit.form.non_empty("add");
+    let mut typed = None;
+    if let Some((key, model)) = added.clone().zip(visit.query.non_empty("like")) {
+        let blank = Box::pin(visit.service.blank_value(&visit.caller(), &model)).await?;
+        typed = diff::with_fields_of(&text, &blank, &[key]);
+    }
+    let is_typed = typed.is_some();
+    let text = typed.unwrap_or(text);
     let draft = Draft { base: version, uses_crlf: text.contains("\r\n"), text, token: new_token() };
     let mut editor = Editor { notice, ..Editor::new(visit, head, draft, true) };
-    // The comparison of environments asks for a missing key.
-    if let Some(key) = visit.form.non_empty("add") {
+    if let Some(key) = added {
         editor.notice.get_or_insert_with(|| format!("Enter a value for {key}, then review the change."));
-        if let Some(rows) = editor.rows.as_mut().filter(|rows| rows.iter().all(|row| row.key != key)) {
-            rows.push(EditedField { key, text: Part::default(), origin: None });
+        if let Some(rows) = &mut editor.rows {
+            match rows.iter_mut().find(|row| row.key == key) {
+                Some(row) if is_typed => row.text = Part::default(),
+                Some(_) => {}
+                None => rows.push(EditedField { key, text: Part::default(), origin: None }),
+            }
         }
     }
     visit.show(&editor)
@@ -288,14 +313,21 @@ pub(super) async fn review(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let head = Head::load(visit, "value").await?;
     let current = Current::load(visit, &head).await?;
     if current.version != draft.base {
-        return show_conflict(visit, head, draft, current).await;
+        return conflict::resolve(visit, head, draft, current).await;
     }
     if current.text.as_ref() == Some(&draft.text) {
         let notice = Some("The values are identical. There is nothing to save.".to_owned());
         return visit.show(&Editor { notice, ..Editor::new(visit, head, draft, visit.form.has("in_rows")) });
     }
-    let Followed { text, copies } = diff::follow_changes(current.text.as_ref().map_or("", |old| old), &draft.text, "");
-    visit.show(&Review { copies, ..Review::new(visit, head, &current, Draft { text, ..draft }) })
+    visit.show(&Review::of_edit(visit, head, &current, draft))
+}
+
+/// Merges the submitted draft with the version that has been stored since it was started.
+pub(super) async fn merge(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let draft = Draft::edited(&visit.form)?;
+    let head = Head::load(visit, "value").await?;
+    let current = Current::load(visit, &head).await?;
+    conflict::resolve(visit, head, draft, current).await
 }
 
 /// Saves the reviewed value as a new secret.
@@ -320,11 +352,7 @@ pub(super) async fn save(visit: &Visit<'_>) -> Result<Response, ApiError> {
         }
     );
     match saved {
-        Err(error) if error.code == ErrorCode::PreconditionNotMet => {
-            let head = Head::load(visit, "value").await?;
-            let current = Current::load(visit, &head).await?;
-            show_conflict(visit, head, draft, current).await
-        }
+        Err(error) if error.code == ErrorCode::PreconditionNotMet => merge(visit).await,
         saved => saved.map(|_| redirect_to(&visit.secret_url(visit.name()), "version")),
     }
 }
@@ -333,18 +361,6 @@ pub(super) async fn save(visit: &Visit<'_>) -> Result<Response, ApiError> {
 pub(super) fn expected_version(form: &Fields) -> Option<String> {
     let base = form.get("base");
     (base != UNKNOWN_VERSION).then(|| base.to_owned())
-}
-
-/// Shows the draft next to the value that was stored in the meantime, and rebases the draft on that value.
-async fn show_conflict(visit: &Visit<'_>, head: Head, draft: Draft, current: Current) -> Result<Response, ApiError> {
-    let history = match visit.can_on_secret(Action::ListSecretVersionIds, visit.name()) {
-        true => call_optional!(visit, DescribeSecretHistoryInput { secret_id: visit.name() })?,
-        false => Doc::Absent,
-    };
-    let version = versions::current(&history).cloned().unwrap_or_default();
-    let editor = Editor::new(visit, head, Draft { base: current.version, ..draft }, false);
-    let conflict = Some(Conflict { text: current.text, version });
-    Ok(render_page(StatusCode::CONFLICT, &Editor { conflict, ..editor }))
 }
 
 #[cfg(test)]

@@ -36,8 +36,8 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
         if !text.trim().is_empty() {
             return Err(form_error("Either paste the variables or choose a file, not both."));
         }
-        let not_text = |_| form_error("The file is not UTF-8 text. Save it as UTF-8, or paste its content.");
-        text = std::str::from_utf8(&upload::file(visit)?).map_err(not_text)?.to_owned().into();
+        let decoded = types::text::decode(std::mem::take(&mut *upload::file(visit)?));
+        text = decoded.map_err(|error| form_error(format!("The file cannot be read: {error}.")))?.into();
     }
     check_size(text.len())?;
     if !visit.can_on_secret(Action::CreateSecret, name) && !visit.can_on_secret(Action::PutSecretValue, name) {

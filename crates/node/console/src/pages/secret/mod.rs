@@ -1,9 +1,11 @@
 //! The pages of a single secret.
 
+mod conflict;
 mod consumers;
 mod editor;
 mod import;
 pub(super) mod invisible;
+mod key_state;
 mod namesakes;
 mod readers;
 mod regions;

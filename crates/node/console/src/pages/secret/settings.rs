@@ -10,11 +10,10 @@ use askama::Template;
 use axum::response::Response;
 use expiry::ExpiryDate;
 use jiff::tz::TimeZone;
-use service::Action;
-use service::UseCases;
+use service::{Action, Parameter, UseCases};
 use types::ApiError;
 
-use super::tabs::Head;
+use super::tabs::{Head, denial};
 use crate::confirmation::{AffectedSecret, Confirmation};
 use crate::pages::secrets::key_picker::encryption_aliases;
 use crate::request::{Visit, call, form_error, input, new_token, unknown_action};
@@ -29,12 +28,28 @@ struct Page<'a> {
     visit: &'a Visit<'a>,
     head: Head,
     aliases: Doc,
+    /// Why the user may not choose another KMS key. Empty if they may.
+    key_denial: String,
+    /// The same for adding a tag.
+    tag_denial: String,
 }
 
 impl Page<'_> {
     /// Returns what the user typed if the form for `action` was rejected, or else `stored`.
     fn typed<'v>(&'v self, action: &str, field: &str, stored: &'v str) -> &'v str {
         if self.visit.action() == action { self.visit.form.get(field) } else { stored }
+    }
+
+    fn set_expiry_denial(&self) -> String {
+        denial(self.visit, Action::TagResource, Parameter::Tag(expiry::TAG))
+    }
+
+    fn remove_expiry_denial(&self) -> String {
+        self.untag_denial(expiry::TAG)
+    }
+
+    fn untag_denial(&self, key: &str) -> String {
+        denial(self.visit, Action::UntagResource, Parameter::Tag(key))
     }
 
     fn expiry_tag(&self) -> Option<&str> {
@@ -59,8 +74,10 @@ fn key_name(id: &str) -> &str {
 
 pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let head = Head::load(visit, "more").await?;
-    let aliases = if head.denial("UpdateSecret").is_empty() { encryption_aliases(visit).await? } else { Doc::Absent };
-    visit.show(&Page { visit, head, aliases })
+    let key_denial = denial(visit, Action::UpdateSecret, Parameter::AnyKey);
+    let tag_denial = denial(visit, Action::TagResource, Parameter::AnyTag);
+    let aliases = if key_denial.is_empty() { encryption_aliases(visit).await? } else { Doc::Absent };
+    visit.show(&Page { visit, head, aliases, key_denial, tag_denial })
 }
 
 pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {

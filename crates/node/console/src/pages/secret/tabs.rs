@@ -4,10 +4,10 @@ use access::hint::Need;
 use api::console::DescribeSecretHistoryInput;
 use api::secrets::{DescribeSecretInput, RestoreSecretInput};
 use axum::response::Response;
-use service::{Action, Permission, Resource};
+use service::{Action, Parameter, Permission, Resource};
 use types::{ApiError, ErrorCode, SecretStatus};
 
-use super::{consumers, editor, settings, upload, value, versions};
+use super::{consumers, editor, key_state, settings, upload, value, versions};
 use crate::confirmation::AffectedSecret;
 use crate::form::query;
 use crate::pages::failure::with_grant_hint;
@@ -27,15 +27,12 @@ const TABS: [(&str, &str, &[Action]); 6] = [
     ("access", "Access", &[Action::GetResourcePolicy]),
     ("more", "Settings", &[Action::DescribeSecret]),
 ];
-/// The actions that the buttons on all tabs require.
-const ACTIONS: [Action; 12] = [
+/// The actions that buttons require, except those for which a parameter matters.
+const ACTIONS: [Action; 9] = [
     Action::GetSecretValue,
     Action::PutSecretValue,
     Action::UpdateSecret,
-    Action::UpdateSecretVersionStage,
     Action::PutResourcePolicy,
-    Action::TagResource,
-    Action::UntagResource,
     Action::ReplicateSecretToRegions,
     Action::RemoveRegionsFromReplication,
     Action::StopReplicationToReplica,
@@ -71,13 +68,12 @@ impl Head {
         };
         let is_failing = secret["Statuses"].has(SecretStatus::Failing.name())
             || history["Rotations"].list().first().is_some_and(rotation::has_failed);
-        let denied = ACTIONS.into_iter().filter(|action| !can(*action));
         Ok(Self {
             secret,
             tab,
             is_failing,
             is_new: false,
-            denials: denied.map(|action| (action, denial(visit, action))).collect(),
+            denials: ACTIONS.map(|action| (action, denial(visit, action, Parameter::Any))).into(),
         })
     }
 
@@ -85,7 +81,7 @@ impl Head {
         Self { secret: name_only(name), tab: "value", is_failing: false, is_new: true, denials: Vec::new() }
     }
 
-    /// Returns why a Secrets Manager action such as `TagResource` would be denied, or an empty string if it is allowed.
+    /// Returns why a Secrets Manager action such as `UpdateSecret` would be denied, or an empty string if it is allowed.
     pub(crate) fn denial(&self, action: &str) -> &str {
         let is_named = |denied: &Action| denied.name().strip_prefix("secretsmanager:") == Some(action);
         self.denials.iter().find(|(denied, _)| is_named(denied)).map_or("", |(_, message)| message)
@@ -167,10 +163,9 @@ fn can_use(visit: &Visit<'_>, actions: &[Action]) -> bool {
     visit.is_allowed(visit.best_permission(actions, Resource::Secret(visit.name())))
 }
 
-pub(super) fn denial(visit: &Visit<'_>, action: Action) -> String {
-    let uses_key = matches!(action, Action::GetSecretValue | Action::PutSecretValue);
-    let key = if uses_key { ", or to use its KMS key" } else { "" };
-    format!("{} is not authorized to perform: {} on this secret{key}.", visit.who(), action.name())
+/// Returns why a request on the page's secret would be denied, or an empty string if it is allowed.
+pub(super) fn denial(visit: &Visit<'_>, action: Action, parameter: Parameter<'_>) -> String {
+    visit.denial(action, Resource::Secret(visit.name()), parameter).unwrap_or_default()
 }
 
 /// Returns the secret's metadata, or only its name if `tab` works with a permission other than DescribeSecret.
@@ -194,7 +189,8 @@ async fn describe(visit: &Visit<'_>, tab: &str) -> Result<Doc, ApiError> {
                 Action::PutSecretValue => Need::Write,
                 _ => Need::MoreThanGrant,
             };
-            Err(ApiError::new(error.code, with_grant_hint(&denial(visit, action), &error.message, need)))
+            let denial = visit.permissions.denial(action, Resource::Secret(name), Parameter::Any);
+            Err(ApiError::new(error.code, with_grant_hint(&denial.message, &error.message, need)))
         }
         result => Ok(result?["Secret"].clone()),
     }
@@ -220,6 +216,18 @@ pub(crate) async fn restore(visit: &Visit<'_>, name: &str) -> Result<Doc, ApiErr
 }
 
 pub(crate) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    match Box::pin(dispatch(visit)).await {
+        Err(error) if key_state::is_cause_of(&error) => {
+            let secret = describe(visit, "value").await?;
+            // A comparison reads two versions, and the error does not say which has failed.
+            let secret = if visit.form.has("from") { Doc::Absent } else { secret };
+            Err(key_state::explain(visit, &secret, &error).0)
+        }
+        result => result,
+    }
+}
+
+async fn dispatch(visit: &Visit<'_>) -> Result<Response, ApiError> {
     match (visit.query.get("tab"), visit.action()) {
         (_, "restore") => restore(visit, visit.name()).await.map(|_| visit.redirect_back("restored")),
         ("rotation", _) => rotation::submit(visit).await,
@@ -229,6 +237,7 @@ pub(crate) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
         (_, "edit") => editor::open(visit).await,
         (_, "as-text" | "as-rows") => editor::switch_mode(visit).await,
         (_, "review") => editor::review(visit).await,
+        (_, "merge") => editor::merge(visit).await,
         (_, "create") => editor::create(visit).await,
         (_, "save") if visit.form.has("file") => upload::save(visit).await,
         (_, "save") => editor::save(visit).await,

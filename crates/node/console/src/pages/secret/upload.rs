@@ -3,6 +3,7 @@
 use api::secrets::PutSecretValueInput;
 use askama::Template;
 use axum::response::Response;
+use diff::Part;
 use types::{ApiError, ErrorCode, Plaintext, value_text};
 use zeroize::Zeroizing;
 
@@ -28,13 +29,13 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let current = Current::load(visit, &head).await?;
     let text = stored_text(visit, &content)?;
     let mut warnings = Vec::new();
-    if let Some(text) = text.filter(|text| env_file::looks_like_dotenv(text)) {
+    if let Some(text) = text.as_ref().filter(|text| env_file::looks_like_dotenv(text)) {
         if !visit.form.has("format") && current.is_json() {
             return import::review(visit, head, &current, text);
         }
         warnings.push("This .env file is stored as one text, so “conclave run” sets a single variable. To store its variables as keys, use “Import .env”.".to_owned());
     }
-    Review::show_file(visit, head, &current, text.map(|text| text.to_owned().into()), warnings)
+    Review::show_file(visit, head, &current, text, warnings)
 }
 
 /// Returns the content of the submitted file.
@@ -49,14 +50,20 @@ pub(super) fn file(visit: &Visit<'_>) -> Result<Zeroizing<Vec<u8>>, ApiError> {
 }
 
 /// Returns the text that the file stands for, or `None` if it is stored as binary.
-fn stored_text<'c>(visit: &Visit<'_>, content: &'c [u8]) -> Result<Option<&'c str>, ApiError> {
-    match (std::str::from_utf8(content), visit.form.get("format")) {
-        (Err(_), _) | (_, "binary") => Ok(None),
-        (Ok(text), "text") => Ok(Some(text)),
-        (Ok(text), _) => value_text::intended(text).map(Some).map_err(|unclear| {
-            form_error(format!("The file {unclear}. Correct it, or store it as “Text, exactly as it is”."))
-        }),
-    }
+fn stored_text(visit: &Visit<'_>, content: &[u8]) -> Result<Option<Part>, ApiError> {
+    let text = match (std::str::from_utf8(content), visit.form.get("format")) {
+        (_, "binary") | (Err(_), "text") => return Ok(None),
+        (Ok(text), "text") => return Ok(Some(Part::new(text.to_owned()))),
+        (Ok(text), _) => Part::new(text.to_owned()),
+        // It may be UTF-16, which Windows PowerShell writes.
+        (Err(_), _) => match types::text::decode(content.to_vec()) {
+            Ok(text) => Part::new(text),
+            Err(_) => return Ok(None),
+        },
+    };
+    value_text::intended(&text).map(|text| Some(Part::new(text.to_owned()))).map_err(|unclear| {
+        form_error(format!("The file {unclear}. Correct it, or store it as “Text, exactly as it is”."))
+    })
 }
 
 /// Stores a reviewed file that a form could not carry as text.
@@ -65,7 +72,7 @@ pub(super) async fn save(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let content = file(visit)?;
     let text = stored_text(visit, &content)?;
     let is_text = text.is_some();
-    let value = || Plaintext::copy_from(text.map_or(&content, str::as_bytes));
+    let value = || Plaintext::copy_from(text.as_ref().map_or(content.as_slice(), |text| text.as_bytes()));
     let saved = call!(
         visit,
         PutSecretValueInput {

@@ -10,9 +10,9 @@ use service::Action;
 use types::shell::quoted;
 use types::{ApiError, ErrorCode, Principal};
 
-use super::namesakes;
 use super::readers::Readers;
 use super::tabs::Head;
+use super::{key_state, namesakes};
 use crate::fetch;
 use crate::form::query;
 use crate::request::{Visit, call, form_error, inline_error, unknown_action};
@@ -68,6 +68,8 @@ struct Page<'a> {
     whole: Option<Part>,
     /// Why the value cannot be read.
     obstacle: Option<String>,
+    /// The KMS key whose state is the obstacle.
+    unusable_key: Option<String>,
     readers: Readers,
     namesakes: Doc,
 }
@@ -86,9 +88,12 @@ impl Page<'_> {
         self.other_version().is_none() && self.head.is_writable(self.visit)
     }
 
-    fn key_url(&self) -> Option<String> {
-        let key = self.head.secret["KmsKeyId"].text();
+    fn key_url(&self, key: &str) -> Option<String> {
         self.visit.can_on_key(Action::DescribeKey, key).then(|| format!("key?{}", query([("name", key)])))
+    }
+
+    fn unusable_key_url(&self) -> Option<String> {
+        self.key_url(self.unusable_key.as_ref()?)
     }
 
     fn tag_url(&self, tag: &Doc) -> Option<String> {
@@ -133,33 +138,38 @@ impl Page<'_> {
 }
 
 /// Returns the version that the URL selects. Without one, every action reads whichever version is current by then.
-fn selected_version(visit: &Visit<'_>) -> Option<String> {
+pub(super) fn selected_version(visit: &Visit<'_>) -> Option<String> {
     visit.query.non_empty("version").or_else(|| visit.form.non_empty("version"))
 }
 
 pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let head = Head::load(visit, "value").await?;
-    let listed = match head.denial("GetSecretValue") {
+    let (listed, unusable_key) = match head.denial("GetSecretValue") {
         "" if head.secret["DeletedDate"].is_present() => {
-            Doc::Failed("Restore the secret to read its value.".to_owned())
+            (Doc::Failed("Restore the secret to read its value.".to_owned()), None)
         }
         "" => list_fields(visit, &head).await?,
-        denial => Doc::Failed(denial.to_owned()),
+        denial => (Doc::Failed(denial.to_owned()), None),
     };
     let rows = listed["Fields"].list().iter().map(|key| Row { key: key.to_string(), value: None }).collect();
     let is_binary = listed["IsBinary"].is_present();
     let obstacle = listed.error().map(str::to_owned);
     let readers = Readers::load(visit, &head.secret).await?;
     let namesakes = namesakes::find(visit, &head).await?;
-    visit.show(&Page { visit, head, rows, is_binary, whole: None, obstacle, readers, namesakes })
+    visit.show(&Page { visit, head, rows, is_binary, whole: None, obstacle, unusable_key, readers, namesakes })
 }
 
-async fn list_fields(visit: &Visit<'_>, head: &Head) -> Result<Doc, ApiError> {
+/// Returns the value's keys or the reason why they are unavailable, and the KMS key whose state is that reason.
+async fn list_fields(visit: &Visit<'_>, head: &Head) -> Result<(Doc, Option<String>), ApiError> {
     match visit.secret_fields(visit.name(), selected_version(visit)).await {
+        Err(error) if key_state::is_cause_of(&error) => {
+            let (error, key) = key_state::explain(visit, &head.secret, &error);
+            Ok((Doc::Failed(error.message.into_owned()), key))
+        }
         // Nothing else would be on the page.
         Err(error) if !head.is_described() && !head.denial("PutSecretValue").is_empty() => Err(error),
         Err(error) if error.code == ErrorCode::ResourceNotFound && selected_version(visit).is_some() => Err(error),
-        result => inline_error(result),
+        result => Ok((inline_error(result)?, None)),
     }
 }
 
@@ -193,7 +203,17 @@ async fn reveal(visit: &Visit<'_>) -> Result<Response, ApiError> {
         false => (Readers::load(visit, &head.secret).await?, namesakes::find(visit, &head).await?),
     };
     let whole = selected.is_none().then_some(value.text);
-    visit.show(&Page { visit, head, rows, is_binary: value.is_binary, whole, obstacle: None, readers, namesakes })
+    visit.show(&Page {
+        visit,
+        head,
+        rows,
+        is_binary: value.is_binary,
+        whole,
+        obstacle: None,
+        unusable_key: None,
+        readers,
+        namesakes,
+    })
 }
 
 async fn copy(visit: &Visit<'_>) -> Result<Response, ApiError> {

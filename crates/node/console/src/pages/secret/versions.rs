@@ -5,8 +5,8 @@ use api::secrets::UpdateSecretVersionStageInput;
 use askama::Template;
 use axum::response::Response;
 use diff::Change;
-use service::Action;
-use types::ApiError;
+use service::{Action, Parameter, Resource};
+use types::{ApiError, ErrorCode};
 
 use super::tabs::{CURRENT, Head, denial};
 use super::value::Value;
@@ -22,6 +22,9 @@ struct Page<'a> {
     history: Doc,
     /// The keys that each version changed. Absent if the user may not read the value.
     changes: Doc,
+    /// The versions that the user may read by their IDs.
+    readable: Vec<Doc>,
+    rollback_denial: String,
 }
 
 impl Page<'_> {
@@ -33,7 +36,12 @@ impl Page<'_> {
         self.head.denial("GetSecretValue").is_empty() && !self.head.secret["DeletedDate"].is_present()
     }
 
-    /// Returns `None` if the version was not compared with its predecessor.
+    fn can_open(&self, version: &Doc) -> bool {
+        let id = version["VersionId"].text();
+        self.can_read() && (id == self.current_id() || self.readable.iter().any(|it| it["VersionId"].text() == id))
+    }
+
+    /// Returns `None` if the version was not compared with the one that it replaced.
     fn change(&self, version: &Doc) -> Option<&Doc> {
         self.changes["Versions"].list().iter().find(|change| change["VersionId"].text() == version["VersionId"].text())
     }
@@ -59,14 +67,23 @@ fn number(history: &Doc, id: &str) -> Result<u64, ApiError> {
     version.map(|version| version["Number"].integer()).ok_or_else(|| form_error("The secret has no such version."))
 }
 
+/// Returns whether the user may read a version by its ID. Some policies allow only the current label.
+pub(super) fn is_readable(visit: &Visit<'_>, id: &str) -> bool {
+    let secret = Resource::Secret(visit.name());
+    visit.is_allowed(visit.permissions.check_with(Action::GetSecretValue, secret, Parameter::Version(id)))
+}
+
 pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let head = Head::load(visit, "versions").await?;
     let history = match visit.can_on_secret(Action::ListSecretVersionIds, visit.name()) {
         true => call_optional!(visit, DescribeSecretHistoryInput { secret_id: visit.name() })?,
-        false => Doc::Failed(denial(visit, Action::ListSecretVersionIds)),
+        false => Doc::Failed(denial(visit, Action::ListSecretVersionIds, Parameter::Any)),
     };
-    let mut page = Page { visit, head, history, changes: Doc::Absent };
+    let rollback_denial = denial(visit, Action::UpdateSecretVersionStage, Parameter::CurrentLabel);
+    let mut page = Page { visit, head, history, changes: Doc::Absent, readable: Vec::new(), rollback_denial };
     if page.can_read() && page.history["Versions"].list().len() > 1 {
+        let versions = page.history["Versions"].list().iter();
+        page.readable = versions.filter(|version| is_readable(visit, version["VersionId"].text())).cloned().collect();
         let listed = Box::pin(visit.service.list_changed_keys(&visit.caller(), visit.name())).await;
         page.changes = inline_error(listed.map(|output| Doc::from_output(output.as_ref())))?;
     }
@@ -89,7 +106,7 @@ pub(super) async fn roll_back(visit: &Visit<'_>) -> Result<Response, ApiError> {
     if !visit.is_confirmed() {
         return confirm_rollback(visit).await;
     }
-    call!(
+    let moved = call!(
         visit,
         UpdateSecretVersionStageInput {
             secret_id: visit.name(),
@@ -98,13 +115,30 @@ pub(super) async fn roll_back(visit: &Visit<'_>) -> Result<Response, ApiError> {
             remove_from_version_id: visit.form.non_empty("current"),
             refuse_if_rotating: !visit.has_typed("force"),
         }
-    )?;
-    Ok(visit.redirect_back("rolled-back"))
+    );
+    if moved.is_err() && visit.can_on_secret(Action::ListSecretVersionIds, visit.name()) {
+        check_current(visit, &call_optional!(visit, DescribeSecretHistoryInput { secret_id: visit.name() })?)?;
+    }
+    moved.map(|_| visit.redirect_back("rolled-back"))
+}
+
+/// Fails if the current version is no longer the one that the form showed.
+fn check_current(visit: &Visit<'_>, history: &Doc) -> Result<(), ApiError> {
+    let Some(current) = current(history).filter(|it| it["VersionId"].text() != visit.form.get("current")) else {
+        return Ok(());
+    };
+    let message = format!(
+        "The secret has changed since this page was loaded, and version {} is now current. Nothing was rolled back. \
+         Review the versions and try again.",
+        current["Number"]
+    );
+    Err(ApiError::new(ErrorCode::PreconditionNotMet, message))
 }
 
 async fn confirm_rollback(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let head = Head::load(visit, "versions").await?;
     let history = call!(visit, DescribeSecretHistoryInput { secret_id: visit.name() })?;
+    check_current(visit, &history)?;
     let target = number(&history, visit.form.get("to"))?;
     let title = format!("Roll back to version {target}?");
     let mut page = Confirmation::new(title, format!("Applications receive version {target} immediately."), "Roll back");
