@@ -33,6 +33,7 @@ const SUBJECTS: &[(&str, SubjectOf)] = &[
         _ => Some(Subject::Policy(name)),
     }),
     ("alarm", |_, name| Some(Subject::Alarm(name))),
+    ("edit-alarm", |_, name| Some(Subject::Alarm(name))),
     ("rotators", |visit, name| {
         let is_new = visit.query.has("create") || visit.action() == "create";
         (!is_new).then(|| Subject::Rotator(name, visit.query.get("account").parse().ok()))
