@@ -22,6 +22,7 @@ mod confirmation;
 mod cookies;
 mod expiry_badge;
 mod fetch;
+mod fingerprint;
 mod flash;
 mod form;
 mod key_value_editor;

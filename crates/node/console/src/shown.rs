@@ -87,8 +87,10 @@ impl Visit<'_> {
         // A form can lead from one kind of page to another.
         let subject = self.subject().filter(|subject| subject.noun() == seen.get("kind"));
         let (Some(subject), Ok(identity)) = (subject, seen.get("id").parse()) else { return Ok(()) };
-        // A policy editor has a base of its own, and shows a conflicting change beside the draft.
-        let version = seen.get("version").parse().ok().filter(|_| !self.form.has("editor"));
+        // A policy editor has a base of its own, and shows a conflicting change beside the draft. An identity that keeps
+        // changing must not be able to fend off the revocation of its sessions.
+        let ignores_version = self.form.has("editor") || (self.page(), self.action()) == ("person", "revoke");
+        let version = seen.get("version").parse().ok().filter(|_| !ignores_version);
         let revision = Revision { identity, version };
         let current = self.revision_of(&subject);
         let kind = subject.noun().to_owned();
@@ -129,6 +131,7 @@ mod tests {
         "add-person",
         "add-service",
         "cluster",
+        "compare",
         "grant",
         "import",
         "keys",

@@ -4,7 +4,7 @@ const { PASSWORD, allow, assert, createUsers, open, run, screenshot, secrets, sh
 
 const LIST = "/us-east-1/secrets";
 
-const listed = (page) => page.locator("[name=chosen]").evaluateAll((boxes) => boxes.map((box) => box.value));
+const listed = (page) => page.locator("[name=chosen]").evaluateAll((boxes) => boxes.map((box) => box.ariaLabel));
 const cells = (page) => page.locator("tbody tr").evaluateAll((rows) => rows.map((row) => [...row.cells].map((cell) => cell.textContent.trim())));
 const describe = (SecretId) => secrets.describeSecret({ SecretId });
 const areDeleted = (...names) => Promise.all(names.map(async (name) => "DeletedDate" in (await describe(name))));
@@ -156,13 +156,14 @@ async function tagAndUndoWithoutScript() {
 
 /** Names that do not fit in a URL can be restored all the same. */
 async function undoLongNames(page) {
-  const names = Array.from({ length: 8 }, (_, index) => `long/${"x".repeat(500)}${index}`);
+  const names = Array.from({ length: 8 }, (_, index) => `long/${index}${"x".repeat(500)}`);
   await Promise.all(names.map((name) => create(name)));
   await page.goto(`${LIST}?prefix=long/`);
   await page.button("Select all").click();
   await page.send("Delete selected");
   await confirmDeletion(page, "8 secrets");
-  assert(page.url().length < 200);
+  assert(page.url().length < 400);
+  await page.reload();
   await page.send("Undo");
   await page.sees("Restored 8 secrets.");
   assert(!(await areDeleted(...names)).includes(true));

@@ -67,7 +67,7 @@ async function headingsStayInView(page) {
     await page.setViewportSize({ width, height: 800 });
     await page.goto(`/us-east-1/compare?path=long&env=dev&env=staging&env=prod${more}`);
     await page.button("Missing: add KEY_9 to prod/long").evaluate((last) => last.scrollIntoView());
-    const isOnTop = await page.getByText("prod/", { exact: true }).last().evaluate((heading) => {
+    const isOnTop = await page.getByRole("table").getByText("prod/", { exact: true }).evaluate((heading) => {
       const { x, y } = heading.getBoundingClientRect();
       return document.elementFromPoint(x + 2, y + 5) === heading;
     });

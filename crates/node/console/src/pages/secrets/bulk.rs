@@ -7,44 +7,44 @@ use api::secrets::{DeleteSecretInput, TagInput, TagResourceInput, UntagResourceI
 use askama::Template;
 use axum::response::{IntoResponse, Redirect, Response};
 use futures_util::future::join_all;
-use http::StatusCode;
 use service::Action;
 use types::{ApiError, ErrorCode};
 
 use super::filters::Filters;
 use super::list::count_secrets;
-use super::receipt::{BulkAction, MAX_SELECTED, Receipt, TaggedName, decode_names, form_fields};
+use super::receipt::{BulkAction, MAX_SELECTED, Receipt, TaggedRow, decode_rows, form_fields};
+use super::row_id::RowId;
 use crate::concurrent;
 use crate::confirmation::{AffectedSecret, Confirmation};
+use crate::fingerprint::{self, fingerprint};
 use crate::layout::{render_page, status_of};
 use crate::pages::secret::tabs::restore;
 use crate::request::{Visit, call, form_error, input, is_signed_out, redirect_to, unknown_action};
 use crate::response_tree::Doc;
 
 const RECOVERY_DAYS: i64 = 30;
-/// Reverse proxies commonly reject headers above 4 KiB. A longer receipt is rendered without a redirect.
-const MAX_REDIRECT_BYTES: usize = 3_000;
 const MISSING: &str = "This secret no longer exists.";
 const NOT_ATTEMPTED: &str = "Not attempted, because an earlier request failed.";
 
 pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let list_url = format!("/{}/secrets{}", visit.region, Filters::parse(&visit.query).url());
-    if let Some(name) = visit.form.non_empty("restore") {
-        restore(visit, &name).await?;
+    if let Some(arn) = visit.form.non_empty("restore") {
+        restore(visit, &arn).await?;
         return Ok(redirect_to(&list_url, "restored"));
     }
     let plan = Plan::load(visit).await?;
     if let Some(confirmation) = plan.confirmation(visit) {
         let confirmation = plan.warn_about_dependents(visit, confirmation).await?;
-        return confirmation.keep(visit, &["chosen", "key", "value", "to"]).cancel_to(list_url).show(visit);
+        return plan.with_fields(confirmation).cancel_to(list_url).show(visit);
     }
     let (receipt, failures) = plan.run(visit).await;
-    let url = format!("{list_url}&{}", receipt.to_query());
-    if failures.is_empty() && url.len() <= MAX_REDIRECT_BYTES {
-        return Ok(Redirect::to(&url).into_response());
-    }
+    let Some(status) = failures.first().map(|failure| status_of(&failure.error)) else {
+        return Ok(match receipt.to_url(&list_url) {
+            Some(url) => Redirect::to(&url).into_response(),
+            None => redirect_to(&list_url, "saved"),
+        });
+    };
     // This page makes no further calls, so it can report the outcome even after the quorum was lost.
-    let status = failures.first().map_or(StatusCode::OK, |failure| status_of(&failure.error));
     Ok(render_page(status, &ResultPage { visit, receipt, failures, list_url }))
 }
 
@@ -58,7 +58,7 @@ struct Plan {
 }
 
 struct Step {
-    name: String,
+    row: RowId,
     /// The secret's search result. Absent if the secret no longer exists.
     secret: Doc,
     old_tag: Option<String>,
@@ -66,7 +66,7 @@ struct Step {
 }
 
 struct Failure {
-    name: String,
+    row: RowId,
     new_tag: Option<String>,
     error: ApiError,
 }
@@ -82,15 +82,16 @@ impl Plan {
         for value in selected.iter().filter_map(|(_, value)| value.as_ref()) {
             expiry::check_tag(&tag_key, value).map_err(|error| form_error(format!("Nothing was saved: {error}")))?;
         }
-        let names: Vec<String> = selected.iter().map(|(name, _)| name.clone()).collect();
+        let names: Vec<String> = selected.iter().map(|(row, _)| row.name.clone()).collect();
         let accessible_only = visit.searches_accessible_only().then_some(true);
         let found = call!(visit, SearchSecretsInput { names: names, accessible_only: accessible_only })?;
-        let step = |(name, new_tag): TaggedName| {
-            let secret = found["Secrets"].list().iter().find(|secret| secret["Name"].text() == name);
+        let step = |(row, new_tag): TaggedRow| {
+            let secret = found["Secrets"].list().iter().find(|secret| row.matches(secret));
+            let row = secret.map_or(row, RowId::of);
             let secret = secret.cloned().unwrap_or_default();
             let old_tag = secret["Tags"].list().iter().find(|tag| tag["Key"].text() == tag_key);
             let old_tag = old_tag.map(|tag| tag["Value"].to_string());
-            Step { name, secret, old_tag, new_tag }
+            Step { row, secret, old_tag, new_tag }
         };
         let (steps, skipped): (Vec<_>, Vec<_>) =
             selected.into_iter().map(step).partition(|step| step.is_needed(action));
@@ -123,7 +124,7 @@ impl Plan {
                     .note(format!("You can restore a secret for {RECOVERY_DAYS} days. Then it is deleted permanently."))
                     .require_typing("delete")
             }
-            _ if visit.is_confirmed() => return None,
+            _ if visit.has_confirmed(&self.old_tags()) => return None,
             BulkAction::Tag if self.steps.iter().all(|step| step.old_tag.is_none()) => return None,
             BulkAction::Tag | BulkAction::RevertTag => tag_change("Change", "on"),
             BulkAction::Untag => tag_change("Remove", "from"),
@@ -135,15 +136,32 @@ impl Plan {
         })
     }
 
+    /// Makes a confirmation submit exactly the secrets that it lists, and the tag values that it shows.
+    fn with_fields(&self, mut page: Confirmation) -> Confirmation {
+        let rows: Vec<_> = self.steps.iter().map(|step| (step.row.clone(), step.new_tag.clone())).collect();
+        for (name, value) in form_fields(self.action, &self.tag_key, &rows) {
+            // The page adds the action itself.
+            if name != "do" {
+                page = page.field(name, value);
+            }
+        }
+        page.field(fingerprint::FIELD, self.old_tags())
+    }
+
+    /// Returns a fingerprint of the tag values that the action would destroy.
+    fn old_tags(&self) -> String {
+        fingerprint(self.steps.iter().filter_map(|step| Some(format!("{}={}", step.row, step.old_tag.as_ref()?))))
+    }
+
     async fn warn_about_dependents(&self, visit: &Visit<'_>, mut page: Confirmation) -> Result<Confirmation, ApiError> {
         let is_needed = |step: &&Step| self.action == BulkAction::Delete && step.secret["HasDependents"].is_present();
         let needed: Vec<&Step> = self.steps.iter().filter(is_needed).collect();
-        let descriptions = needed.iter().map(|step| visit.secret_in_region(&step.name, &visit.region)).collect();
+        let descriptions = needed.iter().map(|step| visit.secret_in_region(&step.row.name, &visit.region)).collect();
         let descriptions = concurrent::try_all(descriptions).await?;
         for (step, described) in needed.into_iter().zip(descriptions) {
             page = match described.is_present() {
                 true => page.dependents_of(&described),
-                false => page.warning(format!("{} is needed by a rotator or backup schedule.", step.name)),
+                false => page.warning(format!("{} is needed by a rotator or backup schedule.", step.row.name)),
             };
         }
         Ok(page)
@@ -155,8 +173,8 @@ impl Plan {
         let mut failures = Vec::new();
         for (step, result) in self.steps.into_iter().zip(results) {
             match result {
-                Ok(_) => changed.push((step.name, step.old_tag)),
-                Err(error) => failures.push(Failure { name: step.name, new_tag: step.new_tag, error }),
+                Ok(_) => changed.push((step.row, step.old_tag)),
+                Err(error) => failures.push(Failure { row: step.row, new_tag: step.new_tag, error }),
             }
         }
         (Receipt { action: self.action, tag_key: self.tag_key, changed }, failures)
@@ -181,9 +199,9 @@ impl Plan {
 }
 
 /// Returns the selected secrets without duplicates, each with the tag value that it should get.
-fn selection(visit: &Visit<'_>, action: BulkAction) -> Result<Vec<TaggedName>, ApiError> {
+fn selection(visit: &Visit<'_>, action: BulkAction) -> Result<Vec<TaggedRow>, ApiError> {
     let form = &visit.form;
-    let mut selected = decode_names(form.all("chosen"), form.all("to"));
+    let mut selected = decode_rows(form.all("chosen"), form.all("to"));
     if selected.is_empty() {
         return Err(form_error("Select secrets with the checkboxes next to their names."));
     }
@@ -215,7 +233,7 @@ impl Step {
 
     fn describe(&self, visit: &Visit<'_>, action: BulkAction) -> AffectedSecret {
         if !self.secret.is_present() {
-            return AffectedSecret::unknown(&self.name).remark(MISSING);
+            return AffectedSecret::unknown(&self.row.name).remark(MISSING);
         }
         let tag =
             |value: &Option<String>| value.as_ref().map_or_else(|| "no tag".to_owned(), |value| format!("“{value}”"));
@@ -223,7 +241,7 @@ impl Step {
             format!("This is a replica. Change it in {}.", self.secret["PrimaryRegion"])
         } else if action.changes_tag() {
             format!("{} → {}", tag(&self.old_tag), tag(&self.new_tag))
-        } else if !visit.can_on_secret(Action::DeleteSecret, &self.name) {
+        } else if !visit.can_on_secret(Action::DeleteSecret, &self.row.name) {
             "You do not have permission to delete this secret.".to_owned()
         } else if self.secret["NextRotationDate"].is_present() {
             "Its rotation stops until you restore it.".to_owned()
@@ -234,21 +252,20 @@ impl Step {
     }
 
     async fn run(&self, visit: &Visit<'_>, action: BulkAction, tag_key: &str) -> Result<Doc, ApiError> {
-        // The operations also accept an ARN, which the confirmation page would have reported as a missing secret.
         if !self.secret.is_present() {
             return Err(ApiError::new(ErrorCode::ResourceNotFound, MISSING));
         }
-        let name = self.name.as_str();
+        let arn = self.secret["Arn"].text();
         match (action, &self.new_tag) {
             (BulkAction::Delete, _) => {
-                call!(visit, DeleteSecretInput { secret_id: name, recovery_window_in_days: RECOVERY_DAYS })
+                call!(visit, DeleteSecretInput { secret_id: arn, recovery_window_in_days: RECOVERY_DAYS })
             }
-            (BulkAction::Restore, _) => restore(visit, name).await,
+            (BulkAction::Restore, _) => restore(visit, arn).await,
             (_, Some(value)) => {
                 let tag = input!(TagInput { key: tag_key, value: value.as_str() });
-                call!(visit, TagResourceInput { secret_id: name, tags: vec![tag] })
+                call!(visit, TagResourceInput { secret_id: arn, tags: vec![tag] })
             }
-            (_, None) => call!(visit, UntagResourceInput { secret_id: name, tag_keys: vec![tag_key.to_owned()] }),
+            (_, None) => call!(visit, UntagResourceInput { secret_id: arn, tag_keys: vec![tag_key.to_owned()] }),
         }
     }
 }
@@ -265,15 +282,12 @@ struct ResultPage<'a> {
 impl ResultPage<'_> {
     fn title(&self) -> String {
         let total = count_secrets((self.receipt.changed.len() + self.failures.len()) as u64);
-        match self.failures.len() {
-            0 => format!("Changed {total}"),
-            failed => format!("The action failed for {failed} of {total}"),
-        }
+        format!("The action failed for {} of {total}", self.failures.len())
     }
 
     fn retry_fields(&self) -> Vec<(&'static str, String)> {
         let failed: Vec<_> =
-            self.failures.iter().map(|failure| (failure.name.clone(), failure.new_tag.clone())).collect();
+            self.failures.iter().map(|failure| (failure.row.clone(), failure.new_tag.clone())).collect();
         form_fields(self.receipt.action, &self.receipt.tag_key, &failed)
     }
 }

@@ -15,6 +15,7 @@ use types::{ApiError, ErrorCode, SecretName};
 
 use super::comparison::{Cell, Comparison, Content, Tally};
 use crate::concurrent;
+use crate::pages::setup::choice::{Choice, choices};
 use crate::request::{Visit, call, form_error, is_signed_out};
 use crate::response_tree::Doc;
 
@@ -53,6 +54,32 @@ impl Page<'_> {
     fn create_url(&self, secret: &Comparison, missing: &Cell) -> String {
         let model = secret.cells.iter().rfind(|cell| matches!(cell.content, Content::Keys(_)));
         self.visit.regional_url("store", &[("name", &missing.secret), ("like", model.map_or("", |cell| &cell.secret))])
+    }
+
+    /// Returns the URL of the editor for a missing key, which takes the key's type from `model`.
+    fn add_url(&self, lacking: &Cell, model: &Cell) -> String {
+        self.visit.regional_url("secret", &[("name", &lacking.secret), ("like", &model.secret)])
+    }
+
+    /// Returns the indices of the environments that have a gap which the user may fill.
+    fn fillable(&self) -> Vec<usize> {
+        let is_writable = |index: usize| self.secrets.iter().any(|it| !it.is_complete && it.cells[index].is_writable);
+        (0..self.tallies.len()).filter(|&index| self.tallies[index].missing > 0 && is_writable(index)).collect()
+    }
+
+    /// Returns the options of the source and of the destination of a folder's copy, with those to preselect. Returns
+    /// `None` if there is nothing to offer.
+    fn folder_choices(&self) -> Option<[(&'static str, &'static str, Vec<Choice>); 2]> {
+        let environments = self.environments();
+        let fillable = self.fillable();
+        let to = *fillable.last()?;
+        let from = environments.get(to.checked_sub(1).unwrap_or(1))?;
+        let option = |folder: &Doc| (folder.to_string(), format!("{folder}/"));
+        let destinations = fillable.iter().map(|&index| option(&environments[index]));
+        Some([
+            ("Copy from", "from", choices(environments.iter().map(option), from.text())),
+            ("Copy to", "to", choices(destinations, environments[to].text())),
+        ])
     }
 
     fn command(&self) -> String {

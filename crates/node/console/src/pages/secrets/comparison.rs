@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use diff::{Outline, Part};
+use service::EnvironmentQuery;
 
 /// The number of keys that are shown for one secret.
 const MAX_KEYS: usize = 200;
@@ -57,6 +58,13 @@ pub(super) struct Cell {
     pub(super) has_other_nested_keys: bool,
 }
 
+impl Cell {
+    /// Returns the top-level folder, without its slash.
+    pub(super) fn environment(&self) -> &str {
+        EnvironmentQuery::split(&self.secret).map_or("", |(folder, _)| folder)
+    }
+}
+
 /// What an environment lacks. A missing secret counts once, whatever its keys.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Tally {
@@ -109,6 +117,24 @@ impl Comparison {
         let keys = ordered.by_ref().take(MAX_KEYS).cloned().collect();
         let omitted_keys = ordered.count();
         Self { name, cells, keys, omitted_keys, is_complete }
+    }
+
+    /// Returns the secret from which the user could copy one that is missing.
+    pub(super) fn source_of_secret(&self, missing: &Cell) -> Option<&Cell> {
+        self.nearest(missing, |content| matches!(content, Content::Opaque | Content::Keys(_) | Content::Hidden))
+    }
+
+    /// Returns the secret from which the user could copy a missing key.
+    pub(super) fn source_of_key(&self, lacking: &Cell, key: &str) -> Option<&Cell> {
+        self.nearest(lacking, |content| content.has(key) == Some(true))
+    }
+
+    /// Returns the nearest suitable cell, if `gap` is writable. Values are usually promoted, so earlier environments
+    /// come first.
+    fn nearest(&self, gap: &Cell, is_suitable: impl Fn(&Content) -> bool) -> Option<&Cell> {
+        let position = self.cells.iter().position(|cell| cell.secret == gap.secret).filter(|_| gap.is_writable)?;
+        let (earlier, later) = self.cells.split_at(position);
+        earlier.iter().rev().chain(later).find(|cell| is_suitable(&cell.content))
     }
 }
 

@@ -97,9 +97,13 @@ pub(super) async fn may_encrypt(visit: &Visit<'_>, key: &str) -> Result<bool, Ap
     }
 }
 
-/// Returns the key that the URL names. The `alias/` prefix is optional, as it is when a key is created.
+/// Returns the key that the URL names.
 fn key_name(visit: &Visit<'_>) -> String {
-    let name = visit.name().trim();
+    key_reference(visit.name().trim())
+}
+
+/// Completes a typed ID, ARN or alias. The `alias/` prefix is optional, as it is when a key is created.
+pub(crate) fn key_reference(name: &str) -> String {
     let is_complete = name.is_empty() || name.starts_with("arn:") || is_alias(name) || name.parse::<KeyId>().is_ok();
     if is_complete { name.to_owned() } else { format!("alias/{name}") }
 }

@@ -4,12 +4,13 @@ use api::console::SearchSecretsInput;
 use askama::Template;
 use axum::response::Response;
 use http::StatusCode;
-use service::Action;
+use service::{Action, Parameter, Resource};
 use types::format::{counted, grouped};
 use types::{ApiError, ErrorCode};
 
 use super::filters::{Filters, Link, STATES};
 use super::receipt::Receipt;
+use super::row_id::RowId;
 use crate::layout::render_page;
 use crate::request::Visit;
 use crate::response_tree::Doc;
@@ -39,7 +40,10 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let accessible_only = visit.searches_accessible_only();
     let mut page = Page { visit, view, found: Doc::Absent, count: 0, has_more: false, receipt: None, accessible_only };
     match page.load().await {
-        Ok(()) => visit.show(&Page { receipt: Receipt::parse(&visit.query), ..page }),
+        Ok(()) => {
+            let receipt = Box::pin(Receipt::load(visit)).await?;
+            visit.show(&Page { receipt, ..page })
+        }
         // The chips stay on the page, so that the user can remove the invalid filter.
         Err(error) if is_invalid_filter(&error) => {
             let found = Doc::Failed(validation::reword(error).message.into_owned());
@@ -175,7 +179,7 @@ impl Page<'_> {
 
     /// Returns whether a failed submission had selected `secret`.
     fn is_selected(&self, secret: &Doc) -> bool {
-        self.visit.form.all("chosen").any(|name| name == secret["Name"].text())
+        self.visit.form.all("chosen").any(|row| RowId::parse(row).matches(secret))
     }
 
     fn can_restore(&self, secret: &Doc) -> bool {
@@ -190,9 +194,21 @@ impl Page<'_> {
         self.visit.can(Action::DeleteSecret) && self.secrets().iter().any(|secret| !secret["DeletionDate"].is_present())
     }
 
+    /// Returns whether the user may add or remove a tag of their choice. A grant covers only the expiry date.
+    fn can_change_tags(&self, action: Action) -> bool {
+        self.visit.denial(action, Resource::Any, Parameter::AnyTag).is_none()
+    }
+
+    fn can_tag(&self) -> bool {
+        self.can_change_tags(Action::TagResource)
+    }
+
+    fn can_untag(&self) -> bool {
+        self.can_change_tags(Action::UntagResource)
+    }
+
     fn has_bulk_actions(&self) -> bool {
-        !self.secrets().is_empty()
-            && [Action::TagResource, Action::UntagResource].into_iter().any(|action| self.visit.can(action))
+        !self.secrets().is_empty() && (self.can_tag() || self.can_untag())
             || self.can_delete_any()
             || self.can_restore_any()
     }

@@ -1,14 +1,14 @@
 //! The options of a drop-down list.
 
-pub(super) struct Choice {
-    pub(super) value: String,
-    pub(super) label: String,
-    pub(super) is_selected: bool,
+pub(crate) struct Choice {
+    pub(crate) value: String,
+    pub(crate) label: String,
+    pub(crate) is_selected: bool,
 }
 
 /// Builds options from `(value, label)` pairs. A selected value that is not among them is appended, because the browser
 /// would otherwise replace it with the first option.
-pub(super) fn choices(
+pub(crate) fn choices(
     options: impl IntoIterator<Item = (impl Into<String>, impl Into<String>)>,
     selected: &str,
 ) -> Vec<Choice> {

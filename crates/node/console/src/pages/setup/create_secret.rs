@@ -9,7 +9,7 @@ use api::secrets::{
     ValidateResourcePolicyInput,
 };
 use diff::Part;
-use service::Action;
+use service::{Action, Parameter, Resource};
 use sha2::{Digest, Sha256};
 use types::{ApiError, ErrorCode, KeyId, KeySpec, Plaintext, limits};
 
@@ -19,6 +19,7 @@ use super::rotation_form::{RotationForm, RotationPlan};
 use super::rotator_form::master_arn;
 use crate::form::Fields;
 use crate::key_value_editor;
+use crate::pages::secrets::key::key_reference;
 use crate::pages::secrets::keys;
 use crate::request::{Visit, call, form_error, input, new_token};
 use crate::validation::check_secret_name;
@@ -100,6 +101,7 @@ async fn validate(visit: &Visit<'_>) -> Result<NewSecret, Rejection> {
     let value = value(form, master).map_err(Step::Value.rejects())?;
     let key = key(form).map_err(Step::Value.rejects())?;
     let name = name(visit).map_err(Step::Details.rejects())?;
+    check_tags(form).map_err(Step::Details.rejects())?;
     let policy = form.lines("policy").trim().to_owned();
     let policy = Some(policy).filter(|policy| !policy.is_empty());
     if let Some(policy) = &policy {
@@ -126,6 +128,13 @@ fn name(visit: &Visit<'_>) -> Result<String, ApiError> {
         return Err(form_error("Enter a secret name after the folder."));
     }
     Ok(name.to_owned())
+}
+
+fn check_tags(form: &Fields) -> Result<(), ApiError> {
+    for (key, value) in tag_lines(form.get("tags")) {
+        expiry::check_tag(key, value).map_err(|error| form_error(format!("Nothing was saved: {error}")))?;
+    }
+    Ok(())
 }
 
 /// Derives the idempotency token from the form's own token and the secret's metadata.
@@ -177,7 +186,29 @@ async fn create_secret(visit: &Visit<'_>, new: &NewSecret) -> Result<(), ApiErro
             refuse_failed_replica: true,
         }
     );
-    result.map(drop).map_err(|error| if error.code == ErrorCode::ResourceExists { name_taken() } else { error })
+    result.map(drop).map_err(|error| match error.code {
+        ErrorCode::ResourceExists => name_taken(),
+        ErrorCode::AccessDenied => {
+            denied_option(visit, new).map_or(error, |it| ApiError::new(ErrorCode::AccessDenied, it))
+        }
+        _ => error,
+    })
+}
+
+/// Names the tag or the KMS key because of which the secret was denied. AWS's message names only the action.
+fn denied_option(visit: &Visit<'_>, new: &NewSecret) -> Option<String> {
+    if !visit.can_on_secret(Action::CreateSecret, &new.name) {
+        return None;
+    }
+    let denial = |action, parameter| visit.denial(action, Resource::Secret(&new.name), parameter);
+    for (key, _) in tag_lines(visit.form.get("tags")).take(limits::TAGS_PER_SECRET) {
+        let tag = Parameter::Tag(key);
+        if let Some(reason) = denial(Action::CreateSecret, tag).or_else(|| denial(Action::TagResource, tag)) {
+            return Some(format!("You cannot store this secret with the tag “{key}”. {reason}"));
+        }
+    }
+    let reason = new.key.as_ref().and_then(|_| denial(Action::CreateSecret, Parameter::AnyKey))?;
+    Some(format!("You can store this secret only with the default key. {reason}"))
 }
 
 /// Rejects a policy that `PutResourcePolicy` would reject. Skips the check if the user may not validate policies.
@@ -200,7 +231,7 @@ fn key(form: &Fields) -> Result<Option<String>, ApiError> {
     let required = |field: &str, message: &'static str| form.non_empty(field).ok_or_else(|| form_error(message));
     match form.get("kms") {
         NEW_KEY => keys::alias(&required("alias", "Enter an alias for the new key.")?).map(Some),
-        OTHER_KEY => required("key_id", "Enter the ID, ARN or alias of the encryption key.").map(Some),
+        OTHER_KEY => Ok(Some(key_reference(&required("key_id", "Enter the ID, ARN or alias of the encryption key.")?))),
         _ => Ok(form.non_empty("kms")),
     }
 }
@@ -236,7 +267,7 @@ fn value(form: &Fields, master: Option<String>) -> Result<Part, ApiError> {
     let value = match (form.get("type"), form.get("form")) {
         ("database", _) => credentials(form, master)?,
         (_, "plain") => key_value_editor::intended(form, "The value", &form.lines("plaintext"))?,
-        _ => key_value_editor::to_json(form, "")?,
+        _ => key_value_editor::to_json(form, form.get("model"))?,
     };
     if value.is_empty() {
         return Err(form_error("Enter a secret value."));
@@ -252,6 +283,11 @@ fn credentials(form: &Fields, master: Option<String>) -> Result<Part, ApiError> 
     if !form.has("password") || ["host", "username"].iter().any(|key| form.non_empty(key).is_none()) {
         return Err(form_error("Database credentials require a user name, a password and a server address."));
     }
+    // Only these engines take a list of servers, each with its own port.
+    let has_host_list = matches!(form.get("engine"), "mongo" | "redis" | "valkey" | "");
+    if !has_host_list && form.get("host").matches(':').count() == 1 {
+        return Err(form_error("Enter the server address without its port, and the port in its own field."));
+    }
     let port = form.non_empty("port").map(|port| {
         port.parse::<std::num::NonZeroU16>().map_err(|_| form_error("The port must be a number from 1 to 65535."))
     });
@@ -265,12 +301,15 @@ fn credentials(form: &Fields, master: Option<String>) -> Result<Part, ApiError> 
     Ok(diff::object(r#"{"port":0}"#, &members))
 }
 
-/// Parses tags from `KEY=VALUE` lines.
 fn tags(lines: &str) -> Option<Vec<TagInput>> {
-    let tag = |line: &str| {
+    let tags: Vec<_> = tag_lines(lines).map(|(key, value)| input!(TagInput { key: key, value: value })).collect();
+    Some(tags).filter(|tags| !tags.is_empty())
+}
+
+/// Parses tags from `KEY=VALUE` lines.
+fn tag_lines(lines: &str) -> impl Iterator<Item = (&str, &str)> {
+    lines.lines().filter(|line| !line.trim().is_empty()).map(|line| {
         let (key, value) = line.split_once('=').unwrap_or((line, ""));
-        input!(TagInput { key: key.trim(), value: value.trim() })
-    };
-    Some(lines.lines().filter(|line| !line.trim().is_empty()).map(tag).collect::<Vec<_>>())
-        .filter(|tags| !tags.is_empty())
+        (key.trim(), value.trim())
+    })
 }

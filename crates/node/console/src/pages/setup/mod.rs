@@ -1,6 +1,6 @@
 //! Storing a new secret and setting up its rotation.
 
-mod choice;
+pub(super) mod choice;
 mod create_secret;
 mod name_lookup;
 mod paste;

@@ -15,6 +15,7 @@ use super::rotation_form::{RotationForm, RotationPlan, list_rotators};
 use super::rotators::worker_commands;
 use super::schedule::Schedule;
 use crate::confirmation::{AffectedSecret, Confirmation};
+use crate::fingerprint::{self, fingerprint};
 use crate::pages::secret::tabs::Head;
 use crate::request::{Visit, call, call_optional, form_error, new_token, unknown_action};
 use crate::response_tree::Doc;
@@ -152,8 +153,11 @@ impl Page<'_> {
     }
 
     fn schedule(&self) -> String {
-        let rules = &self.head.secret["RotationRules"];
-        if rules.is_present() { Schedule::from_rules(rules).summary() } else { "On demand only".to_owned() }
+        Schedule::of_secret(&self.head.secret).summary()
+    }
+
+    fn labels(&self) -> String {
+        labels(&self.head.secret)
     }
 
     fn rotator(&self) -> Option<&Doc> {
@@ -229,8 +233,11 @@ async fn render(
 pub(crate) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let name = visit.name();
     let token = visit.form.get("token");
+    if matches!(visit.action(), "retire" | "go-back") {
+        ensure_same_rotation(visit).await?;
+    }
     if let Some(page) = confirmation(visit.action(), name).filter(|_| !visit.is_confirmed()) {
-        return confirm(visit, page.keep(visit, &["token"])).await;
+        return confirm(visit, page.keep(visit, &["token", fingerprint::FIELD])).await;
     }
     match visit.action() {
         "configure" => return Box::pin(configure(visit)).await,
@@ -251,6 +258,24 @@ pub(crate) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
         _ => Err(unknown_action()),
     }?;
     Ok(visit.redirect_back("rotation-started"))
+}
+
+/// Returns a fingerprint of a secret's current and pending versions, which every rotation changes.
+fn labels(secret: &Doc) -> String {
+    let versions = if let Doc::Map(versions) = &secret["VersionIdsToStages"] { versions.as_slice() } else { &[] };
+    let version = |label| versions.iter().find(|(_, labels)| labels.has(label)).map_or("", |(id, _)| id.as_str());
+    fingerprint(["AWSCURRENT", "AWSPENDING"].map(version))
+}
+
+/// Fails if the action would apply to a later rotation than the one that the page showed.
+async fn ensure_same_rotation(visit: &Visit<'_>) -> Result<(), ApiError> {
+    let secret = visit.secret_in_region(visit.name(), &visit.region).await?;
+    if visit.form.get(fingerprint::FIELD) == labels(&secret) {
+        return Ok(());
+    }
+    let message =
+        "The secret has a new version since you opened this page. Nothing was changed. Check its rotation again.";
+    Err(ApiError::new(ErrorCode::PreconditionNotMet, message))
 }
 
 /// Returns the confirmation page for an action that always needs one.

@@ -44,7 +44,7 @@ impl RotationForm {
                 && !rotators["Rotators"].is_present()
                 && visit.can(Action::CreateRotator),
             rotator,
-            schedule: Schedule::from_rules(&secret["RotationRules"]),
+            schedule: Schedule::of_secret(secret),
             ..Self::default()
         }
     }
@@ -76,7 +76,11 @@ impl RotationForm {
         } else if self.rotator.is_empty() {
             return Err(form_error("Choose a rotator."));
         }
-        let rules = self.schedule.validate(visit).await?;
+        let stored = match typed_value {
+            Some(_) => Doc::Absent,
+            None => visit.secret_in_region(secret, &visit.region).await?,
+        };
+        let rules = self.schedule.validate(visit, &stored).await?;
         Ok(RotationPlan { new_rotator, rotator: self.rotator, rules, immediately: self.immediately })
     }
 }
@@ -86,7 +90,8 @@ pub(super) struct RotationPlan {
     new_rotator: Option<RotatorInput>,
     /// A name or an ARN.
     rotator: String,
-    rules: RotationRulesInput,
+    /// `None` keeps the secret's schedule.
+    rules: Option<RotationRulesInput>,
     pub(super) immediately: bool,
 }
 

@@ -3,7 +3,7 @@
 use api::console::PreviewScheduleInput;
 use api::secrets::RotationRulesInput;
 use askama::Template;
-use axum::response::Response;
+use axum::response::{Html, IntoResponse, Response};
 use http::StatusCode;
 use types::ApiError;
 
@@ -20,6 +20,9 @@ const FREQUENCIES: [(&str, &str); 5] = [
     ("monthly", "Monthly"),
     ("expression", "Schedule expression"),
 ];
+/// The frequency of a secret that has a rotator but no schedule. No operation removes a schedule, so it is offered only
+/// to such a secret.
+const ON_DEMAND: (&str, &str) = ("never", "On demand only");
 const WEEKDAYS: [(&str, &str); 7] = [
     ("MON", "Monday"),
     ("TUE", "Tuesday"),
@@ -76,11 +79,15 @@ impl Schedule {
         }
     }
 
-    /// Loads a secret's `RotationRules`, or the defaults if it has none.
-    pub(super) fn from_rules(rules: &Doc) -> Self {
+    /// Loads a secret's schedule, or the defaults if it has never had a rotator.
+    pub(super) fn of_secret(secret: &Doc) -> Self {
+        let rules = &secret["RotationRules"];
         let expression = match &rules["ScheduleExpression"] {
             expression if expression.is_present() => expression.to_string(),
             _ if rules.is_present() => rate(rules["AutomaticallyAfterDays"].integer(), "day"),
+            _ if secret["RotationLambdaARN"].is_present() => {
+                return Self { frequency: ON_DEMAND.0.to_owned(), ..Self::default() };
+            }
             _ => return Self::default(),
         };
         Self { window: rules["Duration"].to_string(), ..Self::from_expression(&expression) }
@@ -143,8 +150,13 @@ impl Schedule {
             "weekly" => format!("Every {} {time}", self.weekday_name().unwrap_or_default()),
             "monthly" if self.day == LAST_DAY => format!("On the last day of each month {time}"),
             "monthly" => format!("On day {} of each month {time}", self.day),
+            _ if self.is_on_demand() => ON_DEMAND.1.to_owned(),
             _ => self.custom.clone(),
         }
+    }
+
+    fn is_on_demand(&self) -> bool {
+        self.frequency == ON_DEMAND.0
     }
 
     /// Returns the next rotation windows, or the reason why the schedule is invalid.
@@ -152,14 +164,24 @@ impl Schedule {
         call!(visit, PreviewScheduleInput { schedule_expression: self.expression()?, duration: self.duration() })
     }
 
-    /// Validates the schedule and returns it as rotation rules.
-    pub(super) async fn validate(&self, visit: &Visit<'_>) -> Result<RotationRulesInput, ApiError> {
+    /// Validates the schedule and returns it as rotation rules, or `None` if `secret` already has it. Sending it again
+    /// would turn `AutomaticallyAfterDays` into an expression, and start counting the days again.
+    pub(super) async fn validate(
+        &self,
+        visit: &Visit<'_>,
+        secret: &Doc,
+    ) -> Result<Option<RotationRulesInput>, ApiError> {
+        let rules = |schedule: &Self| (schedule.expression().ok(), schedule.duration());
+        if self.is_on_demand() || secret["RotationRules"].is_present() && rules(self) == rules(&Self::of_secret(secret))
+        {
+            return Ok(None);
+        }
         self.preview(visit).await?;
-        Ok(input!(RotationRulesInput { schedule_expression: self.expression()?, duration: self.duration() }))
+        Ok(Some(input!(RotationRulesInput { schedule_expression: self.expression()?, duration: self.duration() })))
     }
 
     pub(super) fn frequencies(&self) -> Vec<Choice> {
-        choices(FREQUENCIES, &self.frequency)
+        choices(FREQUENCIES.into_iter().chain(self.is_on_demand().then_some(ON_DEMAND)), &self.frequency)
     }
 
     pub(super) fn weekdays(&self) -> Vec<Choice> {
@@ -191,6 +213,9 @@ struct Preview {
 /// Renders the preview for the builder fields in the query.
 pub(super) async fn show_preview(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let schedule = Schedule::from_form(&visit.query);
+    if schedule.is_on_demand() {
+        return Ok(Html("").into_response());
+    }
     let preview = inline_error(schedule.preview(visit).await)?;
     let page = Preview { summary: schedule.summary(), expression: schedule.expression().unwrap_or_default(), preview };
     Ok(render_page(StatusCode::OK, &page))

@@ -5,9 +5,9 @@
 
 use askama::Template;
 use axum::response::Response;
-use diff::Part;
+use diff::{EditedField, Part};
 use http::StatusCode;
-use service::Action;
+use service::{Action, Parameter, Resource};
 use types::ApiError;
 
 use super::choice::{Choice, choices};
@@ -37,8 +37,8 @@ const ENGINES: [(&str, &str); 8] = [
 struct Page<'a> {
     visit: &'a Visit<'a>,
     token: String,
-    /// The keys of the same secret in another environment.
-    model: Doc,
+    /// The keys of the same secret in another environment, with blank values of their JSON types. Empty if there is none.
+    model: String,
     aliases: Doc,
     rotators: Doc,
     rotation: RotationForm,
@@ -46,9 +46,28 @@ struct Page<'a> {
 }
 
 impl Page<'_> {
-    fn rows(&self) -> Vec<(&str, Part)> {
-        let keys = self.model["Fields"].list().iter().take(key_value_editor::MAX_ROWS);
-        keys.map(|key| (key.text(), Part::default())).chain(key_value_editor::from_form(&self.visit.form)).collect()
+    /// Returns the submitted rows, or an empty one for each key of the model.
+    fn rows(&self) -> Vec<EditedField> {
+        if self.visit.is_post() {
+            return key_value_editor::edited_fields(&self.visit.form);
+        }
+        let fields = diff::editable_fields(&self.model).unwrap_or_default().into_iter();
+        fields.take(key_value_editor::MAX_ROWS).map(|field| EditedField { text: Part::default(), ..field }).collect()
+    }
+
+    fn origin(row: &EditedField) -> String {
+        row.origin.map(|origin| origin.to_string()).unwrap_or_default()
+    }
+
+    /// Returns why the user cannot add tags of their choice.
+    fn tag_denial(&self) -> Option<String> {
+        let denial = |action| self.visit.denial(action, Resource::Any, Parameter::AnyTag);
+        denial(Action::TagResource).or_else(|| denial(Action::CreateSecret)).filter(|_| !self.visit.form.has("tags"))
+    }
+
+    /// Returns why the user cannot choose a KMS key.
+    fn key_denial(&self) -> Option<String> {
+        self.visit.denial(Action::CreateSecret, Resource::Any, Parameter::AnyKey)
     }
 
     /// Returns the typed name, or the folder that the wizard was opened in.
@@ -63,6 +82,9 @@ impl Page<'_> {
     fn keys(&self) -> Vec<Choice> {
         let aliases = self.aliases.list().iter().map(Doc::text);
         let mut options = vec![("", "aws/secretsmanager (default)")];
+        if self.key_denial().is_some() {
+            return choices(options, self.visit.form.get("kms"));
+        }
         options.extend(aliases.map(|alias| (alias, alias.strip_prefix("alias/").unwrap_or(alias))));
         options.push((OTHER_KEY, "Enter an ID or alias"));
         options.extend(self.visit.can(Action::CreateKey).then_some((NEW_KEY, "Add new key")));
@@ -72,7 +94,6 @@ impl Page<'_> {
     /// Returns whether to show an optional field. Input is never hidden, even if the permission was just revoked.
     fn offers(&self, field: &str) -> bool {
         let action = match field {
-            "tags" => Action::TagResource,
             "policy" => Action::PutResourcePolicy,
             "replica" => Action::ReplicateSecretToRegions,
             _ => Action::RotateSecret,
@@ -128,8 +149,8 @@ async fn render(visit: &Visit<'_>, rejection: Option<Rejection>) -> Result<Respo
     };
     let token = visit.form.non_empty("token").unwrap_or_else(new_token);
     let model = match visit.query.non_empty("like").filter(|_| !visit.is_post()) {
-        Some(secret) => visit.secret_fields(&secret, None).await?,
-        None => Doc::Absent,
+        Some(secret) => Box::pin(visit.service.blank_value(&visit.caller(), &secret)).await?,
+        None => visit.form.get("model").to_owned(),
     };
     Ok(render_page(status, &Page { visit, token, model, aliases, rotators, rotation, rejection }))
 }
