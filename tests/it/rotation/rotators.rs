@@ -278,12 +278,12 @@ async fn postgres_driver_is_isolated_and_retried() {
 }
 
 /// A server process that prints a line when it is ready. It is killed on drop.
-struct ServerProcess(Child);
+pub(crate) struct ServerProcess(Child);
 
 impl ServerProcess {
     /// Starts the program and parses its port from the first line of output. The last word of that line is a port or an
     /// address.
-    fn start(program: &Program) -> (Self, u16) {
+    pub(crate) fn start(program: &Program) -> (Self, u16) {
         let mut command: Command = program.command();
         let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().unwrap();
         let mut line = String::new();
