@@ -168,7 +168,7 @@ impl Visit<'_> {
     }
 }
 
-fn request_for<I: RequestInput>(input: I) -> Result<Request, ApiError> {
+pub(crate) fn request_for<I: RequestInput>(input: I) -> Result<Request, ApiError> {
     let mut request = Request::new(&OPERATIONS[I::OPERATION]);
     *(request.input() as &mut dyn Any).downcast_mut().ok_or(ErrorCode::InternalService)? = input;
     Ok(request)

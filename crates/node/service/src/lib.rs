@@ -74,7 +74,7 @@ pub use admin::settings::{SettingSource, SettingValues, SettingsValidator, displ
 pub use admin::standbys::is_standby;
 pub use admin::time_repair::RepairTimeOutput;
 pub use admin::upgrade::{KnownLevels, NodeLevels, UpgradeOutput};
-pub use audit::{Outcome as AuditOutcome, READ_SEARCHES, caller_attribute_key, caller_name, is_read_of};
+pub use audit::{Outcome as AuditOutcome, READ_SEARCHES, SystemEvent, caller_attribute_key, caller_name, is_read_of};
 pub use cloudtrail::verify::{NodeTrail, TrailAnchorsOutput, VerifyTrailOutput};
 pub use cloudwatch::{MailServer, MailTls, Monitoring, MonitoringSettings, NotifySettings, REPLACE_PASSWORD};
 pub use consensus::Role;

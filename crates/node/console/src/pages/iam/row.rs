@@ -1,14 +1,13 @@
 //! Ties a form on a row of a list to the user, group or role that the row showed, whose name may pass to another.
 
-use std::any::Any;
 use std::sync::Arc;
 
-use api::{OPERATIONS, RequestInput};
-use service::{Caller, Request, Revision, Subject, Unchanged, UseCases};
-use types::{ApiError, ErrorCode};
+use api::RequestInput;
+use service::{Caller, Revision, Subject, Unchanged, UseCases};
+use types::ApiError;
 
 use super::kind::Kind;
-use crate::request::Visit;
+use crate::request::{Visit, request_for};
 use crate::response_tree::Doc;
 
 impl Visit<'_> {
@@ -28,10 +27,8 @@ impl Visit<'_> {
         let condition = Unchanged::new(subject, self.region.clone(), Revision { identity, version: None });
         // A request that finds nothing to change makes no write, and would succeed.
         condition.check(current)?;
-        let mut request = Request::new(&OPERATIONS[I::OPERATION]);
-        *(request.input() as &mut dyn Any).downcast_mut().ok_or(ErrorCode::InternalService)? = input;
         let caller = Caller { condition: Some(Arc::new(condition)), ..self.caller() };
-        Ok(Doc::from_output(Box::pin(self.service.call(&caller, request)).await?.output.as_ref()))
+        Ok(Doc::from_output(Box::pin(self.service.call(&caller, request_for(input)?)).await?.output.as_ref()))
     }
 }
 

@@ -2,13 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use service::Action;
+use service::{Action, SystemEvent};
 use types::ErrorCode;
 
 /// Events that are not named after an action.
-const SERVICE_EVENTS: [&str; 15] = [
+const SERVICE_EVENTS: [&str; 14] = [
     "CheckMfa",
-    "RepeatRevocation",
     "SwitchRole",
     "SsoRedirect",
     "SsoCallback",
@@ -25,7 +24,8 @@ const SERVICE_EVENTS: [&str; 15] = [
 ];
 
 pub(super) fn events() -> BTreeSet<&'static str> {
-    Action::ALL.iter().map(|action| without_service(action.name())).chain(SERVICE_EVENTS).collect()
+    let actions = Action::ALL.iter().map(|action| without_service(action.name()));
+    actions.chain(SERVICE_EVENTS).chain(SystemEvent::ALL.iter().map(|event| event.name())).collect()
 }
 
 pub(super) fn errors() -> BTreeSet<&'static str> {
