@@ -1,7 +1,10 @@
 //! The confirmation page for actions that can stop production.
 //!
 //! A form handler renders this page instead of acting until [`Visit::is_confirmed`] returns true. The page posts the
-//! same action back to the same URL, so it needs no route and no server-side state.
+//! same action back to the same URL, so it needs no route and no server-side state. A page that lists what the action
+//! affects uses [`Confirmation::unless_confirmed`] instead, which asks again if that has changed.
+
+use std::collections::BTreeSet;
 
 use askama::Template;
 use axum::response::Response;
@@ -10,6 +13,7 @@ use http::uri::PathAndQuery;
 use service::UseCases;
 use types::{ApiError, Timestamp};
 
+use crate::fingerprint::fingerprint;
 use crate::layout::render_page;
 use crate::request::Visit;
 use crate::response_tree::Doc;
@@ -17,6 +21,8 @@ use crate::time::{days_since, relative_day};
 
 /// The value of the `confirm` field if the user does not have to type anything.
 const CONFIRMED: &str = "yes";
+/// The field that identifies the consequences that a page listed.
+const CONSEQUENCES: &str = "consequences";
 /// A secret that was read within this many days is probably still in use.
 const RECENT_DAYS: u64 = 7;
 
@@ -55,6 +61,10 @@ pub(crate) struct Confirmation {
     button: String,
     cancel_url: Option<String>,
     returns_to_form: bool,
+    /// What else must stay the same until the user has confirmed.
+    facts: Vec<String>,
+    /// Whether the user has just confirmed other consequences.
+    has_changed: bool,
 }
 
 impl Confirmation {
@@ -133,10 +143,36 @@ impl Confirmation {
         self
     }
 
+    /// Makes [`Self::unless_confirmed`] also depend on `facts`, which must not include a secret value.
+    pub(crate) fn depends_on(mut self, facts: impl IntoIterator<Item = String>) -> Self {
+        self.facts.extend(facts);
+        self
+    }
+
+    /// Renders the page, unless the user has confirmed one with the same notes, warnings, secrets and facts.
+    pub(crate) fn unless_confirmed(mut self, visit: &Visit<'_>) -> Result<Option<Response>, ApiError> {
+        // A read changes the order of the secrets.
+        let secrets: BTreeSet<_> = self.secrets.iter().map(|secret| &secret.name).collect();
+        let unlisted = self.unlisted.to_string();
+        let texts = self.notes.iter().chain(&self.warnings).chain(&self.facts);
+        let consequences = fingerprint(texts.chain(secrets).chain([&unlisted]));
+        let is_confirmed = visit.has_typed(self.typed.as_deref().unwrap_or(CONFIRMED));
+        if is_confirmed && visit.form.get(CONSEQUENCES) == consequences {
+            return Ok(None);
+        }
+        self.has_changed = is_confirmed;
+        self.field(CONSEQUENCES, consequences).show(visit).map(Some)
+    }
+
     /// Renders the page. If the user has just typed the wrong text, the page says so.
     pub(crate) fn show(self, visit: &Visit<'_>) -> Result<Response, ApiError> {
-        let is_mistyped = self.typed.is_some() && (visit.form.has("confirm") || visit.form.has("confirming"));
-        let status = if is_mistyped { StatusCode::BAD_REQUEST } else { StatusCode::OK };
+        let has_answered = visit.form.has("confirm") || visit.form.has("confirming");
+        let is_mistyped = self.typed.is_some() && has_answered && !self.has_changed;
+        let status = match (self.has_changed, is_mistyped) {
+            (true, _) => StatusCode::CONFLICT,
+            (_, true) => StatusCode::BAD_REQUEST,
+            _ => StatusCode::OK,
+        };
         Ok(render_page(status, &Page { visit, confirmation: self, is_mistyped, now: visit.service.now() }))
     }
 }

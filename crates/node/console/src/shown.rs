@@ -45,6 +45,8 @@ const SUBJECTS: &[(&str, SubjectOf)] = &[
 pub(crate) struct Shown {
     /// The kind of the page's subject, and its revision.
     subject: Option<(String, Revision)>,
+    /// The log index of the state that the page showed.
+    index: Option<u64>,
     /// The condition on this request's writes.
     pub(crate) condition: Option<Arc<Unchanged>>,
 }
@@ -53,6 +55,7 @@ impl Visit<'_> {
     /// Returns the value of the hidden field.
     pub(crate) fn shown(&self) -> String {
         let mut fields = vec![("to", self.viewer())];
+        fields.extend(self.shown.index.map(|index| ("at", index.to_string())));
         if let Some((kind, Revision { identity, version })) = &self.shown.subject {
             // A form that follows a write continues that change.
             let has_written = self.shown.condition.as_ref().is_some_and(|condition| condition.has_written());
@@ -70,7 +73,8 @@ impl Visit<'_> {
     /// the form stale instead of going unnoticed.
     pub(crate) fn record_shown(&mut self) {
         let revision = |subject: Subject| Some((subject.noun().to_owned(), self.revision_of(&subject)?));
-        self.shown = Shown { subject: self.subject().and_then(revision), condition: None };
+        let index = Some(self.visitor.applied_index);
+        self.shown = Shown { subject: self.subject().and_then(revision), index, condition: None };
     }
 
     /// Checks the submitted form, and makes this request's writes conditional on what its page showed. A page that
@@ -84,6 +88,7 @@ impl Visit<'_> {
             );
             return Err(ApiError::new(ErrorCode::PreconditionNotMet, message));
         }
+        self.shown.index = seen.get("at").parse().ok();
         // A form can lead from one kind of page to another.
         let subject = self.subject().filter(|subject| subject.noun() == seen.get("kind"));
         let (Some(subject), Ok(identity)) = (subject, seen.get("id").parse()) else { return Ok(()) };
@@ -96,8 +101,15 @@ impl Visit<'_> {
         let kind = subject.noun().to_owned();
         let condition = Unchanged::new(subject, self.region.clone(), revision);
         condition.check(current)?;
-        self.shown = Shown { subject: Some((kind, revision)), condition: Some(Arc::new(condition)) };
+        self.shown.subject = Some((kind, revision));
+        self.shown.condition = Some(Arc::new(condition));
         Ok(())
+    }
+
+    /// Returns whether an IAM identity has been created or changed since the submitted form's page was loaded.
+    pub(crate) fn has_changed_since_shown(&self, identity: &Subject) -> bool {
+        let changed_at = self.revision_of(identity).and_then(|revision| revision.version);
+        changed_at.zip(self.shown.index).is_some_and(|(changed_at, shown_at)| changed_at > shown_at)
     }
 
     fn subject(&self) -> Option<Subject> {

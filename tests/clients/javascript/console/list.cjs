@@ -174,7 +174,7 @@ async function craftedReceipt(page) {
   const { ARN } = await describe("ci/token");
   await page.goto(`${LIST}?${new URLSearchParams({ did: "restore", on: ARN })}`);
   await page.send("Undo");
-  await page.sees("This secret no longer exists.");
+  await page.sees("This secret no longer exists");
   await confirmDeletion(page, "1 secret");
   assert.deepEqual(await areDeleted("ci/token"), [false]);
 }

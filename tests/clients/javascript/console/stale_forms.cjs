@@ -51,6 +51,54 @@ async function replacedUser(page) {
   assert.equal(python(`print(len(iam.list_access_keys(UserName="dora")["AccessKeyMetadata"]))`).trim(), "0");
 }
 
+async function replacedChoices(page) {
+  const recreate = () => python(`iam.delete_user(UserName="dora"); iam.create_user(UserName="dora")`);
+  python(`iam.create_group(GroupName="admins")`);
+  await page.goto("/person?kind=group&name=admins&tab=join");
+  await page.checkbox("dora").check();
+  recreate();
+  await page.button("Add users").click();
+  await page.sees("The user dora has been changed or replaced");
+  assert.equal(python(`print(len(iam.get_group(GroupName="admins")["Users"]))`).trim(), "0");
+
+  await page.goto("/us-east-1/grant?to=user/dora&name=app");
+  recreate();
+  await page.send("Grant access");
+  await page.sees("The user dora has been changed or replaced");
+  assert(!conclave("access", "list").includes("dora"));
+  await page.send("Grant access");
+  assert(conclave("access", "list").includes("dora"));
+}
+
+async function changedConsequences(page) {
+  const key = python(`print(kms.create_key()["KeyMetadata"]["KeyId"])`).trim();
+  await page.goto(`/us-east-1/key?name=${key}`);
+  await page.send("Disable");
+  await secrets.createSecret({ Name: "on-key", SecretString: CANARY, KmsKeyId: key });
+  await page.send("Disable key");
+  await page.sees("What this affects has changed");
+  await page.sees("on-key");
+  await axe(page, "changed confirmation");
+  assert.equal((await secrets.getSecretValue({ SecretId: "on-key" })).SecretString, CANARY);
+  await page.send("Disable key");
+  await page.sees("Changes saved.");
+}
+
+async function undoAfterAnotherDeletion(page) {
+  const names = ["gone/mine", "gone/theirs"];
+  for (const Name of names) await secrets.createSecret({ Name, SecretString: CANARY });
+  await page.goto("/us-east-1/secrets?prefix=gone/");
+  for (const box of await page.locator("input[name=chosen]").all()) await box.check();
+  await page.send("Delete selected");
+  await page.locator("input[name=confirm]").fill("delete");
+  await page.send("Delete 2 secrets");
+  await secrets.restoreSecret({ SecretId: "gone/theirs" });
+  await secrets.deleteSecret({ SecretId: "gone/theirs", RecoveryWindowInDays: 7 });
+  await page.send("Undo");
+  const deleted = await Promise.all(names.map(async (SecretId) => "DeletedDate" in (await secrets.describeSecret({ SecretId }))));
+  assert.deepEqual(deleted, [false, true]);
+}
+
 async function doubleClicks(page) {
   await secrets.createSecret({ Name: "rows", SecretString: JSON.stringify({ a: CANARY, b: CANARY, c: CANARY }) });
   await page.goto(secretUrl("rows"));
@@ -125,7 +173,8 @@ async function expiredSession(page) {
 }
 
 run(async () => {
-  createUsers({ ann: [allow(["secretsmanager:*", "iam:*"])], bert: [allow("secretsmanager:*")] });
+  createUsers({ ann: [allow("*")], bert: [allow("secretsmanager:*")] });
   const page = await signedInAs("ann");
-  for (const check of [changedSettings, replacedSecret, replacedUser, doubleClicks, backAndReload, anotherUser, expiredSession]) await check(page);
+  const concurrent = [changedSettings, replacedSecret, replacedUser, replacedChoices, changedConsequences, undoAfterAnotherDeletion];
+  for (const check of [...concurrent, doubleClicks, backAndReload, anotherUser, expiredSession]) await check(page);
 });

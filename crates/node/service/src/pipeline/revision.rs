@@ -36,11 +36,11 @@ pub enum Subject {
     Rotator(String, Option<AccountId>),
 }
 
-/// The digests of a resource's unique ID and of its settings.
+/// The digest of a resource's unique ID, and the version of its settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Revision {
     pub identity: u64,
-    /// `None` matches any settings.
+    /// For a key or an IAM identity, the log index of its last change, and otherwise a digest. `None` matches any.
     pub version: Option<u64>,
 }
 
@@ -142,28 +142,28 @@ impl Subject {
             }
             Self::Key(name) => {
                 let key = resource_id::find(&KeyTarget::parse(name.clone(), home).ok()?, ctx).ok()?;
-                revision(&key.id, &key.changed_at)
+                revision(&key.id, key.changed_at)
             }
             Self::User(name) => {
                 let user = state.user_named(home.account, &UserName::parse(name).ok()?)?;
-                revision(&user.id, &user.changed_at)
+                revision(&user.id, user.changed_at)
             }
             Self::Group(name) => {
                 let group = state.group_named(home.account, &GroupName::parse(name).ok()?)?;
-                revision(&group.id, &group.changed_at)
+                revision(&group.id, group.changed_at)
             }
             Self::Role(name) => {
                 let role = state.role_named(home.account, &RoleName::parse(name).ok()?)?;
-                revision(&role.id, &role.changed_at)
+                revision(&role.id, role.changed_at)
             }
             Self::Policy(arn) => {
                 let PolicyRef::Customer(id) = state.policy_ref(arn)? else { return None };
-                revision(&id, &state.managed_policy(&id)?.changed_at)
+                revision(&id, state.managed_policy(&id)?.changed_at)
             }
             // An alarm's `changed_at` also follows its state.
             Self::Alarm(name) => {
                 let alarm = state.monitoring().alarm(home, name)?;
-                revision(&(alarm.uid, &alarm.name), &(alarm.configured, alarm.settings.actions_enabled))
+                revision(&(alarm.uid, &alarm.name), fingerprint(&(alarm.configured, alarm.settings.actions_enabled)))
             }
             // A rotator cannot be changed.
             Self::Rotator(name, account) => {
@@ -175,8 +175,8 @@ impl Subject {
     }
 }
 
-fn revision(id: &dyn Debug, version: &dyn Debug) -> Revision {
-    Revision { identity: fingerprint(id), version: Some(fingerprint(version)) }
+fn revision(id: &dyn Debug, version: u64) -> Revision {
+    Revision { identity: fingerprint(id), version: Some(version) }
 }
 
 /// Leaves out what reads, new values and rotations change.

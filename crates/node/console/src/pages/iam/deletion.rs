@@ -12,14 +12,13 @@ use crate::response_tree::{Doc, last_segment};
 
 pub(super) async fn submit(visit: &Visit<'_>, kind: Kind) -> Result<Response, ApiError> {
     // A reload or an old tab must not delete someone who has been given the name since the confirmation.
-    let confirmed_id = visit.form.non_empty("id");
-    let suffix = confirmed_id.as_ref().map(|id| format!(":{id}")).unwrap_or_default();
+    let suffix = visit.form.non_empty("id").map(|id| format!(":{id}")).unwrap_or_default();
     let identity = format!("{}/{}{suffix}", kind.name(), visit.name());
     let preview = call!(visit, RemoveIdentityInput { identity_name: identity.as_str(), dry_run: true })
         .map_err(|error| ApiError::new(error.code, format!("Nothing was deleted. {}", error.message)))?;
     let name = last_segment(preview["IdentityName"].text());
-    if confirmed_id.is_none() || !visit.has_typed(name) {
-        return confirm(visit, kind, name, &preview).await;
+    if let Some(page) = confirm(visit, kind, name, &preview).await? {
+        return Ok(page);
     }
     call!(visit, RemoveIdentityInput { identity_name: identity })?;
     Ok(match kind {
@@ -28,7 +27,7 @@ pub(super) async fn submit(visit: &Visit<'_>, kind: Kind) -> Result<Response, Ap
     })
 }
 
-async fn confirm(visit: &Visit<'_>, kind: Kind, name: &str, preview: &Doc) -> Result<Response, ApiError> {
+async fn confirm(visit: &Visit<'_>, kind: Kind, name: &str, preview: &Doc) -> Result<Option<Response>, ApiError> {
     let effect = match kind {
         Kind::User => {
             "The user's credentials and sessions stop working immediately. Applications that use them can no longer read secrets."
@@ -44,6 +43,8 @@ async fn confirm(visit: &Visit<'_>, kind: Kind, name: &str, preview: &Doc) -> Re
         Confirmation::new(format!("Delete the {} {name}?", kind.name()), effect, format!("Delete {}", kind.name()))
             .note("This cannot be undone.")
             .field("id", preview["Id"].text())
+            .depends_on([preview["Id"].to_string()])
+            .depends_on(preview["Items"].list().iter().map(|item| item["Description"].to_string()))
             .require_typing(name);
     let mut items = Vec::new();
     for item in preview["Items"].list() {
@@ -55,5 +56,5 @@ async fn confirm(visit: &Visit<'_>, kind: Kind, name: &str, preview: &Doc) -> Re
     if !items.is_empty() {
         confirmation = confirmation.items("Also removed", items);
     }
-    confirmation.show(visit)
+    confirmation.unless_confirmed(visit)
 }

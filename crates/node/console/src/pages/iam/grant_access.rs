@@ -10,7 +10,7 @@ use types::{ApiError, ErrorCode};
 
 use super::grant_report;
 use super::kind::{Kind, Link};
-use super::picker::Picker;
+use super::picker::{Picker, check_unchanged};
 use crate::request::{Visit, call, form_error, partial_failure, unknown_action};
 use crate::response_tree::Doc;
 
@@ -77,6 +77,7 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     }
     reject_folders_without_slash(visit).await?;
     let (kind, name) = grantee(visit);
+    check_unchanged(visit, kind, name)?;
     let seconds = visit.form.non_empty("for").map(|seconds| seconds.parse::<i64>()).transpose();
     let seconds = seconds.map_err(|_| form_error("Choose a duration from the list."))?;
     let identity = format!("{}/{name}", kind.name());

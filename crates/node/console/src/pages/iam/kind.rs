@@ -2,7 +2,7 @@
 
 use askama::Template;
 use askama::filters::HtmlSafe;
-use service::Action;
+use service::{Action, Subject};
 
 use crate::form::query;
 use crate::request::Visit;
@@ -70,6 +70,17 @@ impl Kind {
     /// Returns the ARN of the identity `name`, assuming the path `/`.
     pub(super) fn arn(self, visit: &Visit<'_>, name: &str) -> String {
         format!("arn:aws:iam::{}:{}/{name}", visit.visitor.account, self.name())
+    }
+
+    /// Returns the identity with this name, or the policy with this ARN.
+    pub(super) fn subject(self, name: &str) -> Subject {
+        let name = name.to_owned();
+        match self {
+            Self::User => Subject::User(name),
+            Self::Group => Subject::Group(name),
+            Self::Role => Subject::Role(name),
+            Self::Policy => Subject::Policy(name),
+        }
     }
 
     pub(super) fn list_url(self) -> String {

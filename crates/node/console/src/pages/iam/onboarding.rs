@@ -51,12 +51,16 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let name = visit.form.get("name").trim();
     let typed_group = visit.form.non_empty("new_group").map(|group| GroupName::parse(&group)).transpose();
     let typed_group = typed_group.map_err(|_| form_error(GROUP_NAME_RULE))?;
+    let groups = picked(visit, "group")?;
     call!(visit, CreateUserInput { user_name: name })?;
     let link = Link::to_identity(visit, &format!("user/{name}"));
     let credential = Zeroizing::default();
     let mut user = NewUser { visit, name, link, credential, login_command: None, new_group: None };
-    let result =
-        if visit.page() == "add-person" { user.set_up_person(typed_group).await } else { user.set_up_service().await };
+    let result = if visit.page() == "add-person" {
+        user.set_up_person(&groups, typed_group).await
+    } else {
+        user.set_up_service().await
+    };
     let Err(error) = result else { return visit.show(&user) };
     Err(match user.undo().await {
         Ok(()) => partial_failure("Nothing was created", &error),
@@ -70,10 +74,10 @@ impl NewUser<'_> {
         self.visit.head.headers.get(http::header::ORIGIN).and_then(|origin| origin.to_str().ok()).unwrap_or_default()
     }
 
-    async fn set_up_person(&mut self, typed_group: Option<GroupName>) -> Result<(), ApiError> {
+    async fn set_up_person(&mut self, groups: &[&str], typed_group: Option<GroupName>) -> Result<(), ApiError> {
         let Self { visit, name, .. } = *self;
         // A selected group that has been deleted since is not created again, because it would lack its policies.
-        for group in picked(visit, "group")? {
+        for &group in groups {
             call!(visit, AddUserToGroupInput { user_name: name, group_name: group })?;
         }
         if let Some(group) = typed_group {

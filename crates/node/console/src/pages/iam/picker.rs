@@ -10,7 +10,7 @@ use types::{ApiError, ErrorCode};
 use super::kind::Kind;
 use super::read_section;
 use crate::request::{Visit, call, form_error, input};
-use crate::response_tree::Doc;
+use crate::response_tree::{Doc, last_segment};
 
 const MAX_CHOICES: i64 = 1_000;
 /// Each selected item costs one write.
@@ -135,7 +135,29 @@ pub(super) fn picked<'a>(visit: &'a Visit<'_>, field: &'a str) -> Result<Vec<&'a
     if values.len() > MAX_SELECTED {
         return Err(form_error(format!("Select at most {MAX_SELECTED} items at a time.")));
     }
+    for value in &values {
+        if let Some((kind, name)) = Kind::split(visit, value).or(Kind::parse(field).zip(Some(*value))) {
+            check_unchanged(visit, kind, if kind == Kind::Policy { value } else { name })?;
+        }
+    }
     Ok(values)
+}
+
+/// Fails if the chosen identity is not what the page could have offered: another one may have taken its name, or it may
+/// have gained permissions. A policy is named by its ARN.
+pub(super) fn check_unchanged(visit: &Visit<'_>, kind: Kind, name: &str) -> Result<(), ApiError> {
+    // The error reveals that the identity exists.
+    let is_visible = kind.can_list(visit) || kind.can(visit, "Get*", &kind.arn(visit, last_segment(name)));
+    if is_visible && visit.has_changed_since_shown(&kind.subject(name)) {
+        let message = format!(
+            "The {} {} has been changed or replaced since this page was loaded, so your change was not made. Review it \
+             and try again.",
+            kind.name(),
+            last_segment(name)
+        );
+        return Err(ApiError::new(ErrorCode::PreconditionNotMet, message));
+    }
+    Ok(())
 }
 
 /// Returns the ARNs of the policies in a picker. For a typed name, the account's own policy takes precedence over a

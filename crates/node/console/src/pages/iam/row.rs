@@ -34,10 +34,5 @@ impl Visit<'_> {
 
 fn subject(identity: &str) -> Option<Subject> {
     let (kind, name) = identity.split_once('/')?;
-    match Kind::parse(kind)? {
-        Kind::User => Some(Subject::User(name.to_owned())),
-        Kind::Group => Some(Subject::Group(name.to_owned())),
-        Kind::Role => Some(Subject::Role(name.to_owned())),
-        Kind::Policy => None,
-    }
+    Some(Kind::parse(kind)?.subject(name))
 }

@@ -224,19 +224,20 @@ async fn delete(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let days: i64 = days.ok_or_else(|| form_error("The waiting period must be 7 to 30 days."))?;
     let head = Head::load(visit, "more").await?;
     let name = head.secret["Name"].text();
-    if !visit.has_typed(name) {
-        let effect = "Reads fail immediately, not at the end of the waiting period.";
-        let mut confirmation = Confirmation::new("Delete this secret?", effect, "Schedule deletion");
-        if head.secret["RotationEnabled"].is_present() {
-            confirmation = confirmation.warning("Rotation stops until you restore the secret.".to_owned());
-        }
-        return confirmation
-            .note(format!("You can restore it for {days} days. After that, it is permanently deleted."))
-            .secrets([head.affected()])
-            .dependents_of(&head.secret)
-            .keep(visit, &["days"])
-            .require_typing(name)
-            .show(visit);
+    let effect = "Reads fail immediately, not at the end of the waiting period.";
+    let mut confirmation = Confirmation::new("Delete this secret?", effect, "Schedule deletion");
+    if head.secret["RotationEnabled"].is_present() {
+        confirmation = confirmation.warning("Rotation stops until you restore the secret.".to_owned());
+    }
+    let confirmation = confirmation
+        .note(format!("You can restore it for {days} days. After that, it is permanently deleted."))
+        .secrets([head.affected()])
+        .dependents_of(&head.secret)
+        .depends_on([head.current_version().to_owned()])
+        .keep(visit, &["days"])
+        .require_typing(name);
+    if let Some(page) = confirmation.unless_confirmed(visit)? {
+        return Ok(page);
     }
     call!(visit, DeleteSecretInput { secret_id: visit.name(), recovery_window_in_days: days })?;
     Ok(visit.redirect_back("scheduled"))

@@ -23,7 +23,7 @@ use crate::request::{Visit, call, form_error, input, is_signed_out, redirect_to,
 use crate::response_tree::Doc;
 
 const RECOVERY_DAYS: i64 = 30;
-const MISSING: &str = "This secret no longer exists.";
+const MISSING: &str = "This secret no longer exists, although another may have its name.";
 const NOT_ATTEMPTED: &str = "Not attempted, because an earlier request failed.";
 
 pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
@@ -98,7 +98,9 @@ impl Plan {
         if steps.is_empty() {
             return Err(form_error(match action {
                 BulkAction::Delete => "The selected secrets are already pending deletion.",
-                BulkAction::Restore => "None of the selected secrets is pending deletion.",
+                BulkAction::Restore => {
+                    "None of the selected secrets is pending deletion, or someone has deleted them again."
+                }
                 BulkAction::Tag | BulkAction::RevertTag => "The selected secrets are already tagged this way.",
                 BulkAction::Untag => "None of the selected secrets has this tag.",
             }));
@@ -173,6 +175,7 @@ impl Plan {
         let mut failures = Vec::new();
         for (step, result) in self.steps.into_iter().zip(results) {
             match result {
+                Ok(deleted) if self.action == BulkAction::Delete => changed.push((step.row, deletion_date(&deleted))),
                 Ok(_) => changed.push((step.row, step.old_tag)),
                 Err(error) => failures.push(Failure { row: step.row, new_tag: step.new_tag, error }),
             }
@@ -219,6 +222,10 @@ fn selection(visit: &Visit<'_>, action: BulkAction) -> Result<Vec<TaggedRow>, Ap
     Ok(selected)
 }
 
+fn deletion_date(secret: &Doc) -> Option<String> {
+    secret["DeletionDate"].timestamp().map(|date| date.as_millis().to_string())
+}
+
 impl Step {
     /// Returns false if the step would change nothing. Undo must leave such a secret alone, and deleting it again would
     /// restart its recovery window.
@@ -226,7 +233,8 @@ impl Step {
         match action {
             _ if !self.secret.is_present() => true,
             BulkAction::Delete => !self.secret["DeletionDate"].is_present(),
-            BulkAction::Restore => self.secret["DeletionDate"].is_present(),
+            BulkAction::Restore => deletion_date(&self.secret)
+                .is_some_and(|date| self.new_tag.as_ref().is_none_or(|undone| *undone == date)),
             BulkAction::Tag | BulkAction::Untag | BulkAction::RevertTag => self.old_tag != self.new_tag,
         }
     }

@@ -288,8 +288,10 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let mut flash = "saved";
     match visit.action() {
         "enable" => call!(visit, EnableKeyInput { key_id: key }),
-        "disable" if !visit.is_confirmed() => return confirm_disabling(visit, key).await,
-        "disable" => call!(visit, DisableKeyInput { key_id: key }),
+        "disable" => match Box::pin(confirm_disabling(visit, key)).await?.unless_confirmed(visit)? {
+            Some(page) => return Ok(page),
+            None => call!(visit, DisableKeyInput { key_id: key }),
+        },
         "rotate-yearly" => call!(visit, EnableKeyRotationInput { key_id: key }),
         "rotate-never" => call!(visit, DisableKeyRotationInput { key_id: key }),
         "rotate" => call!(visit, RotateKeyOnDemandInput { key_id: key }),
@@ -304,8 +306,10 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
             flash = "key-kept";
             call!(visit, CancelKeyDeletionInput { key_id: key })
         }
-        "delete" if !visit.has_typed("delete") => return confirm_deletion(visit, key).await,
         "delete" => {
+            if let Some(page) = Box::pin(confirm_deletion(visit, key)).await?.unless_confirmed(visit)? {
+                return Ok(page);
+            }
             flash = "scheduled";
             let days = waiting_period(visit)?;
             call!(visit, ScheduleKeyDeletionInput { key_id: key, pending_window_in_days: days })
@@ -333,19 +337,19 @@ fn waiting_period(visit: &Visit<'_>) -> Result<i64, ApiError> {
     days.ok_or_else(|| form_error("The waiting period must be 7 to 30 days."))
 }
 
-async fn confirm_disabling(visit: &Visit<'_>, key: &str) -> Result<Response, ApiError> {
+async fn confirm_disabling(visit: &Visit<'_>, key: &str) -> Result<Confirmation, ApiError> {
     let title = format!("Disable {}?", title(visit, key).await?);
     if !may_encrypt(visit, key).await? {
         let effect = "Requests to sign or verify with this key fail immediately, until you enable it.";
-        return Confirmation::new(title, effect, "Disable key").show(visit);
+        return Ok(Confirmation::new(title, effect, "Disable key"));
     }
     let effect = "Reads of every secret that this key encrypts fail immediately.";
     let confirmation = Confirmation::new(title, effect, "Disable key")
         .note("New versions and rotations fail too. Everything works again when you enable the key.");
-    list_secrets(visit, key, confirmation).await?.show(visit)
+    list_secrets(visit, key, confirmation).await
 }
 
-async fn confirm_deletion(visit: &Visit<'_>, key: &str) -> Result<Response, ApiError> {
+async fn confirm_deletion(visit: &Visit<'_>, key: &str) -> Result<Confirmation, ApiError> {
     let days = waiting_period(visit)?;
     let title = format!("Schedule the deletion of {}?", title(visit, key).await?);
     let encrypts = may_encrypt(visit, key).await?;
@@ -360,7 +364,7 @@ async fn confirm_deletion(visit: &Visit<'_>, key: &str) -> Result<Response, ApiE
         .keep(visit, &["days"])
         .require_typing("delete");
     if !encrypts {
-        return confirmation.show(visit);
+        return Ok(confirmation);
     }
     let mut confirmation = list_secrets(visit, key, confirmation).await?;
     // The list has only the secrets that this user may see, in this account.
@@ -370,7 +374,7 @@ async fn confirm_deletion(visit: &Visit<'_>, key: &str) -> Result<Response, ApiE
             confirmation = confirmation.warning(format!("In all accounts, {} would be lost.", count_secrets(count)));
         }
     }
-    confirmation.show(visit)
+    Ok(confirmation)
 }
 
 /// Adds the secrets that use `key` to a confirmation. A failed search must not look like an unused key.

@@ -59,7 +59,8 @@ impl BulkAction {
     }
 }
 
-/// A secret and a value of the tag that the action changes. `None` means that the secret has no such tag.
+/// A secret and a value of the tag that the action changes. `None` means that the secret has no such tag. To undo a
+/// deletion, the value is the date that the deletion set, which tells it from a later one.
 pub(super) type TaggedRow = (RowId, Option<String>);
 
 #[derive(Debug, PartialEq, Eq)]
@@ -174,6 +175,8 @@ fn encode(
     fields.extend(secrets.iter().map(|(row, _)| (name_field, row.to_string())));
     if action.changes_tag() {
         fields.push((key_field, tag_key.to_owned()));
+    }
+    if action.changes_tag() || secrets.iter().any(|(_, value)| value.is_some()) {
         let encoded = |value: &Option<String>| value.as_ref().map_or_else(String::new, |value| format!("={value}"));
         fields.extend(secrets.iter().map(|(_, value)| (value_field, encoded(value))));
     }

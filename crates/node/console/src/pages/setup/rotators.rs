@@ -67,8 +67,10 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
             let name = if visit.can(Action::ListRotators) { form.name.as_str() } else { "" };
             Ok(redirect_to(&url(visit, "name", name), "rotator-created"))
         }
-        "delete" if !visit.has_typed(visit.name()) => confirm_deletion(visit).await,
         "delete" => {
+            if let Some(page) = confirm_deletion(visit).await? {
+                return Ok(page);
+            }
             call!(visit, DeleteRotatorInput { name: visit.name(), account_id: account(visit) })?;
             Ok(redirect_to(&url(visit, "", ""), "rotator-deleted"))
         }
@@ -76,7 +78,7 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     }
 }
 
-async fn confirm_deletion(visit: &Visit<'_>) -> Result<Response, ApiError> {
+async fn confirm_deletion(visit: &Visit<'_>) -> Result<Option<Response>, ApiError> {
     let usage = Usage::find(visit).await?;
     let mut page = Confirmation::new(
         format!("Delete the rotator {}?", visit.name()),
@@ -88,7 +90,7 @@ async fn confirm_deletion(visit: &Visit<'_>) -> Result<Response, ApiError> {
         page = page.note(note);
     }
     let page = page.secrets(usage.secrets.iter().map(AffectedSecret::described)).unlisted(usage.unlisted);
-    page.require_typing(visit.name()).show(visit)
+    page.require_typing(visit.name()).unless_confirmed(visit)
 }
 
 /// The secrets that the page's rotator rotates.

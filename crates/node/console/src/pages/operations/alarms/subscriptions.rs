@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 
 use api::topics::{
-    CreateTopicInput, ListSubscriptionsInput, ListTopicsInput, PublishInput, SubscribeInput, UnsubscribeInput,
+    CreateTopicInput, GetSubscriptionAttributesInput, ListSubscriptionsInput, ListTopicsInput, PublishInput,
+    SubscribeInput, UnsubscribeInput,
 };
 use askama::Template;
 use axum::response::Response;
 use service::{Action, REPLACE_PASSWORD};
-use types::ApiError;
+use types::{ApiError, ErrorCode};
 
 use super::undo::Created;
 use crate::confirmation::Confirmation;
@@ -50,6 +51,14 @@ pub(crate) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
             Ok(visit.redirect_back("test-queued"))
         }
         "unsubscribe" if visit.is_confirmed() => {
+            // Unsubscribe succeeds for a subscription that is gone, although another may have taken its place.
+            if visit.can(Action::GetSubscriptionAttributes) {
+                let found = call!(visit, GetSubscriptionAttributesInput { subscription_arn: form.get("arn") });
+                if found.is_err_and(|error| error.code == ErrorCode::NotFound) {
+                    let message = "The subscription has been deleted or replaced since this page was loaded.";
+                    return Err(ApiError::new(ErrorCode::PreconditionNotMet, message));
+                }
+            }
             call!(visit, UnsubscribeInput { subscription_arn: form.get("arn") }).map(|_| visit.redirect_back("deleted"))
         }
         "unsubscribe" => {
