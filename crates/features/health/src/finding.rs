@@ -233,7 +233,7 @@ checks! {
     /// Warning: A user's inline policy allows `mfa/${aws:username}-*`, which matches another user's devices: `ann` and
     /// `ann-lee`.
     ///
-    /// See: Append `-${aws:userid}` to [that resource](reference/authentication.md#mfa).
+    /// See: Append `-${aws:userid}` to [that resource](reference/console.md#required-permissions).
     MfaPolicy = "mfa-policy",
     /// Warning: A stored role admits other customers of a shared issuer, such as gitlab.com.
     ///

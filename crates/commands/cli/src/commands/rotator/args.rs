@@ -127,7 +127,7 @@ pub(super) struct NewRotator {
     #[arg(long, value_name = "FILE", conflicts_with_all = UNCONNECTED)]
     pub(crate) rotator_ca: Option<PathBuf>,
     /// Minimum TLS mode; a secret can require a stricter one with `sslmode` [default: verify-full if --rotator-ca is
-    /// set; otherwise the secret's `sslmode`, or prefer if the secret has none].
+    /// set, and for Redis; otherwise the secret's `sslmode`, or prefer if the secret has none].
     #[arg(long, value_name = "MODE", requires = "builtin", conflicts_with_all = UNCONNECTED)]
     #[arg(value_parser = PossibleValuesParser::new(TlsMode::ALL.map(TlsMode::name)))]
     pub(crate) tls_mode: Option<String>,
