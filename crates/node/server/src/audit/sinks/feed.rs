@@ -323,6 +323,9 @@ impl Feed {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Instant;
+
+    use super::SKIP_WARNING_PERIOD;
     use crate::audit::sinks::event::lines;
     use crate::audit::sinks::testing::{TestTrail, request_ids};
 
