@@ -2,12 +2,11 @@
 
 use std::io::Write;
 
-use client::sessions::{CreateVirtualMfaDeviceRequest, EnableMfaDeviceRequest};
 use serde_json::json;
 use testkit::{Canary, Cluster, ProcessOutput, Program};
 
 use super::run::{conclave, write};
-use crate::support::mfa::{Device, base32};
+use crate::support::mfa::Device;
 use crate::support::terminal::Terminal;
 
 const CREDENTIALS: [&str; 4] = ["CONCLAVE_CERT", "CONCLAVE_KEY", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"];
@@ -37,22 +36,6 @@ fn create_anna(cluster: &Cluster, options: &str, password: &str) {
     write(cluster, "iam create-user anna", "");
     write(cluster, &format!("iam put-user-policy anna all --policy-document {policy}"), "");
     write(cluster, &format!("iam create-login-profile anna{options}"), password);
-}
-
-async fn enable_mfa(cluster: &Cluster) -> Device {
-    let devices = cluster.client().unwrap().mfa_devices();
-    let request = CreateVirtualMfaDeviceRequest { virtual_mfa_device_name: "anna".to_owned(), ..Default::default() };
-    let created = devices.create_virtual_mfa_device(request).await.unwrap();
-    let device = Device { serial: created.serial_number.clone(), seed: base32(created.base32_string_seed.as_bytes()) };
-    let step = Device::step();
-    let request = EnableMfaDeviceRequest {
-        user_name: "anna".to_owned(),
-        serial_number: device.serial.clone(),
-        authentication_code1: device.code_at(step - 1),
-        authentication_code2: device.code_at(step),
-    };
-    devices.enable_mfa_device(request).await.unwrap();
-    device
 }
 
 #[ignore = "cluster"]
@@ -142,7 +125,7 @@ async fn mfa_code_is_required_works_once_and_carries_over_to_a_role() {
     let login = "login --user anna --role-arn arn:aws:iam::123456789012:role/admin";
     assert!(run(&cluster, login, "correct horse").stderr.contains("AccessDenied"));
 
-    let device = enable_mfa(&cluster).await;
+    let device = Device::enable(&cluster, "anna").await;
     assert!(run(&cluster, login, "correct horse").stderr.contains("no MFA code"));
     let input = format!("correct horse\n{}\n", device.code());
     run(&cluster, login, &input).success().unwrap();

@@ -10,6 +10,7 @@ mod migration;
 mod overrides;
 pub(crate) mod remedies;
 mod shell;
+mod tasks;
 mod team;
 
 use std::collections::BTreeSet;
@@ -191,7 +192,7 @@ fn write_example_file(block: &Block, dir: &Path) {
             assert_eq!(fs::read_to_string(source_root().join(file)).unwrap(), *text, "the example differs from {file}");
         }
         "json" => drop(serde_json::from_str::<Value>(text).unwrap()),
-        // Unlike `console` blocks, `sh` blocks are not run: they need root, Docker or Kubernetes.
+        // The module `tasks` runs `sh` blocks.
         "console" | "hcl" | "ini" | "sh" | "text" | "toml" | "yaml" => {}
         other => panic!("unsupported example language {other:?}"),
     }

@@ -3,6 +3,8 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use aws_lc_rs::hmac;
+use client::sessions::{CreateVirtualMfaDeviceRequest, EnableMfaDeviceRequest};
+use testkit::Cluster;
 
 /// A virtual MFA device.
 #[derive(Clone)]
@@ -12,6 +14,24 @@ pub(crate) struct Device {
 }
 
 impl Device {
+    /// Creates a device with the user's name, and enables it for them.
+    pub(crate) async fn enable(cluster: &Cluster, user: &str) -> Self {
+        let devices = cluster.client().unwrap().mfa_devices();
+        let request = CreateVirtualMfaDeviceRequest { virtual_mfa_device_name: user.to_owned(), ..Default::default() };
+        let created = devices.create_virtual_mfa_device(request).await.unwrap();
+        let device =
+            Self { serial: created.serial_number.clone(), seed: base32(created.base32_string_seed.as_bytes()) };
+        let step = Self::step();
+        let request = EnableMfaDeviceRequest {
+            user_name: user.to_owned(),
+            serial_number: device.serial.clone(),
+            authentication_code1: device.code_at(step - 1),
+            authentication_code2: device.code_at(step),
+        };
+        devices.enable_mfa_device(request).await.unwrap();
+        device
+    }
+
     /// Returns the current 30-second TOTP step.
     pub(crate) fn step() -> u64 {
         SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs() / 30

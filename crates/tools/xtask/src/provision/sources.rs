@@ -104,6 +104,7 @@ pub(crate) const CHROMIUM: Source = Debian {
     packages: &["chromium-headless-shell", "fonts-liberation"],
     find: || on_path("chromium-headless-shell").or_else(|| on_path("chromium").filter(|_| !debian::can_install())),
 };
+pub(crate) const CURL: Source = Debian { packages: &["curl"], find: || on_path("curl") };
 pub(crate) const FAKETIME: Source =
     Debian { packages: &["libfaketime"], find: || library("faketime/libfaketimeMT.so.1") };
 pub(crate) const IP: Source = Debian { packages: &["iproute2"], find: || on_path("ip") };

@@ -47,6 +47,7 @@ pub(super) const TOOLS: &[Tool] = &[
     Tool::new("kubernetes", sources::KUBERNETES),
     Tool::new("faketime", sources::FAKETIME),
     Tool::new("compose", sources::COMPOSE),
+    Tool::new("curl", sources::CURL),
     Tool::new("jq", sources::JQ),
     Tool::new("openssl", sources::OPENSSL),
     Tool::new("vim", sources::VIM),
