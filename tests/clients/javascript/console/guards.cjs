@@ -95,9 +95,18 @@ function ask(path, options = {}, body = "") {
   });
 }
 
+/** Returns the hidden field without which the console would only ask again. It is not a secret. */
+async function consequencesOfDeletion(url) {
+  const page = await signedIn();
+  await page.goto(consoles[0] + url);
+  const html = await page.evaluate(async () => (await fetch("", { method: "POST", body: new URLSearchParams({ do: "delete", days: "7" }) })).text());
+  return html.match(/name="consequences" value="([^"]+)"/)[1];
+}
+
 async function crossOriginRequests() {
   await secrets.createSecret({ Name: "kept", SecretString: "x" });
-  const [action, fields] = [secretUrl("kept", "more"), { do: "delete", confirm: "kept", days: "7" }];
+  const action = secretUrl("kept", "more");
+  const fields = { do: "delete", confirm: "kept", days: "7", consequences: await consequencesOfDeletion(action) };
   const inputs = Object.entries(fields).map(([name, value]) => `<input name=${name} value=${value}>`).join("");
   const html = `<a href="${consoles[0]}${secretUrl("kept")}">Ticket</a><form method=post action="${consoles[0]}${action}">${inputs}<button>Send</button></form>`;
   const server = http.createServer((_, response) => response.setHeader("content-type", "text/html").end(html)).listen(0, "127.0.0.1").unref();

@@ -66,8 +66,11 @@ pub(super) const READERS: [(&str, Reader); 13] = [
         let name = period.subject();
         let path = format!("/person?kind=user&name={name}");
         let confirmation = send(site, &path, Some("do=delete"));
-        let id = confirmation.split(r#"name="id" value=""#).nth(1).unwrap().split('"').next().unwrap();
-        Some(!send(site, &path, Some(&format!("do=delete&confirm={name}&id={id}"))).contains("list is incomplete"))
+        let [id, consequences] = ["id", "consequences"].map(|field| {
+            confirmation.split_once(&format!(r#"name="{field}" value=""#)).unwrap().1.split('"').next().unwrap()
+        });
+        let fields = format!("do=delete&confirm={name}&id={id}&consequences={consequences}");
+        Some(!send(site, &path, Some(&fields)).contains("list is incomplete"))
     }),
     ("console/src/pages/secret/readers.rs", |site, period| {
         Some(!page(site, &format!("/us-east-1/secret?name={}", period.subject())).contains("list is incomplete"))
@@ -155,6 +158,9 @@ fn send(site: &Site, path: &str, fields: Option<&str>) -> String {
         Some(fields) => runtime.block_on(post_form(address, path, cookie, fields)),
         None => runtime.block_on(exchange(address, &request)),
     };
+    if let Some((_, location)) = page.split_once("\r\nlocation: ") {
+        return send(site, location.lines().next().unwrap(), None);
+    }
     assert!(page.starts_with("HTTP/1.1 200"), "{path}: {page}");
     page
 }
