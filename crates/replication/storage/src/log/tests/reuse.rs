@@ -5,6 +5,7 @@ use std::thread;
 
 use super::segments::{contains, wait_until_on_disk_from};
 use super::*;
+use crate::golden::Golden;
 use crate::log::{LogEnd, LogEntry, LogId, SalvagedLog, salvage};
 
 const CANARY: &[u8] = b"purged canary";
@@ -90,6 +91,25 @@ fn reused_log() -> ReusedLog {
     let end = log.end();
     drop(log);
     ReusedLog { files: files(directory.path()), before, purged, last, end }
+}
+
+#[test]
+fn golden_reused_segment_opens() {
+    let golden = Golden::parse(include_str!("../../../../../../tests/golden/storage/segment-2.txt"));
+    let mut segment = vec![0; 6 * SECTOR_BYTES];
+    for (name, sector) in
+        ["header", "preamble", "entry-1", "entry-2", "old"].iter().zip(segment.chunks_mut(SECTOR_BYTES))
+    {
+        let bytes = golden.bytes(name);
+        sector[..bytes.len()].copy_from_slice(bytes);
+    }
+    let directory = copy(&[("0000000005.log".to_owned(), segment)]);
+
+    let (state, found) = content(&open(&directory, sectors(6)).unwrap());
+
+    assert_eq!(state.vote, Some(vote(2)));
+    assert_eq!(state.purged, Some(id(1, 40)));
+    assert_eq!(found, [entry(2, 41, &[9; 480])]);
 }
 
 #[test]
