@@ -4,7 +4,8 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
-use consensus::LOG_DIR;
+use consensus::{LOG_DIR, STATE_DIR};
+use storage::SledStateStore;
 use storage::space::{NodeNeeds, Reserve};
 
 use super::{checkpoint_bytes, minimum};
@@ -19,9 +20,10 @@ pub fn estimate_reserve(data_dir: &Path) -> io::Result<Option<Reserve>> {
     }
     let storage = Storage::with_segment_bytes(largest_file_bytes(&log)?);
     let checkpoint = checkpoint_bytes(data_dir)?;
+    let uncompressed = SledStateStore::uncompressed_bytes(&data_dir.join(STATE_DIR))?;
     let needs = NodeNeeds {
         minimum: minimum(&storage, &Audit::default(), checkpoint),
-        growth: storage.tuning().retention.next_checkpoint_bytes(checkpoint),
+        growth: storage.tuning().retention.next_checkpoint_bytes(uncompressed),
     };
     Reserve::for_command(data_dir, needs).map(Some)
 }

@@ -1,4 +1,4 @@
-//! The marker file, which records the format, the cluster, and the number and the directory of the last checkpoint.
+//! The marker file, which records the format, the cluster, and the last checkpoint's number, directory and size.
 //!
 //! Releases up to 0.4.0 kept several checkpoints in a directory. If its data file is damaged, sled silently recovers an
 //! earlier one, which the number reveals.
@@ -23,6 +23,8 @@ pub(super) struct Marker {
     pub(super) cluster: ClusterId,
     pub(super) checkpoint: u64,
     pub(super) files: EngineGeneration,
+    /// The bytes that compression has saved. Commands read this, because they cannot decrypt the checkpoint.
+    pub(super) saved_bytes: u64,
 }
 
 /// Identifies an engine directory. Each checkpoint creates a new one, and the marker records which is current.
@@ -75,28 +77,37 @@ pub(super) fn engine_directories(store: &Path) -> io::Result<Vec<PathBuf>> {
 }
 
 impl Marker {
+    pub(super) const fn new(cluster: ClusterId, checkpoint: u64, files: EngineGeneration) -> Self {
+        Self { cluster, checkpoint, files, saved_bytes: 0 }
+    }
+
     /// Reads the marker in `directory`. Returns `None` if it is missing or damaged. The `node` file guards against
     /// the formats of later releases.
     pub(super) fn read(directory: &Path, cluster: ClusterId) -> Result<Option<Self>, StateStoreError> {
-        let path = path(directory);
-        let length = match fs::metadata(&path) {
-            Ok(metadata) => metadata.len(),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            Err(error) => return Err(StateStoreError::io("read", &path)(error)),
-        };
-        if length > MAX_MARKER_BYTES {
-            return Ok(None);
-        }
-        let text = media::read(&path).map_err(StateStoreError::io("read", &path))?;
-        let marker = std::str::from_utf8(&text).ok().and_then(Self::parse);
-        // Accept only the canonical encoding, so that a corrupt byte cannot be mistaken for an alternative way of
-        // writing a number.
-        let Some(marker) = marker.filter(|marker| marker.text().as_bytes() == text) else { return Ok(None) };
+        let marker = Self::read_of_any_cluster(directory).map_err(StateStoreError::io("read", &path(directory)))?;
+        let Some(marker) = marker else { return Ok(None) };
         match marker.cluster.0.iter().zip(&cluster.0).filter(|(found, expected)| found != expected).count() {
             0 => Ok(Some(marker)),
             1..=DAMAGED_ID_BYTES => Ok(None),
             _ => Err(StateStoreError::WrongCluster(directory.to_owned())),
         }
+    }
+
+    pub(super) fn read_of_any_cluster(directory: &Path) -> io::Result<Option<Self>> {
+        let path = path(directory);
+        let length = match fs::metadata(&path) {
+            Ok(metadata) => metadata.len(),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            Err(error) => return Err(error),
+        };
+        if length > MAX_MARKER_BYTES {
+            return Ok(None);
+        }
+        let text = media::read(&path)?;
+        let marker = std::str::from_utf8(&text).ok().and_then(Self::parse);
+        // Accept only the canonical encoding, so that a corrupt byte cannot be mistaken for an alternative way of
+        // writing a number.
+        Ok(marker.filter(|marker| marker.text().as_bytes() == text))
     }
 
     /// Atomically and durably replaces the marker.
@@ -115,9 +126,11 @@ impl Marker {
     }
 
     fn text(self) -> String {
-        let Self { cluster, checkpoint, files: EngineGeneration { number, from } } = self;
+        let Self { cluster, checkpoint, files: EngineGeneration { number, from }, saved_bytes } = self;
         let files = if number == 0 { String::new() } else { format!("files {number} from {from}\n") };
-        format!("{FORMAT_LINE}\ncluster {cluster}\ncheckpoint {checkpoint}\n{files}")
+        // The releases that cannot read compressed packs do not know this line either.
+        let saved = if saved_bytes == 0 { String::new() } else { format!("saved {saved_bytes}\n") };
+        format!("{FORMAT_LINE}\ncluster {cluster}\ncheckpoint {checkpoint}\n{files}{saved}")
     }
 
     fn parse(text: &str) -> Option<Self> {
@@ -130,10 +143,15 @@ impl Marker {
                 EngineGeneration { number: number.parse().ok()?, from: from.parse().ok()? }
             }
         };
+        let saved_bytes = match lines.next() {
+            None => 0,
+            Some(line) => line.strip_prefix("saved ")?.parse().ok()?,
+        };
         Some(Self {
             cluster: cluster.strip_prefix("cluster ")?.parse().ok()?,
             checkpoint: checkpoint.strip_prefix("checkpoint ")?.parse().ok()?,
             files,
+            saved_bytes,
         })
     }
 }

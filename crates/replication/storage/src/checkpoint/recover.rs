@@ -21,7 +21,7 @@ pub(super) struct Found {
     pub(super) oldest_term: u32,
     pub(super) contents: TreeSummary,
     /// The bytes that compression has saved.
-    pub(super) saved_bytes: u64,
+    saved_bytes: u64,
 }
 
 impl Found {
@@ -62,6 +62,7 @@ pub(super) fn open(store: &Path, barrier: &Barrier) -> Result<(Marker, Found), S
 
     // Earlier releases added a checkpoint to the directory before they updated the marker.
     marker.checkpoint = found.checkpoint;
+    marker.saved_bytes = found.saved_bytes;
     // A damaged digit must not claim that data has been erased.
     marker.files.from = marker.files.from.min(found.index());
     if let Some(second) = second.filter(|second| second.files.number == marker.files.number) {
@@ -79,7 +80,7 @@ pub(super) fn open(store: &Path, barrier: &Barrier) -> Result<(Marker, Found), S
 
 /// Writes an empty database, so that a wrong key or missing files are noticed before the first checkpoint too.
 fn create(store: &Path, barrier: &Barrier) -> Result<(Marker, Found), StateStoreError> {
-    let marker = Marker { cluster: barrier.cluster(), checkpoint: 0, files: EngineGeneration::default() };
+    let marker = Marker::new(barrier.cluster(), 0, EngineGeneration::default());
     let oldest_term = barrier.active_term();
     let write::Written { contents, saved_bytes } = write::write(store, marker, barrier, None)?;
     Ok((marker, Found { checkpoint: 0, loaded: None, oldest_term, contents, saved_bytes }))
@@ -94,7 +95,7 @@ fn read_unmarked(
 ) -> Result<(Marker, Found), StateStoreError> {
     generations.sort_by_key(|files| Reverse(files.number));
     for files in generations {
-        let marker = Marker { cluster: barrier.cluster(), checkpoint: 0, files };
+        let marker = Marker::new(barrier.cluster(), 0, files);
         let found = match read(store, store, marker, barrier) {
             Err(error) if error.is_damage() => continue,
             found => found?,

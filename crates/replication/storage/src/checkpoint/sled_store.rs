@@ -43,8 +43,6 @@ struct Files {
     /// Names the newest complete directory.
     marker: Marker,
     contents: fsync::TreeSummary,
-    /// The bytes that compression has saved in that directory.
-    saved_bytes: u64,
     /// Whether the marker file is known to equal `marker`, and the older directories are gone.
     is_published: bool,
     /// `None` until the owner has decided. A checkpoint is then copied to be safe.
@@ -67,7 +65,6 @@ impl SledStateStore {
         let files = Files {
             marker,
             contents: found.contents,
-            saved_bytes: found.saved_bytes,
             is_published: true,
             keeps_second_copy: None,
             retained: RetainedData { oldest_term: found.oldest_term, from: marker.files.from },
@@ -111,6 +108,12 @@ impl SledStateStore {
         Ok(largest)
     }
 
+    /// Returns the uncompressed size of the checkpoint in `directory`, without opening the store.
+    pub fn uncompressed_bytes(directory: &Path) -> io::Result<u64> {
+        let saved_bytes = Marker::read_of_any_cluster(directory)?.map_or(0, |marker| marker.saved_bytes);
+        Ok(Self::space_to_open(directory)?.saturating_add(saved_bytes))
+    }
+
     fn publish(&self, files: &mut Files) -> Result<(), StateStoreError> {
         if !files.is_published {
             files.marker.write(&self.directory)?;
@@ -134,11 +137,11 @@ impl StateStore for SledStateStore {
         self.publish(files)?;
 
         let generation = EngineGeneration { number: files.marker.files.number + 1, from: index };
-        let marker = Marker { checkpoint: files.marker.checkpoint + 1, files: generation, ..files.marker };
+        let mut marker = Marker::new(files.marker.cluster, files.marker.checkpoint + 1, generation);
         let oldest_term = self.barrier.active_term();
         let written = write::write(&self.directory, marker, &self.barrier, Some((state, head)))?;
+        marker.saved_bytes = written.saved_bytes;
         files.contents = written.contents;
-        files.saved_bytes = written.saved_bytes;
         files.marker = marker;
         files.is_published = false;
         self.publish(files)?;
@@ -183,7 +186,7 @@ impl StateStore for SledStateStore {
 
     fn checkpoint_bytes(&self) -> u64 {
         let files = self.files.lock();
-        files.contents.bytes + files.saved_bytes
+        files.contents.bytes + files.marker.saved_bytes
     }
 }
 

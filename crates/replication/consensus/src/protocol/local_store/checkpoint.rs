@@ -65,7 +65,7 @@ impl Retention {
     /// Estimates the free space that the checkpoint after one of `size` bytes needs. Until then, both the log and the
     /// state can grow. `size` is the uncompressed size, because a downgrade writes a plain checkpoint.
     pub fn next_checkpoint_bytes(&self, size: u64) -> u64 {
-        size + 2 * self.max_growth(size)
+        size.saturating_add(2 * self.max_growth(size))
     }
 
     /// Returns how much the log may grow after a checkpoint of `size` bytes.

@@ -45,5 +45,6 @@ fn uncompressed_size_survives_a_restart() {
     drop(store);
 
     assert!(size > SledStateStore::space_to_open(&fixture.path()).unwrap());
+    assert_eq!(SledStateStore::uncompressed_bytes(&fixture.path()).unwrap(), size);
     assert_eq!(fixture.open().unwrap().0.checkpoint_bytes(), size);
 }

@@ -33,6 +33,7 @@ fn damaged_marker_is_rewritten() {
             Some(String::new()),
             Some(text.replace("files 1", "files 3")),
             Some(text.replace("from 3", "from 7")),
+            Some(text.replace("saved ", "saved 1")),
         ] {
             let fixture = original.copy();
             let path = marker::path(&fixture.path());
