@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Result, ensure};
 
 use super::{archive, binary};
-use crate::step::{Step, target};
+use crate::step::Step;
 use crate::{bench, provision};
 
 /// The profile's name in the output directory.
@@ -20,7 +20,7 @@ const TRAINING: &str = "--without-etcd --without-vault --secrets 20k --rounds 2 
 
 /// Builds an instrumented binary in `dir`, runs the benchmark with it, and returns the path of the profile.
 pub(super) fn train(dir: &Path) -> Result<PathBuf> {
-    let merger = provision::llvm_tool(&target()?, "llvm-profdata")?;
+    let merger = provision::llvm_tool("llvm-profdata")?;
     let counts = dir.join("counts");
     let binary = binary::build(dir, &[format!("-Cprofile-generate={}", counts.display())])?;
     if counts.exists() {

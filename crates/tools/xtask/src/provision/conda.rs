@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 
 use super::{install_once, is_installed, on_path};
 use crate::step::Step;
@@ -33,14 +33,6 @@ pub(crate) fn minimum_rust(target: &Path) -> Result<PathBuf> {
     let names = ["rust", "rust-src", "rust-std-aarch64-apple-darwin", "rust-std-aarch64-unknown-linux-gnu"];
     let packages = names.map(|name| format!("{name}={version}"));
     Ok(install(target, &packages.each_ref().map(String::as_str))?.join("bin"))
-}
-
-/// Returns the path of a tool of the LLVM release that this machine's Rust uses, whose file formats it can read.
-pub(crate) fn llvm_tool(target: &Path, name: &str) -> Result<PathBuf> {
-    let compiler = Step::new("compiler", "rustc").args(["--version", "--verbose"]).output()?;
-    let version = compiler.lines().find_map(|line| line.strip_prefix("LLVM version: ")?.rsplit_once('.'));
-    let (release, _patch) = version.context("rustc printed no LLVM version")?;
-    Ok(install(target, &[&format!("llvm-tools={release}")])?.join("bin").join(name))
 }
 
 /// Returns whether `packages` are installed or can be.

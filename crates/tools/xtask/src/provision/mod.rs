@@ -1,12 +1,14 @@
 //! Finds or installs the external tools that tests, benchmarks and release builds use.
 //!
-//! Everything is installed under `target/` or in the [`cache`], except for Debian packages, which only root can install.
+//! Everything is installed under `target/` or in the [`cache`], except for Debian packages, which only root can install,
+//! and components of the Rust toolchain.
 
 mod cargo;
 mod conda;
 mod debian;
 mod interpreters;
 mod privileges;
+mod rustup;
 pub(crate) mod sources;
 
 use std::path::{Path, PathBuf};
@@ -15,12 +17,13 @@ use std::{env, fs};
 use anyhow::{Context, Result, bail};
 
 pub(crate) use cargo::{build_cargo_tool, cargo_tool};
-pub(crate) use conda::{llvm_tool, minimum_rust, portable_compiler};
+pub(crate) use conda::{minimum_rust, portable_compiler};
 pub(crate) use debian::{bootable_debian, debian_program, uefi_firmware, unpack_from_release};
 pub(crate) use interpreters::gunicorn_environment;
 pub(crate) use privileges::{
     check_can_chroot, check_can_isolate_network, check_can_mount, check_can_switch_user, check_can_trace,
 };
+pub(crate) use rustup::llvm_tool;
 
 /// Where a tool comes from.
 #[derive(Clone, Copy, Debug)]

@@ -53,7 +53,7 @@ pub(super) fn with_sdk(cargo: Step, dir: &Path) -> Result<Step> {
     fs::set_permissions(&compiler, Permissions::from_mode(0o755))?;
     Ok(cargo
         .env("CC_aarch64_apple_darwin", compiler)
-        .env("AR_aarch64_apple_darwin", provision::llvm_tool(&target()?, "llvm-ar")?)
+        .env("AR_aarch64_apple_darwin", provision::llvm_tool("llvm-ar")?)
         .env("ZIG", ZIG.install(&target()?)?.join("bin/zig"))
         .env("ZIG_GLOBAL_CACHE_DIR", dir.join("zig-cache"))
         .env("ZIG_LOCAL_CACHE_DIR", dir.join("zig-cache"))
@@ -63,7 +63,7 @@ pub(super) fn with_sdk(cargo: Step, dir: &Path) -> Result<Step> {
 /// Fails if `program` imports a symbol that libSystem lacks and that is not named like a framework's.
 pub(super) fn check_imports(program: &Path) -> Result<()> {
     let exports = fs::read_to_string(ZIG.install(&target()?)?.join("lib/zig/libc/darwin/libSystem.tbd"))?;
-    let nm = Step::new("macOS imports", provision::llvm_tool(&target()?, "llvm-nm")?);
+    let nm = Step::new("macOS imports", provision::llvm_tool("llvm-nm")?);
     let imports = nm.args(["--undefined-only", "--just-symbol-name"]).args([program]).output()?;
     let missing = missing_imports(&imports, &exports);
     ensure!(missing.is_empty(), "macOS does not provide {}", missing.join(", "));
