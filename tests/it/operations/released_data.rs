@@ -5,8 +5,10 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 use client::{CreateSecret, PutSecretValue, SecretValue};
+use serde::Deserialize;
 use serde_json::Value;
 use state::Level;
+use testkit::ports::{Claim, claim};
 use testkit::provision::source_root;
 use testkit::{Cluster, Program, WAIT_TIMEOUT, until_async};
 
@@ -42,13 +44,13 @@ async fn release_0_4_data_loads_intact() {
     check_release_data(&Release::new("9b80ecf")).await;
 }
 
-#[ignore = "cluster, python, openssl, same-ports"]
+#[ignore = "cluster, python, openssl"]
 #[tokio::test]
 async fn release_0_5_data_loads_intact() {
     check_release_data(&Release::new("514b62e")).await;
 }
 
-#[ignore = "cluster, python, openssl, same-ports"]
+#[ignore = "cluster, python, openssl"]
 #[tokio::test]
 async fn release_0_6_data_loads_intact() {
     check_release_data(&Release::new("7ddce19")).await;
@@ -69,6 +71,7 @@ async fn interrupted_revert_of_release_0_7_replays_unchanged() {
     const BEFORE_THE_REVERT: &str = "2027-01-05T16:06:42Z";
     let temporary = tempfile::tempdir().unwrap();
     unpack(&Release::new("5becae6").directory.join("interrupted-revert.tar.xz"), temporary.path()).unwrap();
+    let _ports = claim_ports(temporary.path());
 
     let cluster = Cluster::start_in(temporary.path(), &[]).unwrap();
     cluster.common_digest().await.unwrap();
@@ -126,6 +129,7 @@ impl Release {
 async fn check_release_data(release: &Release) {
     let temporary = tempfile::tempdir().unwrap();
     unpack(&release.directory.join("dev-cluster.tar.xz"), temporary.path()).unwrap();
+    let _ports = claim_ports(temporary.path());
     let mut cluster = Cluster::start_in(temporary.path(), &[]).unwrap();
     assert_eq!(cluster.client().unwrap().upgrade_status().await.unwrap().level, Level::FLOOR.0.max(release.level));
     release.verify(&cluster, None);
@@ -200,6 +204,24 @@ fn switch_read_only_access(cluster: &Cluster) {
     let finding = Health::of(cluster).expect("read-only-access", "is used by user/");
     finding.printed("read_only_access", "conclave cluster config unset iam.legacy_read_only_access").run();
     finding.clears();
+}
+
+/// Claims the ports of an unpacked cluster. They are part of its data, and a concurrent test may have drawn one of them.
+fn claim_ports(directory: &Path) -> Claim {
+    #[derive(Deserialize)]
+    struct Options {
+        ports: Vec<Ports>,
+    }
+
+    #[derive(Deserialize)]
+    struct Ports {
+        client: u16,
+        peer: u16,
+    }
+
+    let options: Options = serde_json::from_slice(&fs::read(directory.join("dev.json")).unwrap()).unwrap();
+    let ports: Vec<u16> = options.ports.iter().flat_map(|node| [node.client, node.peer]).collect();
+    claim(&ports).unwrap()
 }
 
 /// Unpacks an archive to `directory`, and substitutes that path in its text files.

@@ -36,13 +36,11 @@ pub(crate) enum Need {
     Slow,
     /// The test can exceed the usual timeout.
     VerySlow,
-    /// The test listens on fixed ports, which others with this need also use.
-    SamePorts,
     /// The test drives a browser or a third-party program, which can time out on a busy machine.
     Retry,
 }
 
-const KEYWORDS: [(&str, Need); 13] = [
+const KEYWORDS: [(&str, Need); 12] = [
     ("cluster", Need::Cluster),
     ("release-build", Need::ReleaseBuild),
     ("previous-release", Need::PreviousRelease),
@@ -54,7 +52,6 @@ const KEYWORDS: [(&str, Need); 13] = [
     ("heavy", Need::Heavy),
     ("slow", Need::Slow),
     ("very-slow", Need::VerySlow),
-    ("same-ports", Need::SamePorts),
     ("retry", Need::Retry),
 ];
 

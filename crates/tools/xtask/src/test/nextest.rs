@@ -20,8 +20,7 @@ const VERSION: Version = Version::new(0, 9, 143);
 const SCALE: &str = "CONCLAVE_TEST_SCALE";
 const THREADS: &str = "NEXTEST_TEST_THREADS";
 /// The settings that needs stand for. If several needs of a test have the same setting, the first here applies.
-const SETTINGS: [(Need, &[&str]); 7] = [
-    (Need::SamePorts, &["test-group = 'same-ports'", "priority = 10"]),
+const SETTINGS: [(Need, &[&str]); 6] = [
     (Need::Exclusive, &["threads-required = 'num-test-threads'", "priority = -10"]),
     (Need::Heavy, &["threads-required = 2"]),
     (
