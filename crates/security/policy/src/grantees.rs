@@ -13,6 +13,8 @@ pub struct Grantees<'a> {
     pub has_anyone: bool,
     /// Unique IDs. A session counts as its role.
     pub ids: BTreeSet<&'a str>,
+    /// Whether a statement names an account, whose identity policies can then allow further principals.
+    pub delegates: bool,
 }
 
 impl Policy {
@@ -28,6 +30,7 @@ impl Policy {
             {
                 grantees.has_anyone |= principals.covers_unnamed();
                 grantees.ids.extend(principals.ids());
+                grantees.delegates |= principals.has_account();
             }
         }
         grantees

@@ -84,6 +84,11 @@ impl CompiledPrincipals {
         self.is_not || self.patterns.contains(&CompiledPrincipal::Anyone)
     }
 
+    /// Returns whether one of the principals is an account.
+    pub(crate) fn has_account(&self) -> bool {
+        self.patterns.iter().any(|pattern| matches!(pattern, CompiledPrincipal::Account(_)))
+    }
+
     /// Resolves each ARN to its unique ID.
     pub(crate) fn resolve(&mut self, id_of: &impl Fn(&str) -> Option<Box<str>>) {
         for pattern in &mut self.patterns {

@@ -18,6 +18,7 @@ pub(crate) mod repetition;
 mod review;
 mod steps;
 mod survey;
+mod trust;
 
 pub(crate) use listing::{ListAccessGrants, ListPathAccess};
 pub(crate) use principals::ListAllowedPrincipals;

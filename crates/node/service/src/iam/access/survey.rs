@@ -9,6 +9,7 @@ use types::{ApiError, Principal, Timestamp, limits};
 use super::document::AccessLevel;
 use super::identity::{Identity, Kind};
 use super::reach::{Holder, Reach, Scope};
+use super::trust::{Candidate, Trust};
 use crate::pipeline::RequestContext;
 use crate::pipeline::authorize::access_analysis::AccessConditions;
 use crate::pipeline::authorize::{Action, Object};
@@ -65,28 +66,40 @@ pub(super) async fn survey(
 ) -> Result<Vec<Vec<Way>>, ApiError> {
     let mut ways = Vec::new();
     let mut pending = VecDeque::new();
-    for identity in identities {
+    let mut candidates = Vec::new();
+    for (position, identity) in identities.iter().enumerate() {
         let direct = direct_ways(ctx, &mut question, identity.as_ref()).await?;
-        if let Some(role) = identity.as_ref().filter(|identity| identity.kind == Kind::Role) {
-            pending.extend(direct.iter().map(|way| (role, way.clone())));
+        if let Some(identity) = identity {
+            if identity.kind == Kind::Role {
+                pending.extend(direct.iter().map(|way| (identity, way.clone())));
+            }
+            candidates.push((position, identity, Candidate::new(identity, &Holder::of(identity, ctx)?, ctx)));
         }
         ways.push(direct);
     }
 
     while let Some((role, mut way)) = pending.pop_front() {
         way.through.insert(0, role.clone());
-        for (identity, known) in identities.iter().zip(&mut ways) {
-            let Some(identity) = identity else { continue };
-            ctx.work.steps.take(STEPS_PER_WAY * (known.len() as u64 + 1));
+        let trust = Trust::of(role, ctx);
+        for &(position, identity, ref candidate) in &candidates {
             ctx.work.yield_if_needed().await?;
+            if !trust.may_admit(candidate, ctx) {
+                continue;
+            }
+            let known = &mut ways[position];
+            ctx.work.steps.take(STEPS_PER_WAY * (known.len() as u64 + 1));
             if way.through.iter().any(|role| role.id == identity.id) || known.iter().any(|known| known.covers(&way)) {
                 continue;
             }
             if ctx.work.steps.left() < RESERVED_STEPS {
-                if known.is_empty() {
-                    known.push(Way::direct(Reach { access: AccessConditions::not_analyzed(), ..way.reach.clone() }));
+                // Anyone could be at the start of a chain of roles that has not been followed.
+                let unknown = Way::direct(Reach { access: AccessConditions::not_analyzed(), ..way.reach });
+                for &(position, ..) in &candidates {
+                    if ways[position].is_empty() {
+                        ways[position].push(unknown.clone());
+                    }
                 }
-                continue;
+                return Ok(ways);
             }
             let Some(assumption) = Holder::of(identity, ctx)?.assumption(ctx, role) else { continue };
             let mut found = way.clone();
@@ -99,9 +112,6 @@ pub(super) async fn survey(
                 known.push(found);
             }
         }
-        if ctx.work.steps.left() < RESERVED_STEPS && ways.iter().all(|known| !known.is_empty()) {
-            break;
-        }
     }
     Ok(ways)
 }
@@ -113,15 +123,21 @@ pub(super) async fn with_assumable_roles(
 ) -> Result<Vec<Option<Identity>>, ApiError> {
     let state = ctx.state();
     let roles = state.roles(ctx.namespace.account, None).filter(|role| role.id != identity.id);
-    let mut others: Vec<_> = roles.filter_map(|role| Identity::with_id(state, role.id)).collect();
+    let mut others = Vec::new();
+    for role in Vec::from_iter(roles.filter_map(|role| Identity::with_id(state, role.id))) {
+        others.push((Trust::of(&role, ctx), role));
+        ctx.work.yield_if_needed().await?;
+    }
     let mut found = Vec::new();
     let mut pending = VecDeque::from([identity.clone()]);
     while let Some(next) = pending.pop_front() {
         let holder = Holder::of(&next, ctx)?;
-        for role in std::mem::take(&mut others) {
-            match holder.assumption(ctx, &role) {
-                Some(_) => pending.push_back(role),
-                None => others.push(role),
+        let candidate = Candidate::new(&next, &holder, ctx);
+        for (trust, role) in std::mem::take(&mut others) {
+            if trust.may_admit(&candidate, ctx) && holder.assumption(ctx, &role).is_some() {
+                pending.push_back(role);
+            } else {
+                others.push((trust, role));
             }
             ctx.work.yield_if_needed().await?;
         }

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use api::access::ListPathAccessInput;
 use api::console::{ListAllowedPrincipalsInput, SearchSecretsInput};
 use serde_json::{Value, json};
-use state::IdentityChange;
-use types::{IdentityKind, Steps, UniqueId, limits};
+use state::{IdentityChange, NewRole};
+use types::{IamPath, IdentityKind, RoleName, Steps, UniqueId, limits};
 
 use super::{create_group, grant, revoke};
 use crate::iam::{ListAllowedPrincipals, ListPathAccess};
@@ -29,6 +29,8 @@ use crate::tests::support::world::{bytes, text, token};
 
 type PathAccess = <ListPathAccess as UseCase>::Output;
 
+const ACCOUNT: &str = "123456789012";
+const ANN: &str = "arn:aws:iam::123456789012:user/ann";
 const ROLE: &str = "arn:aws:iam::123456789012:role/app";
 const SESSION: &str = "arn:aws:sts::123456789012:assumed-role/app/night";
 const READ: &str = "secretsmanager:GetSecretValue";
@@ -293,6 +295,75 @@ async fn work_for_an_identity_does_not_depend_on_the_number_of_secrets() {
         costs.push(after - before);
     }
     assert!(costs[1] < costs[0] * 11 / 10, "{costs:?}");
+}
+
+/// Creates a role that can read `prod/`, and whose trust policy names `principal`.
+async fn add_reading_role(people: &People, name: &str, principal: &str) {
+    let statement = json!({"Effect": "Allow", "Action": "sts:AssumeRole", "Principal": {"AWS": principal}});
+    let role = NewRole {
+        id: UniqueId::new(IdentityKind::Role, key_service::random()),
+        name: RoleName::parse(name).unwrap(),
+        path: IamPath::root(),
+        trust: json!({"Version": "2012-10-17", "Statement": statement}).to_string().into(),
+        description: None,
+        max_session_secs: 3_600,
+        boundary: None,
+        tags: Vec::new(),
+    };
+    people.change(IdentityChange::CreateRole(role)).unwrap();
+    grant(people, "prod/", name, false).await.unwrap();
+}
+
+#[tokio::test]
+async fn work_for_an_identity_does_not_depend_on_the_roles_that_it_cannot_assume() {
+    let mut costs = Vec::new();
+    for roles in [2, 20] {
+        let people = People::new();
+        create(&people, "prod/db", "red", None).await;
+        for (number, principal) in (0..roles).zip([ACCOUNT, ANN].into_iter().cycle()) {
+            add_reading_role(&people, &format!("service{number}"), principal).await;
+        }
+        add_developers(&people, 1..2);
+        let (_, before) = list_within(&people, "prod/", limits::REQUEST_STEPS).await;
+        add_developers(&people, 3..4);
+        let (_, after) = list_within(&people, "prod/", limits::REQUEST_STEPS).await;
+        costs.push(after - before);
+    }
+    assert!(costs[1] < costs[0] * 11 / 10, "{costs:?}");
+}
+
+#[tokio::test]
+async fn whoever_can_assume_a_reading_role_is_listed() {
+    for (principal, has_permission, can_assume) in [
+        (ANN, false, true),
+        ("*", false, true),
+        (ACCOUNT, true, true),
+        (ACCOUNT, false, false),
+        ("210987654321", true, false),
+    ] {
+        let people = People::new();
+        create(&people, "prod/db", "red", None).await;
+        add_reading_role(&people, "reader", principal).await;
+        if has_permission {
+            people.allow("sts:AssumeRole", "*");
+        }
+        let role_arn = text("arn:aws:iam::123456789012:role/reader");
+        let input = AssumeRoleInput { role_arn, role_session_name: text("night"), ..Default::default() };
+
+        assert_eq!(people.write::<AssumeRole>(input).await.is_ok(), can_assume, "{principal}");
+        assert_eq!(readers(&people, "prod/").await.contains("user/ann"), can_assume, "{principal}");
+        let warning = revoke(&people, "prod/", "ann").await;
+        assert_eq!(warning.is_ok_and(|text| text.contains("can still assume role/reader")), can_assume, "{principal}");
+    }
+}
+
+#[tokio::test]
+async fn chain_of_roles_beyond_the_work_limit_hides_nobody() {
+    let people = People::new();
+    create(&people, "prod/db", "red", None).await;
+    add_reading_role(&people, "reader", ROLE).await;
+    let (listed, _) = list_within(&people, "prod/db", limits::REQUEST_STEPS / 3).await;
+    assert!(listed.summary().contains(&("user/ann", "read", false, 1)), "{:?}", listed.summary());
 }
 
 #[tokio::test]
