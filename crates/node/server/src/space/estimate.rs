@@ -28,7 +28,7 @@ pub fn estimate_reserve(data_dir: &Path) -> io::Result<Option<Reserve>> {
     Reserve::for_command(data_dir, needs).map(Some)
 }
 
-/// Log segments are allocated at their full size.
+/// Log segments after the first are allocated at their full size, including the next one.
 fn largest_file_bytes(dir: &Path) -> io::Result<u64> {
     let mut largest = 0;
     for entry in fs::read_dir(dir)? {

@@ -135,7 +135,7 @@ async fn unreadable_sector_is_salvaged_and_repaired() {
     cluster.node(2).checkpoint().await.unwrap();
     let dir = cluster.data_dir(2);
     let small_files = ["node", "log/node", "log/end", "state/marker"];
-    let log = [("log/0000000001.log", 500_000), ("log/0000000002.log", 0), ("log/0000000003.log", 512)];
+    let log = [("log/0000000001.log", 200_000), ("log/0000000002.log", 0), ("log/0000000003.log", 512)];
     for (file, offset) in log.into_iter().chain(small_files.map(|file| (file, 0))) {
         cluster.stop_node(2).await;
         until("the log is closed", || ensure_not_in_use(&dir).is_ok()).await;

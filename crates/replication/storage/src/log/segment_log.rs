@@ -28,6 +28,9 @@ use super::{IoCallback, LogEnd, LogEntry, LogError, LogId, LogState, LogStore, V
 const READ_BYTES: u32 = 1 << 20;
 /// The smallest segment has room for the header, the preamble and some data.
 const MIN_SEGMENT_SECTORS: u64 = 4;
+/// Maximum size of a log's first segment. It starts before the cluster version is known, so it has format 1 and its file
+/// can never be reused. It only has to last until [`SegmentLog::set_reuse`] is called.
+const FIRST_SEGMENT_BYTES: u64 = 256 << 10;
 
 /// Timeout for the deletion of segments that have been purged, and how often it is checked.
 const DELETION_TIMEOUT: Duration = Duration::from_secs(30);
@@ -36,7 +39,7 @@ const DELETION_POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Size limits of a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogOptions {
-    /// Size of a new segment. Must be a multiple of 512.
+    /// Size of a new segment, except that a log's first one may be smaller. Must be a multiple of 512.
     pub segment_bytes: u64,
     /// Maximum total size, in bytes, of the frames that are written and synced at once. Also limited by the segment
     /// size.
@@ -186,7 +189,8 @@ impl SegmentLog {
                 recovered
             }
             None => {
-                let spare = directory.preallocate_spare(options.segment_bytes, Allocation::Zeros, &stop)?;
+                let bytes = options.segment_bytes.min(FIRST_SEGMENT_BYTES);
+                let spare = directory.preallocate_spare(bytes, Allocation::Zeros, &stop)?;
                 let segment = directory.start_segment(spare, Format::V1, 1, 0, Preamble::default())?;
                 Recovered {
                     index: Index::new(0, options.cache_bytes),

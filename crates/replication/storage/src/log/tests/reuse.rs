@@ -69,6 +69,23 @@ fn finish_segment(log: &SegmentLog) {
     }
 }
 
+#[test]
+fn new_log_keeps_every_full_size_file_for_reuse() {
+    const SEGMENT_BYTES: u64 = 1 << 20;
+    let directory = directory();
+    let log = open(&directory, LogOptions { segment_bytes: SEGMENT_BYTES, ..LogOptions::default() }).unwrap();
+    log.set_reuse(true);
+    while active_segment(&log) < 4 {
+        append(&log, vec![entry(1, next(&log), &[7; 50_000])]).unwrap();
+    }
+    let is_full_size = |path: &std::path::PathBuf| fs::metadata(path).unwrap().len() == SEGMENT_BYTES;
+    let finished = with_extension(&directory, "log").into_iter().filter(is_full_size).count() - 1;
+
+    purge_all(&log, &directory);
+
+    assert_eq!((finished, pool(&directory).len()), (2, 2));
+}
+
 /// A closed log of one reused segment, which holds a vote and a batch of three sectors.
 struct ReusedLog {
     files: Vec<(String, Vec<u8>)>,
