@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all};
+use openraft::ChangeMembers;
 use proto::raft::v1 as pb;
 use state::State;
 use tokio::task::JoinSet;
@@ -269,6 +270,25 @@ async fn removing_unused_id_bans_it_permanently() {
     Box::pin(cluster.start_node(4)).await;
     let added = cluster.node(leader).add_node(NodeId(4), member(4)).await;
     assert!(matches!(added, Err(MembershipError::NotAllowed(why)) if why.contains("cannot be reused")));
+}
+
+/// A crash during its removal can leave a node leading without being a voter.
+#[tokio::test(start_paused = true)]
+async fn demoted_leader_can_be_removed_beside_a_single_voter() {
+    let cluster = Cluster::start().await;
+    let (leader, followers) = cluster.leader_and_followers().await;
+    let demoted = cluster.node(leader);
+    demoted.remove_node(NodeId(followers[1])).await.unwrap();
+    let demotion = ChangeMembers::RemoveVoters([NodeId(leader)].into());
+    Box::pin(demoted.inner.handles.raft.change_membership(demotion, true)).await.unwrap();
+    let remaining = cluster.node(followers[0]);
+    let view = &remaining.inner.handles.view;
+    until("one voter is left", || ids(view.voters()) == [followers[0]]).await;
+    assert_eq!(view.leader(), Some(NodeId(leader)));
+
+    assert_eq!(ids(remaining.remove_node(NodeId(leader)).await.unwrap()), [followers[0]]);
+    assert_eq!(ids(view.members().into_keys()), [followers[0]]);
+    cluster.write(followers[0], "alone").await;
 }
 
 /// The node acknowledges heartbeats but cannot help commit an entry.

@@ -107,6 +107,12 @@ impl RaftView {
         server.membership_config.membership().get_joint_config().iter().any(|voters| voters.contains(&id))
     }
 
+    /// Returns whether a node other than `id` is a voter. A leader need not be one: it can be elected while the entry
+    /// that demotes it is uncommitted, and then keeps leading.
+    pub(crate) fn has_voter_besides(&self, id: NodeId) -> bool {
+        self.server.borrow_watched().membership_config.voter_ids().any(|voter| voter != id)
+    }
+
     /// Returns two sets during a joint change, and otherwise one.
     pub(crate) fn voter_sets(&self) -> Vec<BTreeSet<NodeId>> {
         self.server.borrow_watched().membership_config.membership().get_joint_config().clone()

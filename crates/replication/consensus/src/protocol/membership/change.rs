@@ -177,8 +177,7 @@ impl MembershipChanges {
     async fn try_remove_node(&self, id: NodeId) -> Result<BTreeSet<NodeId>, MembershipError> {
         let leader = self.view.leader().ok_or(MembershipError::NoLeader)?;
         if leader == id {
-            let voters = self.view.voters();
-            if voters.len() == 1 {
+            if !self.view.has_voter_besides(id) {
                 return Err(last_voter(id));
             }
             // The retry goes to the new leader, which checks that the remaining voters have a quorum.

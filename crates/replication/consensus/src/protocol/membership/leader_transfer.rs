@@ -299,7 +299,7 @@ impl Transfers {
                 if let Some(next) = next.filter(|next| next.matched >= min) {
                     return Ok(next.id);
                 }
-                if metrics.membership_config.voter_ids().count() == 1 {
+                if metrics.membership_config.voter_ids().all(|voter| voter == self.id) {
                     return Err(TransferError::NoEligibleVoter);
                 }
             }
@@ -332,7 +332,7 @@ impl Transfers {
     /// Transfers leadership before shutdown, if this node is the leader and another voter can take over.
     pub(crate) async fn resign(&self) {
         self.stopping.store(true, Ordering::Relaxed);
-        if self.view.leader() != Some(self.id) || self.view.voters().len() <= 1 {
+        if self.view.leader() != Some(self.id) || !self.view.has_voter_besides(self.id) {
             return;
         }
         let began = Instant::now();

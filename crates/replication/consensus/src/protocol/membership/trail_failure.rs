@@ -19,7 +19,7 @@ pub(crate) async fn transfer_on_trail_failure(ticker: Ticker<Transfers>) {
     while let Some(transfers) = ticker.after(std::mem::replace(&mut pause, POLL_INTERVAL)).await {
         let is_without = transfers.view.leader() == Some(transfers.id)
             && !transfers.trail.is_trail_ready()
-            && transfers.view.voters().len() > 1;
+            && transfers.view.has_voter_besides(transfers.id);
         // Require two consecutive failures, since a disk can be slow for a moment.
         if !std::mem::replace(&mut was_without, is_without) || !is_without {
             continue;
