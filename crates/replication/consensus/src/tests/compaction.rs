@@ -133,6 +133,24 @@ async fn hung_follower_does_not_pin_the_log() {
     cluster.converge().await;
 }
 
+#[tokio::test(start_paused = true)]
+async fn former_leader_completes_a_postponed_purge() {
+    let retention = crate::Retention { retained_entries: 0, ..crate::Retention::default() };
+    let cluster = Cluster::start_with(FAST, crate::Tuning { retention, ..crate::Tuning::default() }).await;
+    cluster.converge().await;
+    let leader = cluster.node(1);
+    let hung = cluster.hold_disk(3).await;
+    let index = cluster.write(1, "unacknowledged").await.index;
+    leader.checkpoint().await.unwrap();
+    let is_purged = || leader.inner.handles.log.state().purged.is_some_and(|id| id.index >= index);
+
+    assert_eq!(leader.transfer_leader(Some(NodeId(2))).await, Ok(NodeId(2)));
+    assert!(!is_purged(), "the purge was not postponed");
+    until("the log is purged", is_purged).await;
+    drop(hung);
+    cluster.converge().await;
+}
+
 #[test]
 fn only_reads_postpone_a_checkpoint() {
     let now = Timestamp::from_millis(1_700_000_000_000);

@@ -100,7 +100,7 @@ impl LocalStore {
         self.publisher.applied_at_least(last()).await.ok_or(CheckpointError::Stopping)?;
         let checkpoint = self.checkpoint_now().await?;
         self.checkpoints.rewrite().await?;
-        self.raft.trigger().purge_log(checkpoint).await.map_err(|_| CheckpointError::Stopping)?;
+        self.purge(checkpoint).await?;
         while self.log.on_disk_from() <= must_go.min(checkpoint) {
             if self.view.has_stopped() {
                 return Err(CheckpointError::Stopping.into());

@@ -9,6 +9,7 @@ pub(crate) mod usage;
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 use parking_lot::Mutex;
 use storage::Barrier;
@@ -34,6 +35,8 @@ pub(crate) struct LocalStore {
     pub(crate) retention: Retention,
     /// What the checkpoint store was last told.
     keeps_second_copy: tokio::sync::Mutex<Option<bool>>,
+    /// The highest index up to which Raft was asked to purge the log.
+    requested_purge: AtomicU64,
     log_terms: Arc<Mutex<LogTerms>>,
     /// Held during a compaction.
     pub(crate) compacting: tokio::sync::Mutex<()>,
@@ -67,6 +70,7 @@ impl LocalStore {
             checkpoints,
             retention,
             keeps_second_copy: tokio::sync::Mutex::default(),
+            requested_purge: AtomicU64::default(),
             log_terms: Arc::default(),
             compacting: tokio::sync::Mutex::default(),
             incoming,
