@@ -106,6 +106,9 @@ async fn checkpoint_is_synced_before_log_purge() {
         let mut client = cluster.secrets(node.id).unwrap();
         client.create_secret(requests::create_secret("brief", &Uuid::new_v4().to_string(), "v")).await.unwrap();
         bulk::checkpoint(&cluster, node.id).await.unwrap();
+        // Segments are released in the background, but before later ones start. Without these writes, the previous
+        // checkpoint's releases could overlap with the next checkpoint.
+        bulk::write(&cluster, LARGE, None).await.unwrap();
         client.delete_secret(requests::force_delete("brief")).await.unwrap();
         bulk::checkpoint(&cluster, node.id).await.unwrap();
     }
