@@ -44,13 +44,13 @@ async fn release_0_4_data_loads_intact() {
     check_release_data(&Release::new("9b80ecf")).await;
 }
 
-#[ignore = "cluster, python, openssl"]
+#[ignore = "cluster, python, openssl, very-slow"]
 #[tokio::test]
 async fn release_0_5_data_loads_intact() {
     check_release_data(&Release::new("514b62e")).await;
 }
 
-#[ignore = "cluster, python, openssl"]
+#[ignore = "cluster, python, openssl, very-slow"]
 #[tokio::test]
 async fn release_0_6_data_loads_intact() {
     check_release_data(&Release::new("7ddce19")).await;
