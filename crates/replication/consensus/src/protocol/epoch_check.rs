@@ -97,7 +97,9 @@ impl Round {
     /// prevailed against it since.
     fn has_run_beside(&self, epoch: NextEpoch) -> bool {
         let was_running = self.lease.uptime.periods().iter().any(|period| period.contains(epoch.at));
-        let has_prevailed = self.lease.conflicts.current().is_some() && self.activity.has_outlived(epoch, self.now);
+        // A concurrent survey may have made this node wait since this one began.
+        let serves_in_conflict = self.lease.conflicts.current().is_some_and(|conflict| !conflict.must_wait);
+        let has_prevailed = serves_in_conflict && self.activity.has_outlived(epoch, self.now);
         self.was_in_contact && (was_running || has_prevailed)
     }
 

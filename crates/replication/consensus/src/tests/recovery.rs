@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use futures_util::future::join_all;
 use proto::raft::v1::SupersedeRequest;
 use state::{Levels, Lineage, RestoreParams};
@@ -185,6 +186,23 @@ async fn early_notification_does_not_let_a_suspended_majority_prevail() {
         assert!(node.history_conflict().unwrap().must_wait);
         node.read_barrier(Instant::now() + FAST.election_max).await.unwrap_err();
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn concurrent_survey_does_not_let_a_suspended_node_prevail() {
+    let cluster = Box::pin(cluster_beside_recovery(|| Timestamp::from_millis(1))).await;
+    let node = cluster.node(1);
+    let epoch_check = &node.inner.epoch_check;
+    jump_and_reconnect(&cluster);
+
+    let mut slow = Box::pin(epoch_check.check_epoch_after_wakeup());
+    assert!(slow.as_mut().now_or_never().is_none());
+    Box::pin(epoch_check.check_epoch_after_wakeup()).await;
+    assert!(epoch_check.must_wait());
+    slow.await;
+
+    assert!(epoch_check.must_wait(), "the slower survey ended the wait");
+    node.read_barrier(Instant::now() + FAST.election_max).await.unwrap_err();
 }
 
 #[tokio::test(start_paused = true)]
