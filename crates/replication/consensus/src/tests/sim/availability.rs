@@ -2,11 +2,17 @@
 
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 use types::limits;
 
+use super::operator::FAILOVER;
 use super::scenario::{Nodes, RECOVERY_TIMEOUT, Simulation};
+use crate::base::raft::adaptive_clock;
 use crate::tests::clock::now;
+
+/// The manual promises normal intervals within this time.
+const PACE_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Simulation {
     /// Holds the current faults until the healthy majority, if there is one, has served a read and a write.
@@ -50,6 +56,19 @@ impl Simulation {
                 assert!(Instant::now() < deadline, "log size: node {id} does not purge its log");
                 sleep(Duration::from_millis(100)).await;
             }
+        }
+    }
+
+    /// Once the faults have ended, Raft's intervals must return to normal.
+    pub(super) async fn wait_for_normal_pace(&self) {
+        let deadline = Instant::now() + PACE_TIMEOUT;
+        loop {
+            sleep(FAILOVER).await;
+            let paces = self.voters.iter().map(|id| self.call(*id, async |_| adaptive_clock::current()));
+            if join_all(paces).await.iter().all(|pace| *pace == 1) {
+                return;
+            }
+            assert!(Instant::now() < deadline, "progress: Raft's clock stays slow");
         }
     }
 

@@ -21,8 +21,8 @@ impl Simulation {
     /// Recovers the cluster on one node while the others are stopped, suspended or unreachable. When they return
     /// together, they must not serve, because their writes would be lost.
     pub(super) async fn recover_and_let_old_nodes_return(&mut self) {
-        // Leases are longer until the nodes have noticed that the network is fast again.
-        sleep(FAILOVER).await;
+        // Leases are longer, and a lost quorum is noticed later, while Raft's clock runs slower.
+        self.wait_for_normal_pace().await;
         let survivor = self.any_voter();
         let check_durability = self.workload.durability_check();
         self.wait_until_one_serves(&Nodes::from([survivor])).await;
