@@ -32,7 +32,8 @@ pub(super) fn token_commands(id: u64, replaces: Option<u64>, standby: bool) -> [
         secret_hash,
         hosts,
         replaces,
-        ttl_seconds: 3_600,
+        // Outlasts the suspensions and clock steps of the simulation.
+        ttl_seconds: 1_000 * 86_400,
         creator: None,
         standby,
     });
