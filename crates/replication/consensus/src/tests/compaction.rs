@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::Path;
+use std::time::Duration;
 
 use state::{Access, Command, DeleteMode, DeleteSecret, Envelope, Proposal, Record, State, TagResource, Touch};
 use types::{NodeId, Tag, Timestamp};
@@ -131,6 +132,26 @@ async fn hung_follower_does_not_pin_the_log() {
     wait(&cluster.node(1), "the log is purged", |metrics| metrics.purged.is_some_and(|id| id.index >= index)).await;
     drop(hung);
     cluster.converge().await;
+}
+
+/// The follower never reaches the latest checkpoint.
+#[tokio::test(start_paused = true)]
+async fn slow_follower_does_not_pin_the_log() {
+    let retention = crate::Retention { retained_entries: 0, ..crate::Retention::default() };
+    let cluster = Cluster::start_with(FAST, crate::Tuning { retention, ..crate::Tuning::default() }).await;
+    cluster.converge().await;
+    let leader = cluster.node(1);
+    cluster.disks[&3].slow_down(2_000);
+
+    let mut checkpoints = Vec::new();
+    for number in 0..30 {
+        cluster.write(1, &format!("secret-{number}")).await;
+        checkpoints.push(leader.checkpoint().await.unwrap());
+        tokio::time::sleep(Duration::from_millis(500)).await;
+    }
+    let is_purged = |index| leader.inner.handles.log.state().purged.is_some_and(|id| id.index >= index);
+    assert!(is_purged(checkpoints[2]), "the log was not purged during the writes");
+    until("the rest is purged", || is_purged(checkpoints[29])).await;
 }
 
 #[tokio::test(start_paused = true)]

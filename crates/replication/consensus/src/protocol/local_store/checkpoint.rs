@@ -1,9 +1,8 @@
-//! Triggers checkpoints by log size, by age or on demand, and purges the log behind them.
+//! Triggers checkpoints by log size, by age or on demand, and decides how much log to keep behind them.
 //!
 //! A checkpoint writes the whole state. Both thresholds therefore grow with the state, which bounds the bytes written
 //! per command and per day. A cluster that [only serves reads](usage) writes about one checkpoint a day.
 
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver;
@@ -138,22 +137,6 @@ impl LocalStore {
         Ok(checkpoint)
     }
 
-    /// Asks Raft to purge the log up to an index that the checkpoint covers.
-    pub(super) async fn purge(&self, up_to: u64) -> Result<(), CheckpointError> {
-        self.requested_purge.fetch_max(up_to, Ordering::Relaxed);
-        self.raft.trigger().purge_log(up_to).await.map_err(|_| CheckpointError::Stopping)
-    }
-
-    /// A leader postpones a purge while it replicates those entries. If it stops leading first, Raft does not resume it.
-    async fn resume_purge(&self) {
-        let requested = self.requested_purge.load(Ordering::Relaxed);
-        let is_leader = self.raft.metrics().borrow_watched().state.is_leader();
-        if !is_leader && self.log.state().purged.map_or(0, |id| id.index) < requested {
-            // Raft ignores an index that it has already been given, and never purges beyond the checkpoint.
-            let _stopping = self.raft.trigger().purge_log(requested + 1).await;
-        }
-    }
-
     /// Returns whether the cluster has done nothing but serve reads since the last checkpoint.
     async fn has_only_served_reads(&self) -> bool {
         let Some(last) = self.checkpoints.last() else { return false };
@@ -237,7 +220,7 @@ pub(crate) async fn run(ticker: Ticker<LocalStore>, stored_bytes: impl Fn() -> u
     let mut retry_pause = RETRY_PAUSE;
     while let Some(store) = ticker.after(POLL_INTERVAL).await {
         store.update_second_copy().await;
-        store.resume_purge().await;
+        let _stopping = store.continue_purge().await;
         let (checkpoint, applied) = {
             let metrics = store.raft.metrics();
             let metrics = metrics.borrow_watched();

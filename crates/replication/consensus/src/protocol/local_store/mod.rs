@@ -3,13 +3,13 @@
 pub(crate) mod checkpoint;
 pub(crate) mod compaction;
 pub(crate) mod log_end;
+mod log_purge;
 mod log_terms;
 pub(crate) mod scrub;
 pub(crate) mod usage;
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
 
 use parking_lot::Mutex;
 use storage::Barrier;
@@ -25,6 +25,7 @@ use crate::base::raft::view::RaftView;
 use crate::protocol::handles::Handles;
 use crate::protocol::local_store::checkpoint::Retention;
 use crate::protocol::local_store::log_end::EndRecorder;
+use crate::protocol::local_store::log_purge::LogPurge;
 use crate::protocol::local_store::log_terms::LogTerms;
 
 /// Maintains this node's files: checkpoints, compaction, scrubs and the record of the log's end.
@@ -35,8 +36,7 @@ pub(crate) struct LocalStore {
     pub(crate) retention: Retention,
     /// What the checkpoint store was last told.
     keeps_second_copy: tokio::sync::Mutex<Option<bool>>,
-    /// The highest index up to which Raft was asked to purge the log.
-    requested_purge: AtomicU64,
+    log_purge: Mutex<LogPurge>,
     log_terms: Arc<Mutex<LogTerms>>,
     /// Held during a compaction.
     pub(crate) compacting: tokio::sync::Mutex<()>,
@@ -70,7 +70,7 @@ impl LocalStore {
             checkpoints,
             retention,
             keeps_second_copy: tokio::sync::Mutex::default(),
-            requested_purge: AtomicU64::default(),
+            log_purge: Mutex::default(),
             log_terms: Arc::default(),
             compacting: tokio::sync::Mutex::default(),
             incoming,
